@@ -1,4 +1,5 @@
 import { type Command, Option } from 'commander';
+import type { ArchiveAccess } from '../admin/offline/own-archive.ts';
 import type { ArchiveLocation } from '../archive/archive-location.ts';
 import { howToArchive } from '../archive/find-archive.ts';
 import { UsageError } from '../base/errors.ts';
@@ -19,6 +20,11 @@ export interface AccessOptions {
 export interface ArchiveOptions extends AccessOptions {
   readonly from: string;
   readonly cluster?: string;
+}
+
+/** The options of the commands that complete a data directory from its server's archive. */
+export interface OwnArchiveOptions extends AccessOptions {
+  readonly backupTo?: string;
 }
 
 /**
@@ -73,6 +79,12 @@ export function withAccess(command: Command): Command {
     .addOption(option('--backup-key-file <FILE>', 'backupKeyFile').argParser(parsePath))
     .addOption(option('--backup-endpoint <URL>', 'backupEndpoint'))
     .addOption(option('--backup-region <REGION>', 'backupRegion'));
+}
+
+/** Returns what `openOwnArchive` needs. Like a starting server, it does not wait for a busy store. */
+export function archiveAccessOf(options: OwnArchiveOptions, terminal: Terminal): ArchiveAccess {
+  const location = archiveLocationOf({ ...options, from: '' }, terminal);
+  return { ...location, to: options.backupTo, busyRetry: undefined };
 }
 
 /**

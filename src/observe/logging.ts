@@ -21,7 +21,7 @@ export async function createLogger(
       level,
       base: null,
       timestamp: pino.stdTimeFunctions.isoTime,
-      serializers: { err: hidesStacks ? String : errorFields },
+      serializers: { err: hidesStacks ? errorText : errorFields },
     },
     isTerminal ? await readable(standardError, !environment.NO_COLOR) : standardError,
   );
@@ -49,6 +49,12 @@ function withSafeTexts(line: string): string {
   const safe = (_: string, value: unknown): unknown =>
     typeof value === 'string' ? escapedLines(value) : value;
   return `${JSON.stringify(JSON.parse(line, safe))}\n`;
+}
+
+/** Another thread passes an expected error as its fields. */
+function errorText(error: unknown): string {
+  const isFields = error instanceof Object && !(error instanceof Error) && 'message' in error;
+  return String(isFields ? error.message : error);
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { ServerId } from '../base/ids.ts';
 import type { RaftNodeStatus } from '../cluster/consensus/raft-node.ts';
 import type { PeerStatus } from '../cluster/peers/peers.ts';
+import type { Server } from '../protocol/log.ts';
 import type { MemberLog } from '../protocol/responses.ts';
 import type { Transition } from '../raft/events.ts';
 import type { RaftStatus } from '../raft/status.ts';
@@ -51,7 +52,7 @@ export function toleratedFailures(servers: readonly ServerStatus[]): number {
 
 /** Explains in one sentence why this server has no leader. Returns undefined if it has one. */
 export function reasonForNoLeader(
-  self: ServerId,
+  { address, id: self }: Pick<Server, 'address' | 'id'>,
   transition: Transition,
   node: Pick<RaftNodeStatus, 'raft' | 'peers'>,
 ): string | undefined {
@@ -63,6 +64,10 @@ export function reasonForNoLeader(
   }
   const { servers } = raft.configuration;
   const member = servers.find(({ id }) => id === self);
+  const listed = servers.find((server) => server.address === address);
+  if (member === undefined && listed !== undefined) {
+    return `this server has id ${self}, but its log lists server ${listed.id} at this address: unless it is replacing that server, stop it and correct the ID in its info.yaml`;
+  }
   if (member === undefined) {
     return `this server is not a member: run \`dqlited cluster add ${self} ADDRESS\` on a member`;
   }

@@ -5,7 +5,7 @@ import { DataDirectory } from '../storage/directory/directory.ts';
 import { NodeDisk } from '../storage/disk/node-disk.ts';
 import { isReadError } from '../storage/disk/read-errors.ts';
 import { isStorageError } from '../storage/errors.ts';
-import { onlyCopyAdvice, rejoin, salvageAdvice } from '../storage/recovery/findings.ts';
+import { keepFiles, onlyCopyAdvice, salvageAdvice } from '../storage/recovery/findings.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { openArchive } from './start-archive.ts';
 
@@ -21,7 +21,7 @@ export async function repairFiles(
   dial: Dial | undefined,
 ): Promise<void> {
   const { config, logger } = deps;
-  const [why = ''] = damage.message.split(`. ${rejoin}`);
+  const [why = ''] = damage.message.split(`. ${keepFiles}`);
   const directory = await DataDirectory.open(config.dataDir);
   try {
     logger.warn({ damage: why }, 'the files are damaged: looking for other copies of the data');
@@ -46,7 +46,8 @@ async function rebuildFiles(
   const { rebuild } = await import('../admin/offline/rebuild.ts');
   try {
     const archive = await openArchive(config, directory);
-    return await rebuild({ disk: new NodeDisk(), directory: directory.path, archive, logger }, why);
+    const options = { disk: new NodeDisk(), directory: directory.path, archive, logger };
+    return (await rebuild(options, why)) !== undefined;
   } catch (error) {
     logger.warn({ err: error }, 'the data cannot be rebuilt');
     return false;
@@ -61,6 +62,6 @@ export function isDamage(error: unknown): error is Error {
 /** If `error` is a refusal to start on damaged files, adds how to get the data out. */
 export function withSalvageAdvice(error: unknown, directory: string): unknown {
   if (!isDamage(error)) return error;
-  error.message = `${error.message.replace(rejoin, onlyCopyAdvice)}. ${salvageAdvice(directory)}`;
+  error.message = `${error.message.replace(keepFiles, onlyCopyAdvice)}. ${salvageAdvice(directory)}`;
   return error;
 }

@@ -1,4 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
+import { archivedEndAfterCrash } from '../admin/offline/archived-end.ts';
 import type { Trace } from '../base/trace.ts';
 import { Feeds } from '../changes/feed/feeds.ts';
 import {
@@ -20,6 +21,7 @@ import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { Engine } from '../sql/engine.ts';
 import { timed } from '../storage/checkpoint/disk-speed.ts';
 import { openPageFile } from '../storage/checkpoint/open-page-file.ts';
+import { writeCommitNote } from '../storage/directory/commit-note.ts';
 import { fastestCrc } from '../storage/disk/fastest-crc.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { deltaCodec } from '../storage/log/delta-codec.ts';
@@ -27,7 +29,6 @@ import type { PageStore } from '../vfs/page-store.ts';
 import { createPageStore } from './create-page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { machineLimits, peerTlsOptions, raftThreadOptions } from './daemon-options.ts';
-import { noteArchivedEnd } from './note-archived-end.ts';
 import type { Resources } from './resources.ts';
 import { archiveChannel, openArchive } from './start-archive.ts';
 
@@ -75,7 +76,9 @@ export async function createReplication(
   });
   const { verifiesAll, wasDamaged } = deps;
   if (log !== undefined && !raftOptions.storage.hasOtherVoters) {
-    await noteArchivedEnd(disk.disk, directory.path, () => openArchive(config, directory));
+    const open = () => openArchive(config, directory);
+    const archivedEnd = await archivedEndAfterCrash(disk.disk, directory.path, open);
+    if (archivedEnd) await writeCommitNote(directory.path, archivedEnd);
   }
   const storage = {
     ...raftOptions.storage,

@@ -161,11 +161,7 @@ export class ServerOperations implements Operations {
 
   #noLeaderBecause(node: RaftThreadStatus): string | undefined {
     const { entry, replication, resources } = this.#modules;
-    const reason = reasonForNoLeader(
-      resources.identity.id,
-      replication.raft.consensus.latest,
-      node,
-    );
+    const reason = reasonForNoLeader(resources.identity, replication.raft.consensus.latest, node);
     if (reason !== undefined && this.#isLockedOut()) {
       return 'the certificate of this server or its CA has expired, so the others refuse it';
     }

@@ -12,10 +12,11 @@ t.setTimeout(900_000);
 const megabytes = numberSetting('SETTLING_MEGABYTES', { short: 70, full: 70, nightly: 200 });
 
 /** Fills a table with rows that cannot be compressed, and rewrites it. Returns its size. */
-async function rewriteTable(cluster, rows) {
+async function rewriteTable(cluster, rows, beforeUpdates?) {
   const database = await connect({ servers: cluster.addresses, database: 'app', timeoutMs: 9e5 });
   await database.exec(`CREATE TABLE t AS SELECT 0 AS round, randomblob(4000) AS x FROM
     (WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${rows}) SELECT i FROM n)`);
+  await beforeUpdates?.();
   for (let round = 1; round <= 4; round++) {
     await database.exec(`UPDATE t SET round = ${round}, x = randomblob(4000)`);
   }
@@ -36,6 +37,20 @@ const shapes = [
   ['a checkpoint', megabytes, []],
   ['a checkpoint from which pages are read', megabytes, ['--memory', '32MiB']],
 ];
+
+t.test('a member that was down, and one that is killed before it settles, do so too', async (t) => {
+  const cluster = await TestCluster.of(t, 3, ['--statement-timeout', '0']);
+  const leader = await cluster.leader();
+  const [absent, killed] = cluster.nodes.filter((node) => node !== leader);
+  const dataBytes = await rewriteTable(cluster, megabytes * 250, async () => {
+    await cluster.untilApplied();
+    await absent.process.kill();
+  });
+  await killed.process.kill();
+  for (const node of [killed, absent]) await cluster.start(node);
+  await cluster.untilApplied();
+  for (const node of cluster.nodes) await expectSettled(t, node, dataBytes);
+});
 
 for (const [files, size, flags] of shapes) {
   t.test(

@@ -28,7 +28,7 @@ t.test(
       lastError: undefined,
     });
     const reason = () =>
-      reasonForNoLeader(id(1), raft.transition, {
+      reasonForNoLeader({ id: id(1), address: 'own' }, raft.transition, {
         raft: raft.status(),
         peers: [peer(2), peer(3)],
       });

@@ -247,7 +247,7 @@ t.test('inspectDirectory reports the log, the vote and the damage', async (t) =>
       path: join(path, name),
       offset: 8,
       what: /checksum/,
-      nextStep: /join again/,
+      nextStep: /Leave the files as they are/,
     },
   ]);
   t.notOk(damaged.startable);

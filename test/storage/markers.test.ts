@@ -1,7 +1,8 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { readAppendNote } from '../../src/storage/directory/append-note.ts';
-import { readKnownArchive } from '../../src/storage/directory/known-archive.ts';
+import { readCommitNote } from '../../src/storage/directory/commit-note.ts';
+import { knownArchivePath, readKnownArchive } from '../../src/storage/directory/known-archive.ts';
 import { readLosses } from '../../src/storage/directory/losses.ts';
 import { readPositions } from '../../src/storage/directory/positions.ts';
 import { asideDirectories } from '../../src/storage/directory/set-aside.ts';
@@ -29,5 +30,7 @@ t.test('the records of open segments and of lost data stay readable', async (t) 
     inode: '1234',
     segments: [{ name: 'open-1', first: 41 }],
   });
+  t.strictSame(readCommitNote(losses), { index: 45, term: 2 });
+  t.equal(await knownArchivePath(losses), '/mnt/backup');
   t.strictSame(readLosses(losses), ['entries 43 to 45 are missing']);
 });

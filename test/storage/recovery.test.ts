@@ -64,7 +64,7 @@ async function check(t: Test, disk: MemoryDisk, expected: Outcome): Promise<void
   t.type(error, StorageError);
   t.match(error, refused);
   if (error instanceof StorageError)
-    t.match(error.nextStep, /join again/, 'the error names the next step');
+    t.match(error.nextStep, /Leave the files as they are/, 'the error names the next step');
   t.same([...(await disk.list(directory))].sort(), names, 'a refused start changes nothing');
   if (automatic) {
     await checkLoaded(t, disk, automatic, true);

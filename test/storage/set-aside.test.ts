@@ -63,6 +63,15 @@ t.test(
     await note.close();
     t.equal(await readFile(join(directory, 'committed'), 'utf8'), stored.note);
     t.strictSame(readCommitNote(directory), { index: 42, term: 2 });
+    await writeFile(join(directory, 'committed'), stored.note.replace('42', '43'));
+    for (const [name, index] of [
+      ['committed1', 42],
+      ['committed2', 43],
+    ]) {
+      const path = join(directory, name);
+      await writeFile(path, (await readFile(path, 'utf8')).replace('42', '44'));
+      t.strictSame(readCommitNote(directory), { index, term: 2 });
+    }
     await writeFile(join(directory, 'committed'), stored.note.slice(0, 30));
     t.equal(readCommitNote(directory), undefined);
   },

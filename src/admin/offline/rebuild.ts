@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Archive } from '../../archive/archive.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { type Logger, nullLogger } from '../../base/logger.ts';
+import type { EntryName } from '../../protocol/log.ts';
 import type { Entry, SnapshotMeta, Vote } from '../../raft/types.ts';
 import { readCluster, readFoundingFile, readIdentity } from '../../storage/directory/app-files.ts';
 import { recordLoss } from '../../storage/directory/losses.ts';
@@ -30,28 +31,38 @@ export interface RebuildOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly archive?: Archive | undefined;
+  /** See `LogContext`. */
+  readonly archivedEnd?: EntryName | undefined;
+  /** Set if the other members are given up, so that this server is rebuilt like an only voter. */
+  readonly isRecovery?: boolean;
   readonly logger?: Logger;
 }
 
-/** The contents of the files that replace the damaged ones. */
-interface Replacement {
-  readonly assembly: Assembly;
+/** The outcome of a rebuild. */
+export interface Rebuilt {
+  /** The last entry of the new snapshot. */
   readonly meta: SnapshotMeta;
   readonly vote: Vote;
-  /** The entries after the snapshot. */
-  readonly entries: AsyncIterable<Entry>;
   /** Describes the entries that are missing nevertheless. */
   readonly loss: string | undefined;
+  readonly usesArchive: boolean;
+}
+
+/** The contents of the files that replace the damaged ones. */
+interface Replacement extends Rebuilt {
+  readonly assembly: Assembly;
+  /** The entries after the snapshot. */
+  readonly entries: AsyncIterable<Entry>;
 }
 
 const workspaceName = '.rebuilding';
 
 /**
  * Replaces the files of a locked data directory if they, or the archive, hold all the data. Returns
- * false otherwise, and changes nothing.
+ * undefined otherwise, and changes nothing.
  * @param why the damage that keeps the server from starting
  */
-export async function rebuild(options: RebuildOptions, why: string): Promise<boolean> {
+export async function rebuild(options: RebuildOptions, why: string): Promise<Rebuilt | undefined> {
   const { directory, disk } = options;
   const workspace = join(directory, workspaceName);
   await rm(workspace, { recursive: true, force: true });
@@ -78,58 +89,55 @@ export async function rebuild(options: RebuildOptions, why: string): Promise<boo
   }
 }
 
-/** Predicts the outcome of `rebuild` without modifying the directory. Undefined means failure. */
-export async function tryRebuild(
-  options: RebuildOptions,
-): Promise<{ readonly loss: string | undefined } | undefined> {
-  let outcome: { readonly loss: string | undefined } | undefined;
-  await withReplacement(options, join(tmpdir(), 'dqlited-doctor-'), async ({ loss }) => {
-    outcome = { loss };
-  });
-  return outcome;
+/** Predicts the outcome of `rebuild` without modifying the directory. */
+export function tryRebuild(options: RebuildOptions): Promise<Rebuilt | undefined> {
+  return withReplacement(options, join(tmpdir(), 'dqlited-doctor-'), async () => {});
 }
 
 async function withReplacement(
   options: RebuildOptions,
   prefix: string,
   use: (replacement: Replacement) => Promise<void>,
-): Promise<boolean> {
-  const { archive, directory, disk, logger = nullLogger } = options;
+): Promise<Rebuilt | undefined> {
+  const { archive, archivedEnd, directory, disk, isRecovery, logger = nullLogger } = options;
   const self = await readIdentity(directory);
   const servers = await readCluster(directory);
-  if (self === undefined) return false;
-  const isAlone = (servers ?? []).every(({ id, role }) => role !== 'voter' || id === self.id);
-  const remains = await findRemains(disk, directory);
+  if (self === undefined) return undefined;
+  const isAlone =
+    isRecovery || (servers ?? []).every(({ id, role }) => role !== 'voter' || id === self.id);
+  const remains = await findRemains(disk, directory, { archivedEnd, isAlone });
   const vote = await readVote(disk, directory);
-  const attempt = (plan: Plan | undefined): Promise<boolean> | false =>
-    plan !== undefined &&
+  const attempt = async (plan: Plan | undefined): Promise<Rebuilt | undefined> =>
+    plan &&
     Assembly.within(prefix, async (assembly) => {
-      const { bases, index, log, loss } = plan;
+      const { bases, index, log, loss, usesArchive = false } = plan;
       await assembly.run(bases, { read: log.read, after: (at) => remains.log.after(at) }, index);
       const membership =
         assembly.membership ??
         (isAlone && servers
           ? { configuration: { servers }, configurationIndex: index }
           : undefined);
-      if (!assembly.isWhole || assembly.index !== index || !membership) return false;
+      if (!assembly.isWhole || assembly.index !== index || !membership) return undefined;
       const voters = membership.configuration.servers.filter(({ role }) => role === 'voter');
-      if (isAlone && voters.some(({ id }) => id !== self.id)) return false;
+      if (isAlone && !isRecovery && voters.some(({ id }) => id !== self.id)) return undefined;
       const { appended, committed } = remains.log.notes;
       const terms = [assembly.term, vote?.term, appended?.term, committed?.term];
       const term = Math.max(1, ...terms.map((one) => one ?? 0)) as Term;
       const { configuration, configurationIndex } = membership;
-      await use({
-        assembly,
+      const rebuilt = {
         meta: { index, term: assembly.term || term, configuration, configurationIndex },
         vote: isAlone || vote === undefined ? { term, votedFor: undefined } : vote,
-        entries: entriesAfter(log, index, isAlone ? index : remains.reached),
         loss,
-      });
-      return true;
+        usesArchive,
+      };
+      const entries = entriesAfter(log, index, isAlone ? index : remains.reached);
+      await use({ ...rebuilt, assembly, entries });
+      return rebuilt;
     });
   if (!isAlone) return attempt(await memberPlan(remains, vote));
   const own = await soleVoterPlan(remains, remains.bases, undefined);
-  if (own?.loss === undefined && (await attempt(own))) return true;
+  const fromFiles = own?.loss === undefined ? await attempt(own) : undefined;
+  if (fromFiles) return fromFiles;
   try {
     const archived = archive && (await findArchivedRemains(archive, remains.log));
     const starts = archived && [
@@ -138,12 +146,14 @@ async function withReplacement(
       archived.bases.slice(-2, -1),
     ];
     for (const bases of starts ?? []) {
-      if (await attempt(await soleVoterPlan(remains, bases, archived))) return true;
+      const plan = await soleVoterPlan(remains, bases, archived);
+      const rebuilt = await attempt(plan && { ...plan, usesArchive: true });
+      if (rebuilt) return rebuilt;
     }
   } catch (error) {
     logger.warn({ err: error }, 'the archive cannot supply the missing data');
   }
-  return own?.loss !== undefined && attempt(own);
+  return own?.loss === undefined ? undefined : attempt(own);
 }
 
 /** The sources of a rebuild, and the entry at which its snapshot ends. */
@@ -152,6 +162,7 @@ interface Plan {
   readonly log: EntrySource;
   readonly index: Index;
   readonly loss?: string | undefined;
+  readonly usesArchive?: boolean;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
+import type { Archive } from '../../archive/archive.ts';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { nullLogger } from '../../base/logger.ts';
@@ -12,9 +13,12 @@ import type { Identity } from '../../storage/directory/app-files.ts';
 import { newClusterName } from '../../storage/directory/bootstrap.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
 import { removeLogNotes } from '../../storage/directory/log-notes.ts';
+import { recordLoss } from '../../storage/directory/losses.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
+import { archivedEndAfter } from './archived-end.ts';
+import { rebuild, tryRebuild } from './rebuild.ts';
 
 /**
  * The changes that a recovery makes to a data directory. A dry run returns the same without
@@ -39,6 +43,19 @@ export interface Recovery {
   readonly term: Term;
   /** The archive that the recovered cluster continues. Undefined if it starts a new one. */
   readonly archive: string | undefined;
+  /** The number of entries at the end of the log that come from the archive. */
+  readonly archivedEntries: number;
+  /** Describes the entries that the log is known to have lost, which the server will report. */
+  readonly loss: string | undefined;
+}
+
+export interface RecoveryOptions {
+  readonly dryRun: boolean;
+  readonly newArchive?: boolean | undefined;
+  /** Supplies the entries that the log is known to have lost. */
+  readonly source?: Archive | undefined;
+  /** Whether `source` also supplies the entries that never reached this server. */
+  readonly catchesUp?: boolean | undefined;
 }
 
 /**
@@ -54,7 +71,7 @@ const maxConfigurationBytes = 4056;
  * It appends one configuration entry to the log, in a new term. The entry is therefore newer than
  * any entry of the old members, so none of them can win an election against this server. (C
  * dqlite's own recovery writes term 1, which lets an old member win, but it accepts a log with the
- * higher term.) The entry depends only on the files in the directory and on `members`.
+ * higher term.) The entry depends only on the log and on `members`.
  *
  * @param members defaults to just this directory's server, at its current address
  * @throws UsageError if the members are invalid, or the directory is in use, damaged or empty
@@ -62,13 +79,13 @@ const maxConfigurationBytes = 4056;
 export async function recoverDataDirectory(
   path: string,
   members: readonly Server[] | undefined,
-  options: { readonly dryRun: boolean; readonly newArchive?: boolean | undefined },
+  options: RecoveryOptions,
 ): Promise<Recovery> {
   if (members !== undefined) checkMembers(members);
   await mustExist(path);
   const directory = await DataDirectory.open(path);
   try {
-    const planned = await plan(directory, members);
+    const planned = await withArchivedEntries(await plan(directory, members), options);
     const recovery = options.newArchive ? { ...planned, archive: undefined } : planned;
     if (!options.dryRun) await applyRecovery(directory, recovery);
     return recovery;
@@ -132,6 +149,37 @@ async function plan(
     index: (lastIndex + 1) as Index,
     term: (term + 1) as Term,
     archive: isAside ? undefined : archiveNameOf(await directory.founding()),
+    archivedEntries: 0,
+    loss: report.missingEnd,
+  };
+}
+
+/** Completes the log from the archive if that is possible, since no other member will. */
+async function withArchivedEntries(
+  planned: Recovery,
+  { catchesUp, dryRun, source: archive }: RecoveryOptions,
+): Promise<Recovery> {
+  const { directory, lastIndex, loss } = planned;
+  const archivedEnd = catchesUp ? await archivedEndAfter(archive, lastIndex) : undefined;
+  if (archive === undefined || (archivedEnd ?? loss) === undefined) return planned;
+  const options = { disk: new NodeDisk(), directory, archive, archivedEnd, isRecovery: true };
+  const why = loss ?? 'the archive had later entries than the log';
+  const rebuilt = await (dryRun ? tryRebuild(options) : rebuild(options, why));
+  if (rebuilt === undefined && archivedEnd !== undefined) {
+    throw new UsageError(
+      `the archive has entries up to ${archivedEnd.index}, but they do not continue the log in ${directory}: use \`dqlited restore\`, or omit --backup-to to go on without them`,
+    );
+  }
+  if (rebuilt === undefined) return planned;
+  const { meta, vote } = rebuilt;
+  return {
+    ...planned,
+    lastIndex: meta.index,
+    lastTerm: meta.term,
+    index: (meta.index + 1) as Index,
+    term: (vote.term + 1) as Term,
+    archivedEntries: meta.index - lastIndex,
+    loss: rebuilt.loss,
   };
 }
 
@@ -140,7 +188,8 @@ async function plan(
  * after a crash.
  */
 async function applyRecovery(directory: DataDirectory, recovery: Recovery): Promise<void> {
-  const { after, archive, identity, index, term } = recovery;
+  const { after, archive, identity, index, loss, term } = recovery;
+  if (loss !== undefined) await recordLoss(new NodeDisk(), directory.path, loss);
   const options = {
     directory: directory.path,
     disk: 'node',

@@ -52,7 +52,7 @@ export async function salvage(
 ): Promise<Salvage> {
   await ifDirectory(directory, (path) => disk.list(path));
   const target = await emptyDirectory(out, directory);
-  const { bases, log, reached } = await findRemains(disk, resolve(directory));
+  const { bases, log, reached } = await findRemains(disk, resolve(directory), { isAlone: true });
   return Assembly.within(join(target, '.salvaging-'), async (assembly) => {
     await assembly.run(bases, log);
     const databases: SalvagedDatabase[] = [];

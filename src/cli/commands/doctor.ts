@@ -5,11 +5,17 @@ import { Failure } from '../../base/errors.ts';
 import { type Json, toJson } from '../../base/json.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { escaped } from '../../base/terminal-text.ts';
+import {
+  archiveAccessOf,
+  locationOption,
+  type OwnArchiveOptions,
+  withAccess,
+} from '../archive-options.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
 
-interface DoctorOptions {
+interface DoctorOptions extends OwnArchiveOptions {
   readonly json?: boolean;
   readonly salvage?: string;
   readonly acceptLoss?: boolean;
@@ -30,18 +36,24 @@ export function addDoctorCommand(program: Command, terminal: Terminal): void {
         'salvage',
       ),
     )
+    .addOption(
+      locationOption(
+        '--backup-to <DIR|URL>',
+        "the server's archive (default: the directory in which the server last saw it)",
+      ),
+    )
     .addHelpText(
       'after',
       `
 Only --accept-loss modifies the directory. The exit code is 1 if a server would refuse to start with this
-directory or, with --salvage, if no database could be written. The verdict is that of a server on its own:
-this command consults neither the other members nor the archive, from which a start may get what is missing.
+directory or, with --salvage, if no database could be written. Like a start, the verdict takes the archive of
+an only voter into account. It does not take other members into account, from which a start may get the data.
 
 Examples:
   dqlited doctor /var/lib/dqlited
   dqlited doctor /var/lib/dqlited --salvage salvaged`,
     );
-  withJson(command).action(async (directory: string, options: DoctorOptions) => {
+  withJson(withAccess(command)).action(async (directory: string, options: DoctorOptions) => {
     if (options.salvage !== undefined) {
       const { salvage } = await import('../../admin/offline/salvage.ts');
       const salvaged = await salvage(directory, options.salvage);
@@ -57,11 +69,17 @@ Examples:
       if (accepted.length === 0) say(terminal, `no loss is recorded in ${directory}`);
       return;
     }
-    const report = await inspectDataDirectory(directory);
+    const { openOwnArchive } = await import('../../admin/offline/own-archive.ts');
+    const archive = await openOwnArchive(directory, archiveAccessOf(options, terminal));
+    const report = await inspectDataDirectory(directory, undefined, archive);
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
     if (!report.startable) {
+      const alone = archive ? '' : ' If it has an archive, name that with --backup-to.';
+      const hope = report.isAlone
+        ? alone
+        : ' It can still fetch the data from the other members, if they have a leader.';
       throw new Failure(
-        `a server would refuse to start with ${report.directory} on its own: see the errors. A start may still succeed, by fetching the data from the other members if they have a leader, or from its archive if it is the only voter. This command consults neither. To get out what is readable: dqlited doctor ${shellWord(directory)} --salvage OUT`,
+        `a server would refuse to start with ${report.directory} on its own: see the errors.${hope} To get out what is readable: dqlited doctor ${shellWord(directory)} --salvage OUT`,
       );
     }
   });

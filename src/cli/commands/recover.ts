@@ -2,13 +2,19 @@ import { type Command, InvalidArgumentError } from 'commander';
 import type { Recovery } from '../../admin/offline/recovery.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Role, Server } from '../../protocol/log.ts';
-import { choice, memberAddress, unsigned64 } from '../../settings/setting-kinds.ts';
+import {
+  archiveLocation,
+  choice,
+  memberAddress,
+  unsigned64,
+} from '../../settings/setting-kinds.ts';
+import { archiveAccessOf, type OwnArchiveOptions, withAccess } from '../archive-options.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parserOf } from '../shared-options.ts';
 
-interface RecoverOptions extends ConfirmOptions {
+interface RecoverOptions extends ConfirmOptions, OwnArchiveOptions {
   readonly member?: readonly Server[];
   readonly newArchive?: boolean;
   readonly dryRun?: boolean;
@@ -27,7 +33,7 @@ const parseRole = parserOf(
  * Adds `dqlited recover DIR`, which forces a new membership on a cluster that has lost its quorum.
  */
 export function addRecoverCommand(program: Command, terminal: Terminal): void {
-  program
+  const command = program
     .command('recover')
     .description('force a new membership on a cluster that has lost its quorum')
     .argument('<directory>', 'the data directory of a dqlited or C dqlite server')
@@ -40,6 +46,11 @@ export function addRecoverCommand(program: Command, terminal: Terminal): void {
       '--new-archive',
       'start a separate backup archive; for a copy of a cluster that still runs',
     )
+    .option(
+      '--backup-to <DIR|URL>',
+      "first add the entries that this server lacks from the cluster's archive",
+      parserOf(archiveLocation),
+    )
     .option('--dry-run', 'show the changes without applying them')
     .addOption(yesOption('changing the membership'))
     .addHelpText(
@@ -49,34 +60,34 @@ Do not use this command if a majority of the voters can still be started: start 
 
 Otherwise stop all servers, and recover the server with the newest log. \`dqlited doctor DIR\` shows the
 last entry of a log: the newest log has the highest term, with ties broken by the highest index. Any data
-that existed only on the lost servers is gone.
+that existed only on the lost servers is gone, unless --backup-to names an archive that has it.
 
 Examples:
   dqlited recover /var/lib/dqlited --dry-run
   dqlited recover /var/lib/dqlited
   dqlited recover /var/lib/dqlited --member 1=10.0.0.1:9001 --member 2=10.0.0.2:9001=standby`,
-    )
-    .action(async (directory: string, options: RecoverOptions) => {
-      const { recoverDataDirectory } = await import('../../admin/offline/recovery.ts');
-      const dryRun = options.dryRun === true;
-      const { newArchive } = options;
-      const asks = !dryRun && wouldAsk(terminal, options);
-      if (asks) {
-        const plan = await recoverDataDirectory(directory, options.member, {
-          dryRun: true,
-          newArchive,
-        });
-        await print(terminal, recoveryText(plan));
-        const warning = `This discards every write that only other servers have.${plan.archive === undefined ? '' : archiveWarning}`;
-        await confirm(terminal, options, { warning, declined: 'nothing was changed' });
-      }
-      const recovery = await recoverDataDirectory(directory, options.member, {
-        dryRun,
-        newArchive,
+    );
+  withAccess(command).action(async (directory: string, options: RecoverOptions) => {
+    const { openOwnArchive } = await import('../../admin/offline/own-archive.ts');
+    const { recoverDataDirectory } = await import('../../admin/offline/recovery.ts');
+    const dryRun = options.dryRun === true;
+    const { newArchive } = options;
+    const source = await openOwnArchive(directory, archiveAccessOf(options, terminal));
+    const common = { newArchive, source, catchesUp: options.backupTo !== undefined };
+    const asks = !dryRun && wouldAsk(terminal, options);
+    if (asks) {
+      const plan = await recoverDataDirectory(directory, options.member, {
+        ...common,
+        dryRun: true,
       });
-      if (!asks) await print(terminal, recoveryText(recovery));
-      for (const line of nextSteps(recovery, dryRun)) say(terminal, line);
-    });
+      await print(terminal, recoveryText(plan));
+      const warning = `This discards every write that only other servers have.${plan.archive === undefined ? '' : archiveWarning}`;
+      await confirm(terminal, options, { warning, declined: 'nothing was changed' });
+    }
+    const recovery = await recoverDataDirectory(directory, options.member, { ...common, dryRun });
+    if (!asks) await print(terminal, recoveryText(recovery));
+    for (const line of nextSteps(recovery, dryRun)) say(terminal, line);
+  });
 }
 
 function addMember(text: string, before: readonly Server[] = []): readonly Server[] {
@@ -92,6 +103,13 @@ function recoveryText(recovery: Recovery): string {
     ['directory', directory],
     ['server', identity && `${identity.id} at ${identity.address}`],
     ['log', `ends with entry ${lastIndex} of term ${lastTerm}`],
+    [
+      'from the archive',
+      recovery.archivedEntries > 0
+        ? `entries ${lastIndex - recovery.archivedEntries + 1} to ${lastIndex}`
+        : undefined,
+    ],
+    ['LOST', recovery.loss],
     ['new entry', `${index} of term ${term}, with these members:`],
   ]);
   const ids = new Set([...before, ...after].map(({ id }) => id));

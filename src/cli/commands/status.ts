@@ -95,7 +95,7 @@ function asideText({ at, isDamaged, path, server, why }: AsideStatus): string {
   if (isDamaged) {
     return `
 DAMAGED FILES set aside at ${at}: ${escaped(why)}
-Once this server has caught up with the leader, you can delete ${directory}
+You can delete ${directory} once the data is complete again. Keep it while the cluster has no leader, or reports lost data.
 `;
   }
   return `

@@ -14,7 +14,7 @@ import type { DataDirectory } from '../../storage/directory/directory.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
 import { salvageAdvice } from '../../storage/recovery/findings.ts';
-import { inspectDirectory } from '../../storage/recovery/inspect.ts';
+import { identityFindings, inspectDirectory } from '../../storage/recovery/inspect.ts';
 import { setWrongDataAside } from './divergence.ts';
 import { leaveOwnCluster } from './leave-own-cluster.ts';
 import { discardDamagedVote, requireAdmissionIfEmpty } from './lost-state.ts';
@@ -69,7 +69,10 @@ async function identityOf(
     // does not know the other members yet.
     const isAlone = !fresh && (await directory.cluster())?.length === 1;
     const contradiction = contradictionOf(config, directory.path, remembered, isAlone);
-    if (contradiction === undefined) return remembered;
+    if (contradiction === undefined) {
+      if (!fresh && !joining) await checkOwnId(directory, disk, remembered);
+      return remembered;
+    }
     if (!(fresh && joining) && mayMove(config, remembered, isAlone)) {
       await claim(config.address);
       const moved = { ...remembered, address: config.address };
@@ -159,6 +162,18 @@ function contradictionOf(
     ? `dqlited recover ${path} --member ${id}=${config.address}`
     : 'start it with --cluster or --join, and the addresses of the other servers';
   return `${owner}, and the cluster uses this address: start it with --address ${address} (and --listen, if it must listen on another address). To change the address: ${change}`;
+}
+
+/** @throws StartFailure if the other files prove that the ID in info.yaml is damaged */
+async function checkOwnId(directory: DataDirectory, disk: Disk, self: Identity): Promise<void> {
+  const { path } = directory;
+  if ((await directory.cluster())?.some(({ id }) => id === self.id)) return;
+  const { configuration, votedFor } = await inspectDirectory(disk, path);
+  const [found] = identityFindings(path, self, configuration?.value ?? { servers: [] }, {
+    votedFor,
+  });
+  if (found?.severity !== 'error') return;
+  throw new StartFailure(`${found.what}. ${found.nextStep}. ${salvageAdvice(path)}`);
 }
 
 /** info.yaml has no checksum, so damage to it can pass for a wrong --id or --address. */

@@ -1,3 +1,4 @@
+import { isExpected } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Remote } from '../../runtime/rpc/remote.ts';
 
@@ -47,6 +48,9 @@ export class ThreadLogger implements Logger {
 
   #log(level: Exclude<keyof Logger, 'child'>, fields: Fields, message: string): void {
     if (levels.indexOf(level) < this.#lowest.index) return;
-    this.#main.tell(level, { ...this.#fields, ...fields }, message);
+    // An error loses its code on the way, and would then be logged like a bug, with its stack.
+    const { err } = fields;
+    const expected = isExpected(err) && { err: { code: err.code, message: err.message } };
+    this.#main.tell(level, { ...this.#fields, ...fields, ...expected }, message);
   }
 }

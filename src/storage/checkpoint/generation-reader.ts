@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Page } from '../../protocol/commands.ts';
 import type { ReadableFile } from '../disk/disk.ts';
-import { rejoin } from '../recovery/findings.ts';
+import { keepFiles } from '../recovery/findings.ts';
 import { DamagedPageError } from '../scrub/damage.ts';
 import { checkpointBlockBytes, tablePages } from './format.ts';
 import { type Generation, pageLocationOf, type StoredDatabase } from './generation.ts';
@@ -107,7 +107,7 @@ export class GenerationReader {
       const expected = pageLocationOf(database, number).checksum;
       if (!isWhole || checksum(content) !== expected) {
         const page = { database: database.name, number, checksum: expected };
-        throw new DamagedPageError(path, first * checkpointBlockBytes + from, page, rejoin);
+        throw new DamagedPageError(path, first * checkpointBlockBytes + from, page, keepFiles);
       }
       pages.push({ number, content });
     }

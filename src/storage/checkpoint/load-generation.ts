@@ -3,7 +3,7 @@ import type { SnapshotMeta } from '../../raft/types.ts';
 import type { ReadableFile } from '../disk/disk.ts';
 import { readScattered } from '../disk/read-scattered.ts';
 import { StorageError } from '../errors.ts';
-import { rejoin } from '../recovery/findings.ts';
+import { keepFiles } from '../recovery/findings.ts';
 import type { Blocks } from './blocks.ts';
 import {
   type BlockLocation,
@@ -220,5 +220,5 @@ async function readChecked(
 }
 
 function damaged({ path }: LoadedFrom, offset: number, what: string): StorageError {
-  return new StorageError(path, offset, what, rejoin);
+  return new StorageError(path, offset, what, keepFiles);
 }

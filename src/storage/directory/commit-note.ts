@@ -5,18 +5,24 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import { touch } from '../disk/node-disk.ts';
+import { decodeChecked, encodeChecked } from './checked-json.ts';
 
-/**
- * The name of a file that holds a single line with the index and term of a committed entry, 16
- * digits each. The log does not record which entries are committed, so without this file, a
- * restarted server would let a leader with a diverged history overwrite committed entries.
+/*
+ * The commit note is the index and term of a committed entry. The log does not record which entries
+ * are committed, so without it, a restarted server would let a leader with a diverged history
+ * overwrite committed entries.
  *
- * The entry is durable in the local log, so the file also reveals a log that has lost its end. It is
- * never synced, and may be stale, corrupt or missing.
+ * The entry is durable in the local log, so the note also reveals a log that has lost its end. Nothing
+ * else can, because the rest of such a log is a valid earlier state. The note is therefore kept in
+ * two files with checksums. They are never synced, and may be stale, corrupt or missing.
  */
-export const commitNoteName = 'committed';
+const copyNames = ['committed1', 'committed2'];
+const format = 1;
+/** The note as releases before 0.5.0 read and write it: two numbers of 16 digits, unchecked. */
+const plainName = 'committed';
+export const commitNoteNames: readonly string[] = [...copyNames, plainName];
 
-/** The minimum interval between writes of the `committed` file. */
+/** The minimum interval between writes of the note. */
 const pauseMs = 100;
 
 export function formatNote({ index, term }: EntryName): string {
@@ -31,24 +37,50 @@ export function parseNote(text: string): EntryName | undefined {
     : { index: Number(index) as Index, term: Number(term) as Term };
 }
 
-/**
- * Returns the committed entry recorded in a data directory's `committed` file, or undefined if the
- * file is missing or invalid.
- */
+/** Returns the later of the note's intact copies. */
+export function readCheckedNote(directory: string): EntryName | undefined {
+  return copyNames
+    .flatMap((name) => decodeChecked<EntryName>(format, textOf(join(directory, name))) ?? [])
+    .sort((a, b) => a.index - b.index)
+    .at(-1);
+}
+
+/** Like `readCheckedNote`, but falls back on the note of an older release. */
 export function readCommitNote(directory: string): EntryName | undefined {
+  return readCheckedNote(directory) ?? parseNote(textOf(join(directory, plainName)));
+}
+
+function textOf(path: string): string {
   try {
-    return parseNote(readFileSync(join(directory, commitNoteName), 'latin1'));
+    return readFileSync(path, 'latin1');
   } catch {
-    return undefined;
+    return '';
   }
 }
 
-/**
- * Keeps a data directory's `committed` file, which records a recently committed entry, up to date
- * in the background.
- */
+/** Returns the name and contents of each file that records this committed entry. */
+export function encodeCommitNote({ index, term }: EntryName): [string, Buffer][] {
+  const checked = encodeChecked(format, { index, term });
+  const plain = Buffer.from(formatNote({ index, term }));
+  return commitNoteNames.map((name) => [name, name === plainName ? plain : checked]);
+}
+
+/** Never fails. A full or failing disk is reported when a write to the Raft log fails. */
+export async function writeCommitNote(directory: string, entry: EntryName): Promise<void> {
+  for (const [name, bytes] of encodeCommitNote(entry)) {
+    await overwrite(join(directory, name), bytes).catch(() => {});
+  }
+}
+
+/** Writes in place, because some file systems flush a file that is truncated and rewritten. */
+async function overwrite(path: string, bytes: Buffer): Promise<void> {
+  const file = await open(path, 'r+').catch(() => touch(path).then(() => open(path, 'r+')));
+  await file.write(bytes, 0, bytes.length, 0).finally(() => file.close());
+}
+
+/** Keeps a data directory's commit note up to date in the background. */
 export class CommitNote {
-  readonly #path: string;
+  readonly #directory: string;
   readonly #clock: Clock;
   #unwritten: EntryName | undefined;
   /**
@@ -57,10 +89,9 @@ export class CommitNote {
    */
   #writing: Promise<void> | undefined;
   #pause: Timer | undefined;
-  #exists = false;
 
   constructor(directory: string, clock: Clock) {
-    this.#path = join(directory, commitNoteName);
+    this.#directory = directory;
     this.#clock = clock;
   }
 
@@ -88,18 +119,6 @@ export class CommitNote {
   async #write(): Promise<void> {
     const entry = this.#unwritten;
     this.#unwritten = undefined;
-    if (entry === undefined) return;
-    try {
-      if (!this.#exists) await touch(this.#path);
-      // Overwrite in place, because some file systems flush a file immediately if it is truncated
-      // and rewritten.
-      const file = await open(this.#path, 'r+');
-      await file.write(formatNote(entry), 0).finally(() => file.close());
-      this.#exists = true;
-    } catch {
-      // Ignore the error. This file is not essential, and a full or failing disk will be reported
-      // when a write to the Raft log fails.
-      this.#exists = false;
-    }
+    if (entry !== undefined) await writeCommitNote(this.#directory, entry);
   }
 }

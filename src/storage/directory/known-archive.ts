@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { replace } from './app-files.ts';
 
 /** Records that this server has seen an archive, so that it notices if the archive vanishes. */
@@ -14,10 +14,25 @@ export async function readKnownArchive(
   directory: string,
   location: string,
 ): Promise<number | undefined> {
+  const known = await readRecord(directory);
+  return known?.location === location ? known.createdMs : undefined;
+}
+
+/** Returns the absolute form of the --backup-to at which the archive was seen, unless it is a bucket. */
+export async function knownArchivePath(directory: string): Promise<string | undefined> {
+  const path = (await readRecord(directory))?.path;
+  return typeof path === 'string' ? path : undefined;
+}
+
+async function readRecord(
+  directory: string,
+): Promise<
+  { readonly location: string; readonly createdMs: number; readonly path?: unknown } | undefined
+> {
   const known = await readFile(join(directory, fileName), 'utf8')
     .then(JSON.parse)
     .catch(() => undefined);
-  return known?.format === format && known.location === location ? known.createdMs : undefined;
+  return known?.format === format ? known : undefined;
 }
 
 /** The counterpart of `readKnownArchive`. */
@@ -26,5 +41,7 @@ export function writeKnownArchive(
   location: string,
   createdMs: number,
 ): Promise<void> {
-  return replace(join(directory, fileName), `${JSON.stringify({ format, location, createdMs })}\n`);
+  const path = location.startsWith('s3://') ? undefined : dirname(resolve(location));
+  const record = { format, location, createdMs, path };
+  return replace(join(directory, fileName), `${JSON.stringify(record)}\n`);
 }

@@ -2,13 +2,13 @@ import { join } from 'node:path';
 import type { EntryName } from '../../protocol/log.ts';
 import { type Disk, removeIfPresent } from '../disk/disk.ts';
 import { appendNoteName, readAppendNote } from './append-note.ts';
-import { commitNoteName, readCommitNote } from './commit-note.ts';
+import { commitNoteNames, readCheckedNote, readCommitNote } from './commit-note.ts';
 import { inodeOf, type Positions, positionsName, readPositions } from './positions.ts';
 
 /** The files that record how far the log has reached. They belong to that log alone. */
-export const logNoteNames: readonly string[] = [appendNoteName, commitNoteName, positionsName];
+export const logNoteNames: readonly string[] = [appendNoteName, ...commitNoteNames, positionsName];
 
-/** What the files `committed`, `appended` and `positions` say. */
+/** What the commit note and the files `appended` and `positions` say. */
 export interface LogNotes {
   readonly committed: EntryName | undefined;
   readonly appended: EntryName | undefined;
@@ -20,11 +20,27 @@ export interface LogNotes {
   readonly isLiveCopy: boolean;
 }
 
-export async function readLogNotes(disk: Disk, directory: string): Promise<LogNotes> {
-  const committed = readCommitNote(directory);
-  const appended = await readAppendNote(disk, directory);
+/** What is known about a log from elsewhere. */
+export interface LogContext {
+  /** Whether the log is that of a cluster's only voter. */
+  readonly isAlone?: boolean | undefined;
+  /** The last entry in the archive, if it belongs to this log. */
+  readonly archivedEnd?: EntryName | undefined;
+}
+
+export async function readLogNotes(
+  disk: Disk,
+  directory: string,
+  { archivedEnd, isAlone }: LogContext = {},
+): Promise<LogNotes> {
+  const noted = readCommitNote(directory);
+  const committed = (archivedEnd?.index ?? 0) > (noted?.index ?? 0) ? archivedEnd : noted;
+  const unchecked = await readAppendNote(disk, directory);
   const positions = await readPositions(disk, directory);
   const isLiveCopy = positions !== undefined && positions.inode !== inodeOf(directory);
+  // An only voter commits whatever it appends, so a checked commit note says as much as `appended`,
+  // in which one wrong digit would pass for a loss.
+  const appended = isAlone && readCheckedNote(directory) ? undefined : unchecked;
   return { committed, appended, positions, isLiveCopy };
 }
 

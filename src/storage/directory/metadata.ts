@@ -4,7 +4,7 @@ import { maxTermRise } from '../../raft/terms.ts';
 import type { Vote } from '../../raft/types.ts';
 import { type Disk, readWhole, writeWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
-import { rejoin } from '../recovery/findings.ts';
+import { keepFiles } from '../recovery/findings.ts';
 
 /**
  * The files metadata1 and metadata2 hold the term and the vote. They are written alternately, so
@@ -135,7 +135,7 @@ function lost(path: string, what: string): StorageError {
     path,
     undefined,
     `the term and vote cannot be determined: ${what}`,
-    rejoin,
+    keepFiles,
   );
 }
 
@@ -150,10 +150,10 @@ async function readVersion(
   const bytes = await readWhole(disk, path);
   if (bytes.length < metadataBytes || bytes.every((byte) => byte === 0)) return undefined;
   if (bytes.length > metadataBytes) {
-    throw new StorageError(path, metadataBytes, `${bytes.length} bytes instead of 32`, rejoin);
+    throw new StorageError(path, metadataBytes, `${bytes.length} bytes instead of 32`, keepFiles);
   }
   const [format, version, term, votedFor] = [0, 8, 16, 24].map((at) => bytes.readBigUInt64LE(at));
-  if (format !== 1n) throw new StorageError(path, 0, `unknown format ${format}`, rejoin);
+  if (format !== 1n) throw new StorageError(path, 0, `unknown format ${format}`, keepFiles);
   const metadata = {
     version: Number(version),
     vote: {
@@ -163,10 +163,10 @@ async function readVersion(
   };
   const inPlace = metadata.version >= 1 && metadataName(metadata.version) === name;
   if (!inPlace || !Number.isSafeInteger(metadata.version)) {
-    throw new StorageError(path, 8, `version ${version} does not belong here`, rejoin);
+    throw new StorageError(path, 8, `version ${version} does not belong here`, keepFiles);
   }
   if (!Number.isSafeInteger(metadata.vote.term)) {
-    throw new StorageError(path, 16, `term ${term} is not possible`, rejoin);
+    throw new StorageError(path, 16, `term ${term} is not possible`, keepFiles);
   }
   return metadata;
 }

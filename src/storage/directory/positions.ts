@@ -1,13 +1,13 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Index, Term } from '../../base/ids.ts';
-import { crc } from '../disk/crc.ts';
 import { type Disk, readWhole } from '../disk/disk.ts';
+import { decodeChecked, encodeChecked } from './checked-json.ts';
 
 /**
  * An open segment does not record the index of its first entry, so this file does. It exists from a
- * server's first append until it stops cleanly, and is written like `appended`. It holds one line
- * of JSON, and then a line with the CRC-32 of that JSON. A missing, torn or stale file proves nothing.
+ * server's first append until it stops cleanly, and is written like `appended`. A missing, torn
+ * or stale file proves nothing.
  */
 export const positionsName = 'positions';
 const format = 1;
@@ -22,17 +22,13 @@ export interface Positions {
 }
 
 export function encodePositions(positions: Positions): Buffer {
-  const json = JSON.stringify({ format, ...positions });
-  return Buffer.from(`${json}\n${crc(Buffer.from(json))}\n`);
+  return encodeChecked(format, positions);
 }
 
 /** Returns undefined if the file is missing or invalid. */
 export async function readPositions(disk: Disk, directory: string): Promise<Positions | undefined> {
   const bytes = await readWhole(disk, join(directory, positionsName)).catch(() => '');
-  const [json = '', checksum] = String(bytes).split('\n');
-  if (json === '' || checksum !== String(crc(Buffer.from(json)))) return undefined;
-  const positions = JSON.parse(json);
-  return positions.format === format ? positions : undefined;
+  return decodeChecked(format, String(bytes));
 }
 
 export function inodeOf(directory: string): string | undefined {

@@ -61,18 +61,21 @@ export type Repair =
  * The advice for corruption that cannot be repaired from this directory alone. An older copy of a
  * file would look intact, and silently lack acknowledged writes.
  */
-export const rejoin =
+export const keepFiles = 'Leave the files as they are: a start looks for another copy of the data';
+
+/** Replaces `keepFiles` once it is clear that only the other members can repair this one. */
+export const rejoinAdvice =
   'Leave the files as they are: if the other servers have a leader, this server sets them aside at startup to join again';
 
-/** Replaces `rejoin` when no other server can repair this one. */
+/** Replaces `keepFiles` once it is clear that nothing can repair this server. */
 export const onlyCopyAdvice =
-  'This directory may hold the only copy of the data, so keep it as it is. Rebuild the server in a new directory, from the backup archive (`dqlited restore`) or from the files of another member (`dqlited recover`)';
+  'This directory may hold the only copy of the data, so keep it as it is. Rebuild the server in a new directory, from a backup archive (`dqlited restore`) or from an intact data directory (`dqlited recover`)';
 
 /**
  * The advice shown to the operator for corruption that `--auto-recovery` could get past by
  * truncating the log.
  */
-export const rejoinOrCut = `${rejoin}. To read the data that precedes the damage, copy the whole directory and use --auto-recovery on the copy only: it cuts the log here, which may lose acknowledged writes`;
+export const keepFilesOrCut = `${keepFiles}. To read the data that precedes the damage, copy the whole directory and use --auto-recovery on the copy only: it cuts the log here, which may lose acknowledged writes`;
 
 /** Ends every refusal to start that damaged files can cause. */
 export function salvageAdvice(directory: string): string {

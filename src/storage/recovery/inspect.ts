@@ -1,6 +1,7 @@
 import { UsageError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
 import type { Configuration, EntryName } from '../../protocol/log.ts';
+import type { Vote } from '../../raft/types.ts';
 import { checkCheckpoint } from '../checkpoint/check-checkpoint.ts';
 import { type Identity, readCluster, readIdentity } from '../directory/app-files.ts';
 import { directoryUser } from '../directory/directory-lock.ts';
@@ -46,30 +47,40 @@ export interface DirectoryReport {
   readonly startable: boolean;
   /** The acknowledged data that these files lack, and that no leader will send again. */
   readonly losses: readonly string[];
+  /** Whether this server is the only voter. */
+  readonly isAlone: boolean;
+  /** Describes the entries that the log once had at its end. */
+  readonly missingEnd: string | undefined;
 }
 
 /**
  * Reads and verifies every file in a dqlited or C dqlite data directory, without modifying
  * anything.
+ * @param archivedEnd see `LogContext`
  */
-export async function inspectDirectory(disk: Disk, directory: string): Promise<DirectoryReport> {
+export async function inspectDirectory(
+  disk: Disk,
+  directory: string,
+  archivedEnd?: EntryName,
+): Promise<DirectoryReport> {
+  const malformed: Finding[] = [];
+  const identity = await parsedOrFinding(readIdentity, directory, malformed);
+  const members = (await parsedOrFinding(readCluster, directory, [])) ?? [];
+  const hasOtherVoters = members.some(
+    ({ id, role }) => role === 'voter' && identity && id !== identity.id,
+  );
   // Read the notes first, so that those of a running server are not ahead of the scan.
-  const notes = await readLogNotes(disk, directory);
+  const notes = await readLogNotes(disk, directory, { archivedEnd, isAlone: !hasOtherVoters });
   const names = await disk.list(directory);
   const options = { disk, directory, trailingEntries: undefined, allSnapshots: true };
   const whole = await scan(options);
   const { damagedPages, damages, generation } = await checkCheckpoint(disk, directory);
   const checkpoint = generation?.meta;
-  const malformed: Finding[] = [];
-  const identity = await parsedOrFinding(readIdentity, directory, malformed);
-  const members = (await parsedOrFinding(readCluster, directory, [])) ?? [];
   const verdict = await reachVerdict({
     directory,
     names,
     notes,
-    hasOtherVoters: members.some(
-      ({ id, role }) => role === 'voter' && identity && id !== identity.id,
-    ),
+    hasOtherVoters,
     checkpoint,
     damagedPages,
     scanFrom: async (from) => (from ? scan({ ...options, checkpoint: from }) : whole),
@@ -88,7 +99,9 @@ export async function inspectDirectory(disk: Disk, directory: string): Promise<D
     findings.push({ severity: 'warning', path, offset, what, nextStep: unneeded });
   }
   const configuration = newestConfiguration(found);
-  if (identity && configuration) checkIdentity(directory, identity, configuration.value, findings);
+  if (identity && configuration) {
+    findings.push(...identityFindings(directory, identity, configuration.value, metadata?.vote));
+  }
   return {
     directory,
     inUseBy: await directoryUser(directory),
@@ -105,6 +118,8 @@ export async function inspectDirectory(disk: Disk, directory: string): Promise<D
     findings,
     startable: errorIn({ findings }) === undefined,
     losses: [missingEnd, lostPages].flatMap((what) => (isAlone && what ? [what] : [])),
+    isAlone,
+    missingEnd,
   };
 }
 
@@ -141,27 +156,28 @@ export async function parsedOrFinding<Content>(
 }
 
 /** info.yaml has no checksum, so damage to it shows only as a disagreement with the log. */
-function checkIdentity(
+export function identityFindings(
   directory: string,
   { address, id }: Identity,
   { servers }: Configuration,
-  findings: Finding[],
-): void {
+  vote: Pick<Vote, 'votedFor'> | undefined,
+): Finding[] {
   const warning = { severity: 'warning', path: directory, offset: undefined } as const;
   const own = servers.find((server) => server.id === id);
   // A member of a larger cluster may be moving to a new address.
   if (own !== undefined && own.address !== address && servers.length === 1) {
-    findings.push({
-      ...warning,
-      what: `this server has the address ${address}, but its log lists it at ${own.address}`,
-      nextStep: `Correct the address in info.yaml, or a start with --address ${own.address} is refused`,
-    });
+    const what = `this server has the address ${address}, but its log lists it at ${own.address}`;
+    const nextStep = `Correct the address in info.yaml, or a start with --address ${own.address} is refused`;
+    return [{ ...warning, what, nextStep }];
   }
   const listed = servers.find((server) => server.address === address);
-  if (listed === undefined || own !== undefined) return;
-  findings.push({
-    ...warning,
-    what: `this server has id ${id}, but its log lists server ${listed.id} at ${address}`,
-    nextStep: 'Unless this server is still replacing that one, correct the ID in info.yaml',
-  });
+  if (listed === undefined || own !== undefined) return [];
+  const what = `this server has id ${id}, but its log lists server ${listed.id} at ${address}`;
+  // A replacement receives its predecessor's log, but cannot have voted for its predecessor.
+  if (vote?.votedFor === listed.id) {
+    const nextStep = `info.yaml is damaged: correct its ID to ${listed.id}`;
+    return [{ ...warning, severity: 'error', what, nextStep }];
+  }
+  const nextStep = 'Unless this server is still replacing that one, correct the ID in info.yaml';
+  return [{ ...warning, what, nextStep }];
 }

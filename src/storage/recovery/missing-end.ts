@@ -8,25 +8,37 @@ import type { SegmentReport } from './segment-scan.ts';
 
 /**
  * Returns the notes that apply to a log that ends in `lastTerm`. Under a release that ignores them,
- * a later leader may have replaced the entries that the others name.
+ * a later leader or a recovery may have replaced the entries that the others name.
  */
 export function currentNotes(notes: LogNotes, lastTerm: Term | undefined): LogNotes {
   const ifCurrent = <Note extends { readonly term: Term }>(note?: Note): Note | undefined =>
     note !== undefined && note.term >= (lastTerm ?? 0) ? note : undefined;
-  return { ...notes, appended: ifCurrent(notes.appended), positions: ifCurrent(notes.positions) };
+  const { appended, committed, isLiveCopy, positions } = notes;
+  return {
+    appended: ifCurrent(appended),
+    committed: ifCurrent(committed),
+    positions: ifCurrent(positions),
+    isLiveCopy,
+  };
 }
 
 /** Returns the highest index that the log is known to have reached, according to the other files. */
 export function reachedIndex(
-  { appended, committed, positions }: LogNotes,
+  notes: LogNotes,
   names: readonly string[],
   checkpoint: EntryName | undefined,
 ): Index {
   const snapshots = names
     .map(parseFileName)
     .map((one) => (one.kind === 'snapshot' ? one.id : undefined));
-  const indexes = [appended, committed, checkpoint, ...snapshots].map((one) => one?.index ?? 0);
-  return Math.max(positions?.segments.at(-1)?.first ?? 0, ...indexes) as Index;
+  const indexes = [checkpoint, ...snapshots].map((one) => one?.index ?? 0);
+  const newestFirst = notes.positions?.segments.at(-1)?.first ?? 0;
+  return Math.max(notedIndex(notes), newestFirst, ...indexes) as Index;
+}
+
+/** Returns the highest index that `appended` or the commit note names, or 0. */
+export function notedIndex({ appended, committed }: LogNotes): number {
+  return Math.max(appended?.index ?? 0, committed?.index ?? 0);
 }
 
 /**
@@ -41,7 +53,7 @@ export function findMisplaced({ log }: Scan, notes: LogNotes): SegmentReport | u
   if (oldest?.entries === undefined) return undefined;
   if (newest === undefined || newest.first < oldest.entries.first) {
     const isTorn = log.segments.some(({ end, kind }) => kind === 'open' && end === 'damaged');
-    return (notes.appended?.index ?? 0) >= log.next && !isTorn ? oldest : undefined;
+    return notedIndex(notes) >= log.next && !isTorn ? oldest : undefined;
   }
   // A crash can come between a segment's first write and its record, but only a copy can have caught
   // the segment before it half full.

@@ -15,7 +15,7 @@ import { type KeptSpare, mustKeepSpares } from '../log/spare-segments.ts';
 import type { DamageAtStart } from '../scrub/damage.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import type { FileRemover } from './file-remover.ts';
-import { logFinding, type Repair, rejoin } from './findings.ts';
+import { keepFiles, logFinding, type Repair } from './findings.ts';
 import { bytesBefore, maxBytesBefore } from './needed-segments.ts';
 import { applyRepairs } from './repair.ts';
 import { errorIn, type Scan, scan } from './scan.ts';
@@ -59,7 +59,7 @@ export async function recover(
   if (error) throw new StorageError(error.path, error.offset, error.what, error.nextStep);
   const loss = lostPages ?? (isAlone ? missingEnd : undefined);
   if (loss !== undefined && onLoss === 'refuse') {
-    throw new StorageError(directory, undefined, loss, rejoin);
+    throw new StorageError(directory, undefined, loss, keepFiles);
   }
   if (missingEnd) await noteMissingEntries(store, isAlone, missingEnd);
   if (lostPages) await noteLoss(store, isAlone, lostPages);
@@ -97,7 +97,7 @@ async function gatherEvidence(
   onSnapshot: ((snapshot: Snapshot) => void) | undefined,
 ): Promise<Evidence> {
   const { directory, disk, hasOtherVoters = false } = store;
-  const notes = await readLogNotes(disk, directory);
+  const notes = await readLogNotes(disk, directory, { isAlone: !hasOtherVoters });
   const verifiesAll = store.verifiesAll === true || notes.isLiveCopy;
   // Scan the log after the checkpoint while the checkpoint's tables are being loaded.
   let begun: Promise<Scan> | undefined;

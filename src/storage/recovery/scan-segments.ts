@@ -17,7 +17,7 @@ import {
   type SegmentScan,
   scanSegment,
 } from '../log/segment-reader.ts';
-import { type Finding, type Repair, rejoin, rejoinOrCut } from './findings.ts';
+import { type Finding, keepFiles, keepFilesOrCut, type Repair } from './findings.ts';
 import { HeadsAhead } from './heads-ahead.ts';
 import { KeptEntries } from './kept-entries.ts';
 import { firstNeeded } from './needed-segments.ts';
@@ -156,7 +156,7 @@ class LogScan implements LogScanResult {
       severity: 'error',
       path,
       ...damage,
-      nextStep: isLast ? rejoinOrCut : rejoin,
+      nextStep: isLast ? keepFilesOrCut : keepFiles,
       ...(isLast && {
         remedy: [...this.#aside(await this.#written(open)), salvage(path, segment.first, scan)],
       }),
@@ -231,7 +231,7 @@ class LogScan implements LogScanResult {
       path,
       offset: end.offset,
       what: `${end.what}, and ${proof}: entries that were acknowledged are damaged`,
-      nextStep: rejoinOrCut,
+      nextStep: keepFilesOrCut,
       remedy: [...this.#aside(later), salvage(path, first, scan)],
     });
     return false;
@@ -266,7 +266,7 @@ class LogScan implements LogScanResult {
       path: this.#options.directory,
       offset: undefined,
       what: `entries ${from} to ${to} are in no segment and no snapshot, but ${later.name} holds later entries`,
-      nextStep: rejoin,
+      nextStep: keepFiles,
     });
     return false;
   }

@@ -7,7 +7,7 @@ import { loadMetadata, type Metadata, metadataName } from '../directory/metadata
 import type { Disk } from '../disk/disk.ts';
 import { garblingUnreadable } from '../disk/read-errors.ts';
 import { StorageError } from '../errors.ts';
-import { type Finding, type Repair, rejoin } from './findings.ts';
+import { type Finding, keepFiles, type Repair } from './findings.ts';
 import type { KeptData } from './kept-entries.ts';
 import { findLostSnapshot, spareLostSnapshot } from './lost-snapshot.ts';
 import { scanSegments } from './scan-segments.ts';
@@ -113,7 +113,7 @@ export async function scan(options: ScanOptions): Promise<Scan> {
 function readFailure([path, offset]: readonly [string, number]): Finding {
   const where = { path, offset, what: 'the disk cannot read this block' };
   return parseFileName(basename(path)).kind === 'open'
-    ? { ...where, severity: 'error', nextStep: rejoin }
+    ? { ...where, severity: 'error', nextStep: keepFiles }
     : { ...where, severity: 'warning', nextStep: 'Check the kernel log, and replace the disk' };
 }
 
@@ -186,7 +186,7 @@ function judgeDamagedSnapshots(
       what: damage?.what ?? 'the snapshot is damaged',
       nextStep: replaceable
         ? `${olderState(found)} and the log after it take its place; it is moved aside`
-        : `${rejoin}. ${olderState(found)} and the log after it do not reach entry ${id.index}`,
+        : `${keepFiles}. ${olderState(found)} and the log after it do not reach entry ${id.index}`,
     });
     repairs.push({ kind: 'moveAside', path }, { kind: 'moveAside', path: `${path}.meta` });
   }
@@ -218,7 +218,7 @@ function checkTerm(
     path: join(directory, metadataName(Math.max(metadata.version, 1))),
     offset: undefined,
     what: `term and vote are lost: ${what}`,
-    nextStep: rejoin,
+    nextStep: keepFiles,
   });
 }
 

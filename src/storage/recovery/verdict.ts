@@ -8,7 +8,7 @@ import type { SnapshotMeta } from '../../raft/types.ts';
 import { checkpointName } from '../directory/file-names.ts';
 import type { LogNotes } from '../directory/log-notes.ts';
 import type { StoredPage } from '../scrub/damage.ts';
-import { type Finding, rejoin } from './findings.ts';
+import { type Finding, keepFiles } from './findings.ts';
 import { currentNotes, findMisplaced, hasOpenSegments, reachedIndex } from './missing-end.ts';
 import { errorIn, type Scan } from './scan.ts';
 
@@ -56,7 +56,7 @@ export async function reachVerdict(evidence: Evidence): Promise<Verdict> {
     severity: 'error',
     path: directory,
     offset: undefined,
-    nextStep: rejoin,
+    nextStep: keepFiles,
   } as const;
   const errors: Finding[] = [];
   const misplaced = findMisplaced(found, notes);

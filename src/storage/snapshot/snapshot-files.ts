@@ -9,14 +9,9 @@ import { StorageError } from '../errors.ts';
 import type { FileRemover } from '../recovery/file-remover.ts';
 import { encodeSnapshotMeta } from './snapshot-meta.ts';
 import { SnapshotPages } from './snapshot-pages.ts';
+import { isMuchLarger } from './snapshot-policy.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
 import { writeSnapshotData } from './snapshot-writer.ts';
-
-/**
- * An extra snapshot is only written to reclaim disk space if it would free at least this many
- * bytes.
- */
-const worthwhileBytes = 64 * 1024 * 1024;
 
 /** Manages the snapshots in a directory. Calls to `publish` and `keepNewest` must not overlap. */
 export class SnapshotFiles {
@@ -83,26 +78,15 @@ export class SnapshotFiles {
   }
 
   /**
-   * Returns whether the newest snapshot's file is much larger than the databases are now, which
-   * means that most of its data has since been deleted. `sizeBytes` is the current size of the
-   * databases.
-   */
-  async isMuchLargerThan(sizeBytes: number): Promise<boolean> {
-    return (await this.#sizeOf(this.newest)) > 2 * sizeBytes + worthwhileBytes;
-  }
-
-  /**
    * Returns whether the older of the two retained snapshots, which is only kept as a fallback, is
    * much larger than the newer one. That happens if a lot of data was deleted between the two.
    */
   async isReserveLarge(): Promise<boolean> {
-    return (
-      (await this.#sizeOf(this.oldest)) > 2 * (await this.#sizeOf(this.newest)) + worthwhileBytes
-    );
+    return isMuchLarger(await this.sizeOf(this.oldest), await this.sizeOf(this.newest));
   }
 
   /** Returns a snapshot's compressed file size, or 0 if there is no such file. */
-  async #sizeOf(id: SnapshotId | undefined): Promise<number> {
+  async sizeOf(id: SnapshotId | undefined): Promise<number> {
     const file = id && (await this.#disk.openForReading(this.#pathOf(id)).catch(() => undefined));
     await file?.close();
     return file?.sizeBytes ?? 0;

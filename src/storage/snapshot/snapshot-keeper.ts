@@ -17,37 +17,20 @@ import type { Recovered } from '../recovery/recover.ts';
 import type { Damage, Repaired } from '../scrub/damage.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { ArrivingFiles } from './arriving-files.ts';
-import { type Footprint, Settling } from './settling.ts';
+import { Settling } from './settling.ts';
 import { SnapshotFiles, StoredSnapshot } from './snapshot-files.ts';
 import { SnapshotPace } from './snapshot-pace.ts';
-import { leavingSpace } from './snapshot-space.ts';
+import {
+  costOfCheckpoint,
+  type Due,
+  type Footprint,
+  settledShare,
+  whatIsDue,
+} from './snapshot-policy.ts';
+import { leavingSpace, storeBytes } from './snapshot-space.ts';
 
-/**
- * When checkpoints are in use, a full snapshot is written only once the log has grown by this
- * fraction of the snapshot's size since the last one. Until then, that part of the log must stay on
- * disk. A log that consists mostly of deltas grows so slowly that a smaller fraction is affordable.
- */
-const logShareOfSnapshot = { pages: 1 / 2, deltas: 1 / 5 };
-
-/**
- * Deltas make the log small, but not quick to replay if the checkpoint is lost. A full snapshot is
- * therefore also due once they have changed this many times its size in pages.
- */
-const deltaShareOfSnapshot = 8;
-
-/**
- * Work that needs more space is postponed while a reader holds `heldShare` of the checkpoint file. A
- * full snapshot waits, for example for an upload to the archive, until it is overdue by `factor`. A
- * checkpoint waits up to `maxMs` for a full snapshot to finish.
- */
-const postponement = { heldShare: 1 / 16, factor: 1.5, maxMs: 10_000 };
-
-/**
- * Under scattered small writes, checkpoints cause more disk writes than the log of deltas does. One
- * that writes at least `minBytes` therefore counts `factor` times its size. That defers the next one,
- * usually until the log reaches its size limit, so that more changes share each written page.
- */
-const costlyCheckpoint = { minBytes: 16 * 1024 ** 2, factor: 16 };
+/** How long a postponed checkpoint waits for a full snapshot to finish. */
+const maxPostponedMs = 10_000;
 
 export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
   readonly space: Space;
@@ -59,7 +42,7 @@ export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
 }
 
 /**
- * Decides whether to save the state of the databases as a checkpoint, a full snapshot or both, and
+ * Saves the state of the databases as a checkpoint, a full snapshot or both (see `whatIsDue`), and
  * removes the log segments that snapshots make obsolete.
  *
  * A snapshot contains all databases in full, so it is slow to write when they are large. A
@@ -73,7 +56,7 @@ export class SnapshotKeeper {
   readonly #pace: SnapshotPace;
   /** Undefined if the store cannot ask for a snapshot. */
   readonly #settling: Settling | undefined;
-  /** The size of the databases when they were last saved. */
+  /** The size of the databases when they were last saved or loaded. */
   #dataBytes = 0;
   /** Ensures that only one snapshot at a time is published, that is, renamed to its final name. */
   readonly #publishing = new SerialQueue();
@@ -113,6 +96,7 @@ export class SnapshotKeeper {
         clock: deps.clock,
         dataBytes: () => this.#dataBytes,
         isWriting: () => this.isWriting,
+        measure: () => this.#measure(),
         trim: () => this.#trim(),
         save: deps.onOversized,
       });
@@ -134,7 +118,7 @@ export class SnapshotKeeper {
       lostSnapshot ? [lostSnapshot] : whole,
     );
     this.#started = true;
-    this.#dataBytes = checkpoint.sizeBytes;
+    this.#resize(checkpoint.sizeBytes);
     this.#holdsUnarchived = (this.#deps.maxUnarchivedBytes ?? 0) > 0 && meta !== undefined;
     if (meta !== undefined && lostSnapshot !== undefined) {
       this.#files.markCorrupt(lostSnapshot);
@@ -142,6 +126,7 @@ export class SnapshotKeeper {
     }
     if (meta === undefined || fromCheckpoint) return;
     const data = await this.#files.open(meta);
+    this.#resize(data.sizeBytes);
     try {
       const received = this.#mayNotFit(data) && (await checkpoint.receive(meta, data.chunks()));
       if (received) await checkpoint.take(received);
@@ -172,12 +157,15 @@ export class SnapshotKeeper {
     const { checkpoint, checkpointPace, queue } = this.#deps;
     const { data, meta } = snapshot;
     this.#neededFrom = snapshot.neededFrom;
-    this.#dataBytes = data.sizeBytes;
-    this.#settling?.watch();
-    const shrinks = this.#settling?.isCompacting === true;
+    this.#resize(data.sizeBytes);
     const state = checkpoint.stateOf(data);
-    if (state !== undefined && this.#shouldWait(state)) await this.#untilWholeEnds();
-    const isWhole = state === undefined || (await this.#isFullSnapshotDue(snapshot));
+    let due = await this.#due(snapshot, state);
+    if (due === 'postponed checkpoint') {
+      await this.#untilWholeEnds();
+      due = await this.#due(snapshot, state);
+    }
+    const isWhole = due === 'checkpoint and snapshot';
+    const shrinks = this.#settling?.isActive === true;
     const changedBytes = await checkpointPace.around(data.sizeBytes, () =>
       queue.watch(checkpoint.writeIncremental(meta, state, isWhole, shrinks)),
     );
@@ -186,26 +174,36 @@ export class SnapshotKeeper {
       if (state === undefined) await queue.watch(checkpoint.dropUnneeded());
       return data.sizeBytes;
     }
-    const { deltas, pages } = this.#appended;
+    const cost = costOfCheckpoint(changedBytes, this.#appended);
     if (isWhole) this.#beginWhole(meta);
-    const isCostly = deltas > pages && changedBytes >= costlyCheckpoint.minBytes;
-    return changedBytes * (isCostly ? costlyCheckpoint.factor : 1);
+    return cost;
   }
 
-  /**
-   * Returns whether a checkpoint would enlarge its file just when two snapshots are on disk. It must
-   * not wait if it is needed to free memory, or to store large transactions.
-   */
-  #shouldWait({ wantsLocations }: PinnedState): boolean {
-    const { deltas, pages } = this.#appended;
-    const isHeld = this.#deps.checkpoint.heldShare >= postponement.heldShare;
-    return this.#whole !== undefined && isHeld && wantsLocations === undefined && deltas > pages;
+  async #due({ data, meta }: Snapshot, state: PinnedState | undefined): Promise<Due> {
+    const { checkpoint, log } = this.#deps;
+    const { newest } = this.#files;
+    const isWritingSnapshot = this.#whole !== undefined;
+    const snapshot = newest && {
+      fileBytes: await this.#files.sizeOf(newest),
+      logBytes: await log().bytesAfter(newest.index),
+    };
+    const urgency = state?.wantsLocations === undefined ? 'wanted' : 'needed';
+    return whatIsDue({
+      dataBytes: data.sizeBytes,
+      checkpoint: state === undefined ? 'none' : urgency,
+      heldShare: checkpoint.heldShare,
+      snapshot: this.#replacesDamage ? undefined : snapshot,
+      isSnapshotCurrent: (newest?.index ?? 0) >= meta.index,
+      isWritingSnapshot,
+      appended: this.#appended,
+      isSettling: this.#settling?.isActive === true,
+    });
   }
 
   #untilWholeEnds(): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#deps.clock.after(postponement.maxMs, resolve);
-      void this.#whole?.then(() => {
+      const timer = this.#deps.clock.after(maxPostponedMs, resolve);
+      void Promise.resolve(this.#whole).then(() => {
         timer.cancel();
         resolve();
       });
@@ -246,6 +244,7 @@ export class SnapshotKeeper {
   async install({ meta, data }: Snapshot): Promise<void> {
     const { checkpoint, log, space } = this.#deps;
     log().finishCurrent();
+    this.#resize(data.sizeBytes);
     const stored =
       data instanceof StoredSnapshot
         ? data
@@ -365,31 +364,37 @@ export class SnapshotKeeper {
     await this.#publishing.run(() => this.#deps.checkpoint.close());
   }
 
-  async #trim(): Promise<Footprint> {
-    const { checkpoint, log, queue } = this.#deps;
-    await queue.watch(this.#publishing.run(() => this.#removeOldLog()));
-    const logBytes = await log().bytesAfter(this.#files.oldest?.index ?? (0 as Index));
-    return { dataBytes: this.#dataBytes, checkpointBytes: checkpoint.fileBytes, logBytes };
+  #resize(dataBytes: number): void {
+    this.#dataBytes = dataBytes;
+    this.#settling?.watch();
+  }
+
+  async #measure(): Promise<Footprint> {
+    const { checkpoint, directory, disk, log } = this.#deps;
+    return {
+      dataBytes: this.#dataBytes,
+      directoryBytes: await storeBytes(disk, directory),
+      checkpointBytes: checkpoint.fileBytes,
+      logBytes: await log().bytesAfter(this.#files.oldest?.index ?? (0 as Index)),
+    };
+  }
+
+  async #trim(): Promise<void> {
+    const { log, queue } = this.#deps;
+    // Large transactions can have made the open segment as large as the databases.
+    await queue.between(async () => log().finishCurrent());
+    await queue.watch(
+      this.#publishing.run(async () => {
+        if (this.#stopped) return;
+        await log().settled();
+        await this.#removeOldSnapshots();
+        await this.#removeOldLog();
+      }),
+    );
   }
 
   #mayNotFit({ sizeBytes }: SnapshotData): boolean {
     return sizeBytes >= (this.#deps.nonResidentFromBytes ?? Number.POSITIVE_INFINITY);
-  }
-
-  /** Returns whether a full snapshot is due in addition to the checkpoint. */
-  async #isFullSnapshotDue({ meta, data }: Snapshot): Promise<boolean> {
-    const { newest } = this.#files;
-    if (this.#whole !== undefined) return false;
-    if (newest === undefined || this.#replacesDamage) return true;
-    if (newest.index >= meta.index) return false;
-    if (await this.#files.isMuchLargerThan(data.sizeBytes)) return true;
-    const { checkpoint, log } = this.#deps;
-    const isPostponed = checkpoint.heldShare >= postponement.heldShare;
-    const sizeBytes = data.sizeBytes * (isPostponed ? postponement.factor : 1);
-    const { deltas, pages } = this.#appended;
-    if (deltas >= sizeBytes * deltaShareOfSnapshot) return true;
-    const logShare = logShareOfSnapshot[deltas > pages ? 'deltas' : 'pages'];
-    return (await log().bytesAfter(newest.index)) >= sizeBytes * logShare;
   }
 
   /**
@@ -493,8 +498,11 @@ export class SnapshotKeeper {
       Math.min(older, this.#neededFrom ?? older) as Index,
     );
     const old = Math.min(newest - trailingEntries, disposable) as Index;
-    const keepBytes = Math.min(trailingBytes, this.#settling?.trailingBytes ?? trailingBytes);
-    await log().removeCovered(old, disposable, keepBytes);
+    // After large transactions, a snapshot serves a lagging follower as well as the log does.
+    const settledBytes = this.#settling?.isActive
+      ? this.#dataBytes * settledShare.log
+      : trailingBytes;
+    await log().removeCovered(old, disposable, Math.min(trailingBytes, settledBytes));
   }
 
   /** Lowers `disposable`, the last entry that may be removed, so that unarchived entries stay. */

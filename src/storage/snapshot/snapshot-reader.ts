@@ -3,7 +3,7 @@ import { loadHashing } from '../../base/hashing.ts';
 import { snapshotFormat } from '../../protocol/snapshot-content.ts';
 import type { Disk, ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
-import { rejoin } from '../recovery/findings.ts';
+import { keepFiles } from '../recovery/findings.ts';
 import {
   blockLength,
   decodeFrameHeader,
@@ -48,11 +48,11 @@ export class SnapshotReader {
       if (bytes.length < 4 || bytes.readUInt32LE(0) !== frameMagic) {
         const isContent = bytes.length < 8 || bytes.readBigUInt64LE(0) === BigInt(snapshotFormat);
         if (!isContent)
-          throw new StorageError(path, 0, 'these bytes are not the start of a snapshot', rejoin);
+          throw new StorageError(path, 0, 'these bytes are not the start of a snapshot', keepFiles);
         return new SnapshotReader(path, file, hash, undefined);
       }
       const header = decodeFrameHeader(hash, bytes);
-      if (typeof header === 'string') throw new StorageError(path, 0, header, rejoin);
+      if (typeof header === 'string') throw new StorageError(path, 0, header, keepFiles);
       return new SnapshotReader(path, file, hash, header);
     } catch (error) {
       await file.close();
@@ -161,7 +161,7 @@ export class SnapshotReader {
   }
 
   #damaged(offset: number, what: string): StorageError {
-    return new StorageError(this.path, offset, what, rejoin);
+    return new StorageError(this.path, offset, what, keepFiles);
   }
 }
 

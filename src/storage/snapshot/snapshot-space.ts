@@ -1,3 +1,5 @@
+import { join } from 'node:path';
+import { parseFileName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 
@@ -5,6 +7,19 @@ import { DiskFullError } from '../errors.ts';
 const shareLeft = 0.1;
 /** Free space is rechecked after this many snapshot bytes, or sooner if space is tight. */
 const recheckAfterBytes = 16 * 1024 * 1024;
+
+/** Returns the total size of a directory's snapshots, segments and checkpoint. */
+export async function storeBytes(disk: Disk, directory: string): Promise<number> {
+  let bytes = 0;
+  for (const name of await disk.list(directory)) {
+    if (!['snapshot', 'checkpoint', 'closed', 'open'].includes(parseFileName(name).kind)) continue;
+    // The file may have been renamed or removed since it was listed.
+    const file = await disk.openForReading(join(directory, name)).catch(() => undefined);
+    await file?.close();
+    bytes += file?.sizeBytes ?? 0;
+  }
+  return bytes;
+}
 
 /**
  * Passes through the chunks of an incoming snapshot as long as there is enough free space, so that

@@ -40,6 +40,8 @@ export class PageFault extends Error {
 
 /** Thrown when a required page cannot be read. */
 export class LostPageError extends Error {
+  readonly code = 'DQL_LOST_PAGE';
+
   constructor() {
     super('a page of a database cannot be read from the disk');
   }

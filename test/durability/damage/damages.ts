@@ -23,6 +23,8 @@ export const storeFiles = [
   'vote',
   'appended',
   'committed',
+  'committed1',
+  'committed2',
   'positions',
   archivedLog,
 ];
@@ -34,8 +36,8 @@ function overwrite(path: string, bytes: Buffer): void {
 }
 
 const harms = {
-  'flipped byte': ({ path, bytes, at }) =>
-    overwrite(path, bytes.fill(bytes[at] ^ 0x55, at, at + 1)),
+  'flipped byte': ({ path, bytes, at, mask }) =>
+    overwrite(path, bytes.fill(bytes[at] ^ mask, at, at + 1)),
   'zeroed block': ({ path, bytes, at }) => {
     const from = at - (at % 4096);
     overwrite(path, bytes.fill(0, from, Math.min(bytes.length, from + 4096)));
@@ -95,7 +97,9 @@ export function applyDamages(
         bytes.findLastIndex((byte) => byte !== 0),
       ),
     );
-    if (bytes.length > 0) harms[damages[i].harm]({ path, bytes, at, older, makeUnreadable });
+    // The lowest bit turns a digit into another one.
+    const mask = [1, 0x55][random.int(0, 1)];
+    if (bytes.length > 0) harms[damages[i].harm]({ path, bytes, at, mask, older, makeUnreadable });
   }
 }
 

@@ -1,5 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { archivedEndAfterCrash } from '../../../src/admin/offline/archived-end.ts';
 import { rebuild } from '../../../src/admin/offline/rebuild.ts';
 import type { Archive } from '../../../src/archive/archive.ts';
 import { needsRestart } from '../../../src/base/errors.ts';
@@ -7,9 +8,8 @@ import { ownPage } from '../../../src/cluster/scrub/lost-pages.ts';
 import { loadInto } from '../../../src/raft/load.ts';
 import type { Entry, SnapshotMeta } from '../../../src/raft/types.ts';
 import { SqlStateMachine } from '../../../src/replica/state-machine.ts';
-import { noteArchivedEnd } from '../../../src/server/note-archived-end.ts';
 import { openPageFile } from '../../../src/storage/checkpoint/open-page-file.ts';
-import { formatNote } from '../../../src/storage/directory/commit-note.ts';
+import { encodeCommitNote, writeCommitNote } from '../../../src/storage/directory/commit-note.ts';
 import { crc } from '../../../src/storage/disk/crc.ts';
 import type { Disk } from '../../../src/storage/disk/disk.ts';
 import { garblingUnreadable } from '../../../src/storage/disk/read-errors.ts';
@@ -47,8 +47,9 @@ export class LocalServer {
    */
   static async start(place: Place, verifiesAll = false): Promise<LocalServer | 'fetch' | Error> {
     const attempt = async (onLoss) => {
-      if (!place.isMember)
-        await noteArchivedEnd(place.disk, place.directory, async () => place.archive);
+      const { archive, directory, disk, isMember } = place;
+      const end = !isMember && (await archivedEndAfterCrash(disk, directory, async () => archive));
+      if (end) await writeCommitNote(directory, end);
       const server = new LocalServer(place, { onLoss, verifiesAll });
       try {
         return await server.#load();
@@ -107,7 +108,8 @@ export class LocalServer {
     while (this.#term < entry.term) await this.store.persist(vote(++this.#term));
     await this.store.persist(append(entry));
     this.#apply(entry);
-    writeFileSync(join(this.#place.directory, 'committed'), formatNote(entry));
+    for (const [name, bytes] of encodeCommitNote(entry))
+      writeFileSync(join(this.#place.directory, name), bytes);
   }
 
   #apply(entry: Entry): void {

@@ -1,7 +1,7 @@
 // Plan: long 45s, nightly 900s, covers src/storage src/cluster/scrub src/admin src/server
 
 import assert from 'node:assert/strict';
-import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import t from 'tap';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
@@ -100,6 +100,12 @@ async function run(mode: Mode, damages: readonly Damage[], root: string, seed: n
     archive: hasArchive ? history.archive(store) : undefined,
   };
   function makeUnreadable(path: string, offset: number): void {
+    if (basename(path).startsWith('committed')) {
+      // These files are not read through the disk. A link to itself cannot be read either.
+      rmSync(path);
+      symlinkSync(path, path);
+      return;
+    }
     if (!path.startsWith(archivePath)) {
       disk.makeUnreadable(path, offset);
       return;
@@ -117,7 +123,6 @@ async function run(mode: Mode, damages: readonly Damage[], root: string, seed: n
     const isDue = running ? await keepRunning(running) : false;
     const outcome = await startAndJudge(place, root, isDue, !running);
     await checkNothingDestroyed(before, place, root, outcome, isRunning);
-    if (outcome === 'undetected') assert.ok(isUndetectable(mode, damages), 'data is lost quietly');
     const needsArchive = damages.some(({ file }) => /after the|open/.test(file));
     const isRedundant = damages.length === 1 && !needsArchive;
     if (!place.isMember && (isRedundant || (hasArchive && !harmsArchive))) {
@@ -127,14 +132,6 @@ async function run(mode: Mode, damages: readonly Damage[], root: string, seed: n
   } finally {
     disk.closeAll();
   }
-}
-
-/**
- * If an open segment loses its end, only `committed`, the archive or a leader can tell. A member
- * learns it from the leader, which this test does not have.
- */
-function isUndetectable({ hasArchive }: Mode, damages: readonly Damage[]): boolean {
-  return !hasArchive && damages.map(({ file }) => file).join() === 'open segment,committed';
 }
 
 /** Lets a server deal with damage, and stops it. Returns whether it had asked for a restart. */
@@ -155,7 +152,7 @@ async function startAndJudge(
   asksDoctor: boolean,
 ) {
   const { archive, directory, disk } = place;
-  const doctor = asksDoctor ? await inspectDataDirectory(directory, disk) : undefined;
+  const doctor = asksDoctor ? await inspectDataDirectory(directory, disk, archive) : undefined;
   let server = await LocalServer.start(place, verifiesAll);
   let files = server instanceof LocalServer ? server.read() : undefined;
   if (server instanceof LocalServer && server.damage) {
@@ -165,8 +162,7 @@ async function startAndJudge(
     files = server instanceof LocalServer ? server.read() : undefined;
   }
   if (server === 'fetch') return 'fetches from the leader';
-  // The doctor knows nothing of the archive.
-  if (doctor && (doctor.startable || !archive)) {
+  if (doctor) {
     assert.equal(
       doctor.startable,
       server instanceof LocalServer,
@@ -184,14 +180,14 @@ async function startAndJudge(
   for (const [name, file] of files)
     assert.equal(history.rowsIn(file), history.reference(name, index));
   const isLossKnown = readLosses(directory).length > 0;
-  if (doctor && !archive)
-    assert.equal(doctor.losses.length > 0, isLossKnown, 'the doctor disagrees');
+  if (doctor) assert.equal(doctor.losses.length > 0, isLossKnown, 'the doctor disagrees');
   if (index === history.lastIndex && files.size === databases.length) {
     const isRebuilt = readdirSync(directory).some((name) => name.startsWith('aside-'));
-    return `served${isRebuilt ? ' after a rebuild' : ''}${isLossKnown ? ' with a false alarm' : ''}`;
+    assert.ok(!isLossKnown, 'a false alarm');
+    return `served${isRebuilt ? ' after a rebuild' : ''}`;
   }
-  if (isLossKnown) return 'condition';
-  return server.awaitsAdmission ? 'awaits admission' : 'undetected';
+  assert.ok(isLossKnown || server.awaitsAdmission, 'data is lost quietly');
+  return isLossKnown ? 'condition' : 'awaits admission';
 }
 
 /** Returns the entry of each database that is salvaged intact. */

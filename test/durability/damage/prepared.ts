@@ -112,6 +112,8 @@ export async function prepare(history: History, addresses: readonly string[]): P
     vote: same(metadata, first),
     appended: same('appended', first),
     committed: same('committed', images[at.closed + 1]),
+    committed1: same('committed1', images[at.closed + 1]),
+    committed2: same('committed2', images[at.closed + 1]),
     positions: same('positions', first),
     'info.yaml': same('info.yaml', early),
     'cluster.yaml': same('cluster.yaml', early),

@@ -5,11 +5,14 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { askControl } from '../../../src/observe/control.ts';
 import { checkCheckpoint } from '../../../src/storage/checkpoint/check-checkpoint.ts';
+import { readCommitNote } from '../../../src/storage/directory/commit-note.ts';
+import { readLosses } from '../../../src/storage/directory/losses.ts';
 import { NodeDisk } from '../../../src/storage/disk/node-disk.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
 import { lastingPort } from '../../support/ports.ts';
+import { launchServer } from '../../support/server-process.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -59,8 +62,24 @@ const named = (directory: string, pattern: RegExp) =>
     .filter((name) => pattern.test(name))
     .map((name) => join(directory, name));
 
+const stacksIn = (server) =>
+  server
+    .log()
+    .split('\n')
+    .filter((line) => /\bat .*:\d+:\d+/.test(line));
+
 const inserts = (count: number) =>
   Array.from({ length: count }, (_, i) => `INSERT INTO t VALUES (${i})`);
+
+async function untilArchived(archive: string, rows: string): Promise<void> {
+  const path = join(archive, '../archived.db');
+  const restore = ['restore', '--from', archive, '--database', 'app', '--yes', path];
+  await until(
+    async () =>
+      (await dqlited(restore)).code === 0 && sqlite(path, 'SELECT count(*) FROM t').trim() === rows,
+    () => 'the rows are archived',
+  );
+}
 
 /** Fills the table `lines`, and writes until only a snapshot and the checkpoint have its rows. */
 async function fillAndCompact(port: number, directory: string, rows = 1000): Promise<void> {
@@ -134,6 +153,7 @@ await t.test(
     );
     t.equal(await sql(port, 'logs', 'SELECT length(v) FROM filler'), '300000');
     t.ok(server.running);
+    t.same(stacksIn(server), []);
   },
 );
 
@@ -204,7 +224,14 @@ await t.test(
     t.notOk((await conditionsOf(directory)).has('data_lost'));
     await writeAndLose(server, '40');
 
-    t.match(await dqlited(['doctor', directory]), { code: 0, out: /ACKNOWLEDGED DATA IS LOST/ });
+    t.match(await dqlited(['doctor', directory]), {
+      code: 0,
+      out: /The archive has what the files/,
+    });
+    t.match(await dqlited(['doctor', directory, '--backup-to', join(root, 'none')]), {
+      code: 0,
+      out: /ACKNOWLEDGED DATA IS LOST/,
+    });
     await (await start()).stop();
     await start(archive);
     t.equal(await sql(port, 'app', 'SELECT count(*) FROM t'), '20');
@@ -227,6 +254,22 @@ await t.test(
     t.notOk((await conditionsOf(directory)).has('data_lost'));
   },
 );
+
+await t.test('the doctor knows when a start would use the archive', async (t) => {
+  const { directory, port, root, start } = await single(t, []);
+  const archive = ['--backup-to', join(root, 'archive'), '--backup-interval', '100ms'];
+  const server = await start(archive);
+  await sql(port, 'app', 'CREATE TABLE t (v)', ...inserts(20), 'SELECT 1');
+  await untilArchived(archive[1], '20');
+  await server.stop();
+  for (const path of named(directory, /^0/)) writeFileSync(path, '');
+  t.match(await dqlited(['doctor', directory]), { code: 0, out: /The archive has what the files/ });
+  const without = await dqlited(['doctor', directory, '--backup-to', join(root, 'none')]);
+  t.match(without, { code: 1, out: /may hold the only copy/ });
+  t.notMatch(without.out + without.err, /leader|other (servers|members)/);
+  await start(archive);
+  t.equal(await sql(port, 'app', 'SELECT count(*) FROM t'), '20');
+});
 
 await t.test(
   'a copy that has missed a full segment is refused, however long the next one is',
@@ -302,6 +345,7 @@ await t.test(
       () => `the follower has caught up: ${follower.process.log()}`,
     );
     t.ok(follower.process.running);
+    t.same(stacksIn(follower.process), []);
     t.ok((await conditionsOf(follower.directory)).has('disk_damaged'));
   },
 );
@@ -314,6 +358,115 @@ await t.test('a damaged address in info.yaml is told from a wrong --address', as
   t.match((await dqlited(['doctor', directory])).out, /has the address 127.0.0.3:\d+, but its log/);
   await t.rejects(start(), /whether info.yaml is damaged.* --salvage OUT/);
 });
+
+await t.test('a damaged ID in info.yaml is refused by doctor and start', async (t) => {
+  const { directory, port, start } = await single(t, []);
+  await (await start()).stop();
+  const info = join(directory, 'info.yaml');
+  writeFileSync(info, readFileSync(info, 'utf8').replace('ID: 1', 'ID: 3'));
+  t.match(await dqlited(['doctor', directory]), { code: 1, out: /correct its ID to 1/ });
+  const command = daemonCommand({ directory, port });
+  const at = command.args.indexOf('--id');
+  const { ready, server } = launchServer({
+    ...command,
+    args: command.args.toSpliced(at, at < 0 ? 0 : 2),
+  });
+  t.teardown(() => server.kill());
+  await t.rejects(ready, /correct its ID to 1.* --salvage OUT/);
+});
+
+await t.test(
+  'a wrong digit in the notes is no loss, and one copy reveals a real one',
+  async (t) => {
+    const { directory, port, start } = await single(t, []);
+    const writeAndKill = async (server) => {
+      await sql(port, 'app', 'CREATE TABLE IF NOT EXISTS t (v)', ...inserts(5), 'SELECT 1');
+      const [open] = named(directory, /^open-1$/);
+      const older = readFileSync(open);
+      await sql(port, 'app', ...inserts(5), 'SELECT 1');
+      const { lastIndex } = await askControl(directory, 'status', 30_000);
+      await until(
+        async () =>
+          Number.parseInt(readFileSync(join(directory, 'committed'), 'latin1'), 10) === lastIndex,
+        () => 'the note is current',
+      );
+      await server.kill();
+      return () => writeFileSync(open, older);
+    };
+    await writeAndKill(await start());
+    for (const path of named(directory, /^(appended|committed|committed1)$/)) {
+      writeFileSync(
+        path,
+        readFileSync(path, 'latin1').replace(
+          /^0{12}0|"index":\d/,
+          (text) => `${text.slice(0, -1)}9`,
+        ),
+      );
+    }
+    const server = await start();
+    t.notOk((await conditionsOf(directory)).has('data_lost'));
+
+    (await writeAndKill(server))();
+    for (const path of named(directory, /^committed2?$/)) rmSync(path);
+    await start();
+    t.ok((await conditionsOf(directory)).has('data_lost'));
+  },
+);
+
+await t.test(
+  'what every member has lost comes from the archive with recover, or is reported',
+  async (t) => {
+    const archive = join(await temporaryDirectory(t), 'archive');
+    const cluster = await TestCluster.of(t, 3, [
+      '--backup-to',
+      archive,
+      '--backup-interval',
+      '100ms',
+    ]);
+    const { port } = (await cluster.leader()).process;
+    await sql(port, 'app', 'CREATE TABLE t (v)', ...inserts(20), 'SELECT 1');
+    await cluster.untilApplied();
+    const [first, second, third] = cluster.nodes;
+    const { lastIndex } = await cluster.status(first);
+    await untilArchived(archive, '20');
+    await until(
+      async () =>
+        cluster.nodes.every(({ directory }) => readCommitNote(directory)?.index >= lastIndex),
+      () => 'the notes are current',
+    );
+    await Promise.all(cluster.nodes.map(({ process }) => process.kill()));
+    for (const { directory } of cluster.nodes) {
+      const path = join(directory, 'open-1');
+      const bytes = readFileSync(path);
+      writeFileSync(path, bytes.fill(0, bytes.findLastIndex(Boolean) - 400));
+    }
+    await Promise.all(cluster.nodes.map((node) => cluster.start(node)));
+    await until(
+      async () =>
+        /have lost their data: `dqlited recover/.test(
+          (await dqlited(['status', '--data-dir', first.directory])).out,
+        ),
+      () => 'the status names the way out',
+    );
+    await Promise.all(cluster.nodes.map(({ process }) => process.stop()));
+
+    rmSync(join(third.directory, 'archive.json'), { force: true });
+    t.match(
+      (await dqlited(['recover', third.directory, '--yes'])).out,
+      /LOST +the end of the log is missing/,
+    );
+    t.match(readLosses(third.directory), [/the end of the log is missing/]);
+
+    const recover = (...more) =>
+      dqlited(['recover', second.directory, '--backup-to', archive, ...more]);
+    const planned = await recover('--dry-run');
+    t.match(planned.out, /from the archive +entries \d+ to \d+/);
+    t.equal((await recover('--yes')).out, planned.out);
+    await cluster.start(second);
+    t.equal(await sql(second.process.port, 'app', 'SELECT count(*) FROM t'), '20');
+    t.same(readLosses(second.directory), []);
+  },
+);
 
 await t.test('a repair whose restart is refused tries again instead of exiting', async (t) => {
   const { directory, port, start } = await single(t, small);
@@ -335,4 +488,5 @@ await t.test('a repair whose restart is refused tries again instead of exiting',
     () => `the server is back: ${server.log()}`,
   );
   t.ok(server.running);
+  t.same(stacksIn(server), []);
 });

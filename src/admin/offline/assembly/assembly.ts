@@ -7,7 +7,7 @@ import { decodeConfiguration } from '../../../protocol/configuration.ts';
 import type { Entry } from '../../../protocol/log.ts';
 import type { SnapshotMeta } from '../../../raft/types.ts';
 import { parseFileName } from '../../../storage/directory/file-names.ts';
-import { readLogNotes } from '../../../storage/directory/log-notes.ts';
+import { type LogContext, readLogNotes } from '../../../storage/directory/log-notes.ts';
 import { crc } from '../../../storage/disk/crc.ts';
 import type { Disk } from '../../../storage/disk/disk.ts';
 import { reachedIndex } from '../../../storage/recovery/missing-end.ts';
@@ -24,8 +24,12 @@ export interface Remains {
 }
 
 /** Finds the usable parts of a data directory, without modifying it. */
-export async function findRemains(disk: Disk, directory: string): Promise<Remains> {
-  const notes = await readLogNotes(disk, directory);
+export async function findRemains(
+  disk: Disk,
+  directory: string,
+  context?: LogContext,
+): Promise<Remains> {
+  const notes = await readLogNotes(disk, directory, context);
   const names = await disk.list(directory);
   const bases = await findBases(disk, directory);
   const snapshots = names.map(parseFileName).map((file) => ('id' in file ? file.id.index : 0));

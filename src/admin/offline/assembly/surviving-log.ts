@@ -11,7 +11,7 @@ import {
   listRuns,
   readBatchAt,
 } from '../../../storage/log/segment-reader.ts';
-import { currentNotes } from '../../../storage/recovery/missing-end.ts';
+import { currentNotes, notedIndex } from '../../../storage/recovery/missing-end.ts';
 
 /** A log that may have gaps. */
 export interface EntrySource {
@@ -102,13 +102,13 @@ export class SurvivingLog implements EntrySource {
     const closedEnd = this.#segments[0]?.last;
     const open = await Promise.all(openSegments(names).map(({ name }) => this.#measure(name)));
     this.notes = currentNotes(this.notes, open.findLast(({ term }) => term)?.term);
-    const { appended, isLiveCopy, positions } = this.notes;
+    const { isLiveCopy, positions } = this.notes;
     const newest = positions?.segments.at(-1);
     const recorded = newest && newest.first > (closedEnd ?? 0) ? positions?.segments : undefined;
     let end = Math.max(closedEnd ?? 0, snapshotIndex);
     // Without a record, an open segment follows the closed ones, unless the notes show a gap.
     const total = open.reduce((sum, { count, hidden }) => sum + count + hidden, 0);
-    const hasGap = (closedEnd ?? end) < end || (appended?.index ?? 0) > end + total;
+    const hasGap = (closedEnd ?? end) < end || notedIndex(this.notes) > end + total;
     let follows = recorded === undefined && !hasGap;
     let isPastNewest = false;
     for (const { batches, count, hidden, isCutShort, name } of open) {
