@@ -14,7 +14,13 @@ import { pageBytes } from '../protocol/commands.ts';
 import { schemaCookieOf } from '../vfs/page-one.ts';
 import { noRows, type RowCounts, tableFilter } from './commit-summary.ts';
 import { itemsOf, resultOf, type Versions } from './page-journal.ts';
-import { type FullTextTable, fullTextOf, shapeOf, type TableShape } from './table-shape.ts';
+import {
+  type FullTextTable,
+  fullTextOf,
+  locatedByKey,
+  shapeOf,
+  type TableShape,
+} from './table-shape.ts';
 
 /** The kinds of change. The rows of a created or dropped table go with the table. */
 export const changeKinds = ['insert', 'update', 'delete', 'create', 'drop'] as const;
@@ -92,6 +98,7 @@ class Planner {
   readonly #live: readonly SchemaEntry[];
   readonly #kinds: readonly ChangeKind[];
   readonly #isNamed: (table: string) => boolean;
+  readonly #queries: SchemaQueries;
 
   constructor(
     versions: Versions,
@@ -111,6 +118,7 @@ class Planner {
     this.#live = live;
     this.#kinds = kinds;
     this.#isNamed = tableFilter(tables);
+    this.#queries = queries;
   }
 
   plan(): Omit<Reversal, 'live' | 'schemaCookie'> {
@@ -201,8 +209,11 @@ class Planner {
     const counts = noRows();
     const zeros = new Set<number>();
     let untouched: Set<string> | undefined;
+    // A row has no key if its primary key holds a NULL.
+    let hasKeys = true;
     for (const change of changes()) {
       counts[change.op]++;
+      hasKeys &&= change.rowid !== undefined;
       untouched ??= new Set(change.columns.map(foldedName));
       for (const [at, value] of change.new?.entries() ?? []) {
         if (value === 0) zeros.add(at);
@@ -211,11 +222,13 @@ class Planner {
       }
     }
     if (untouched === undefined) return [];
-    if (shape.hasHiddenRowid && table.hasRows && hidesRowid(live, shape)) {
+    if (table.hasRows && hidesRowid(live, shape)) {
       throw new Refusal(`the columns of ${table.name} hide its rowid`);
     }
     const laterColumns = later.map(({ name }) => name);
-    return [{ shape, counts, laterColumns, untouched, zeros, changes }];
+    const schema = [...this.#before, ...this.#after, ...this.#live];
+    const located = hasKeys ? locatedByKey(shape, stored, schema, this.#queries) : shape;
+    return [{ shape: located, counts, laterColumns, untouched, zeros, changes }];
   }
 
   /**
@@ -360,8 +373,8 @@ function refersTo({ sql }: SchemaEntry, name: string): boolean {
   return mentions(tokensOf(sql), [name]);
 }
 
-function hidesRowid(table: SchemaEntry, { locator }: TableShape): boolean {
-  return table.definition.columnNames.some((name) => foldedName(name) === locator[0]?.name);
+function hidesRowid(table: SchemaEntry, { hiddenRowid }: TableShape): boolean {
+  return table.definition.columnNames.some((name) => foldedName(name) === hiddenRowid);
 }
 
 /** SQLite ignores whatever `PRAGMA writable_schema` appends to a definition, but a script does not. */

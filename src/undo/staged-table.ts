@@ -28,7 +28,8 @@ const statementBytes = 128 * 1024;
  *   id       numbers the changes of all tables
  *   op       what the commit did: insert, update or delete
  *   mask     a character per column: 1 if the commit changed it, k if it is part of the key, or 0
- *   k0…      the rowid, or the primary key of a WITHOUT ROWID table
+ *   r        the hidden rowid, if there is one
+ *   k0…      the values that locate the row: its rowid or its primary key
  *   o0…      the values before the commit
  *   n0…      the values after it
  *
@@ -79,7 +80,12 @@ export class StagedTable {
     const { columns, locator } = this.reversal.shape;
     const numbered = (prefix: string, items: readonly unknown[]): string[] =>
       items.map((_, at) => `${prefix}${at}`);
-    const names = [...numbered('k', locator), ...numbered('o', columns), ...numbered('n', columns)];
+    const names = [
+      'r',
+      ...numbered('k', locator),
+      ...numbered('o', columns),
+      ...numbered('n', columns),
+    ];
     await write(
       `CREATE TABLE ${this.#changes} (id INTEGER PRIMARY KEY, op, mask, ${names.join(', ')})`,
     );
@@ -114,7 +120,7 @@ export class StagedTable {
 
   /** Finds the rows that have changed since the commit, and works out the rows to insert. */
   compare(schemaCookie: number, hasMath: boolean): string[] {
-    const { columns, isKeyless, locator } = this.reversal.shape;
+    const { columns, hiddenRowid, isKeyless, locator } = this.reversal.shape;
     const { zeros } = this.reversal;
     // VACUUM may have given the rowid to another row, which only the other columns can reveal.
     const mayBeRenumbered = `(SELECT schema_version FROM pragma_schema_version) <> ${schemaCookie}`;
@@ -128,6 +134,8 @@ export class StagedTable {
       ({ name }, at) =>
         `iif(substr(s.mask, ${at + 1}, 1) = '1', s.o${at}, t.${quotedName(name)}) AS o${at}`,
     );
+    // An updated row keeps the rowid that it has now.
+    const rowid = hiddenRowid === undefined ? 'NULL' : `coalesce(t.${hiddenRowid}, s.r)`;
     const joined = `${this.#changes} s LEFT JOIN ${this.#main} t`;
     return [
       finding(
@@ -138,30 +146,27 @@ export class StagedTable {
       ),
       ...this.#findOtherHalves(),
       `CREATE TABLE ${this.#ready} AS
-  SELECT s.id, s.op, s.mask, ${locator.map((_, at) => `s.k${at}`).join(', ')},\n    ${restored.join(',\n    ')}
+  SELECT s.id, s.op, s.mask, ${rowid} AS r, ${locator.map((_, at) => `s.k${at}`).join(', ')},\n    ${restored.join(',\n    ')}
   FROM ${joined} ON s.op = 'update' AND ${this.#isSameRow} WHERE ${isUndisputed}`,
     ];
   }
 
-  /** A row whose key changed is a delete and an insert in the same place. Neither may go alone. */
+  /** A row that was replaced is a delete and an insert in the same place. Neither may go alone. */
   #findOtherHalves(): string[] {
     const { counts, shape } = this.reversal;
     if (counts.insert === 0 || counts.delete === 0) return [];
     const disputed = `SELECT ${shape.locator.map((_, at) => `d.k${at}`).join(', ')} FROM ${findings} f CROSS JOIN ${this.#changes} d ON d.id = f.id`;
     const source = `${this.#changes} s WHERE (${this.#keys.join(', ')}) IN (${disputed}) AND ${isUndisputed}`;
-    return [finding("'its change of key cannot be reversed'", phase.beforeWrite, source)];
+    return [
+      finding("'it is part of a replacement that cannot be reversed'", phase.beforeWrite, source),
+    ];
   }
 
   /** Removes the rows that the commit wrote, and inserts the ones that it replaced. */
   write(): string[] {
-    const { columns, hasHiddenRowid, locator } = this.reversal.shape;
+    const { columns, locator } = this.reversal.shape;
     const [main, ready] = [this.#main, this.#ready];
     const located = locator.map(({ name }) => quotedName(name));
-    const targets = [
-      ...(hasHiddenRowid ? located : []),
-      ...columns.map(({ name }) => quotedName(name)),
-    ];
-    const values = [...(hasHiddenRowid ? ['s.k0'] : []), ...columns.map((_, at) => `s.o${at}`)];
     const isTaken = `EXISTS (SELECT 1 FROM ${main} t WHERE ${this.#isSameRow})`;
     const isRestored = columns.map(({ name }, at) => this.#isSame(`s.o${at}`, name, false));
     return [
@@ -171,15 +176,33 @@ export class StagedTable {
         `iif(s.op = 'delete', ${phase.beforeWrite}, ${phase.constraint})`,
         `${ready} s WHERE ${isTaken}`,
       ),
-      // OR IGNORE overrides the table's ON CONFLICT clauses. The next statement finds what it skips.
-      `INSERT OR IGNORE INTO ${main} (${targets.join(', ')})
-  SELECT ${values.join(', ')} FROM ${ready} s WHERE s.op <> 'insert' AND ${isUndisputed}`,
+      ...this.#inserts(isTaken),
       finding(
         "'a UNIQUE or CHECK constraint would fail'",
         phase.constraint,
         `${ready} s WHERE s.op <> 'insert' AND ${isUndisputed} AND NOT EXISTS (
     SELECT 1 FROM ${main} t WHERE ${this.#isSameRow} AND 0 NOT IN (\n      ${isRestored.join(',\n      ')}))`,
       ),
+    ];
+  }
+
+  /** OR IGNORE overrides the table's ON CONFLICT clauses. The caller must find what it skips. */
+  #inserts(isTaken: string): string[] {
+    const { columns, hiddenRowid, isLocatedByKey } = this.reversal.shape;
+    const insert = (condition: string, rowid: string | undefined): string => {
+      const pairs = columns.map(({ name }, at) => [quotedName(name), `s.o${at}`]);
+      if (rowid !== undefined) pairs.unshift([rowid, 's.r']);
+      return `INSERT OR IGNORE INTO ${this.#main} (${pairs.map(([name]) => name).join(', ')})
+  SELECT ${pairs.map(([, value]) => value).join(', ')} FROM ${this.#ready} s WHERE ${condition} AND ${isUndisputed}`;
+    };
+    if (hiddenRowid === undefined || !isLocatedByKey) {
+      return [insert("s.op <> 'insert'", hiddenRowid)];
+    }
+    // The live rows get their rowids back first. New ones come last, so that they take nobody's.
+    return [
+      insert("s.op = 'update'", hiddenRowid),
+      insert("s.op = 'delete'", hiddenRowid),
+      insert(`s.op = 'delete' AND NOT ${isTaken}`, undefined),
     ];
   }
 
@@ -248,11 +271,11 @@ export class StagedTable {
 
   /** The query that describes this table's conflicts, one per row. */
   get conflicts(): string {
-    const { columns, locator, name } = this.reversal.shape;
+    const { columns, hiddenRowid, isLocatedByKey, name } = this.reversal.shape;
     const declared = columns.flatMap((column, at) =>
       column.isKey ? [[column.name, `iif(s.op = 'delete', s.o${at}, s.n${at})`]] : [],
     );
-    const hidden = this.reversal.shape.hasHiddenRowid ? [[locator[0]?.name, 's.k0']] : [];
+    const hidden = hiddenRowid === undefined || isLocatedByKey ? [] : [[hiddenRowid, 's.r']];
     const key = [...declared, ...hidden]
       .map(([column, value]) => `${quotedText(`${column} = `)} || quote(${value})`)
       .join(" || ', ' || ");
@@ -260,16 +283,18 @@ export class StagedTable {
   FROM ${findings} f CROSS JOIN ${this.#changes} s ON s.id = f.id ORDER BY f.id`;
   }
 
-  /** Returns the mask, the locator and the old and new values. Those that are not needed are NULL. */
+  /** Returns the staged values from `mask` on. Those that are not needed are NULL. */
   #valuesOf(change: RowChange): SqlValue[] {
-    const { columns, hasRowids, isKeyless } = this.reversal.shape;
+    const { columns, hiddenRowid, isKeyless, isLocatedByKey } = this.reversal.shape;
+    const rowid = change.rowid ?? change.key[0] ?? null;
     const mask = columns.map(({ at, isKey }) => {
       if (change.op !== 'update' || !isSameValue(change.old?.[at], change.new?.[at])) return '1';
       return isKey ? 'k' : '0';
     });
     return [
       mask.join(''),
-      ...(hasRowids ? [change.rowid ?? change.key[0] ?? null] : change.key),
+      hiddenRowid === undefined ? null : rowid,
+      ...(isLocatedByKey ? change.key : [rowid]),
       ...columns.map(({ at }, i) => (mask[i] === '1' ? (change.old?.[at] ?? null) : null)),
       ...columns.map(({ at }, i) =>
         mask[i] !== '0' || isKeyless ? (change.new?.[at] ?? null) : null,

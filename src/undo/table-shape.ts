@@ -1,22 +1,23 @@
 import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from '../base/sql-tokens.ts';
-import { TableText } from '../base/table-text.ts';
+import { mentions, TableText } from '../base/table-text.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
+import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 
 /** What SQL needs to know to address and to write the rows of a table. */
 export interface TableShape {
   readonly name: string;
   /** The columns that an INSERT can set, each with its position in a `RowChange`. */
   readonly columns: readonly { readonly name: string; readonly at: number; isKey: boolean }[];
-  /** The columns that locate a row: the rowid, or the primary key of a WITHOUT ROWID table. */
+  /** The columns that locate a row: its primary key if `isLocatedByKey`, and otherwise its rowid. */
   readonly locator: readonly { readonly name: string; readonly collation?: string | undefined }[];
-  readonly hasRowids: boolean;
-  /** Whether the rowid is not among `columns`. */
-  readonly hasHiddenRowid: boolean;
+  readonly isLocatedByKey: boolean;
+  /** The name of the rowid, if the table has one that is not among `columns`. */
+  readonly hiddenRowid: string | undefined;
   /** Whether the table declares no key, so that VACUUM may renumber its rows. */
   readonly isKeyless: boolean;
 }
 
-/** Returns the shape of an ordinary table. */
+/** Returns the shape of an ordinary table, whose rows are located as in its b-tree. */
 export function shapeOf({ definition, name, sql }: SchemaEntry): TableShape {
   const { columns, key, order, rowidColumn, rowidNames } = definition;
   const generated = new TableText(sql).columns
@@ -34,10 +35,38 @@ export function shapeOf({ definition, name, sql }: SchemaEntry): TableShape {
             name: columns[at]?.name ?? '',
             collation: order[columns[at]?.field ?? 0]?.collation,
           })),
-    hasRowids: order === undefined,
-    hasHiddenRowid: order === undefined && rowidColumn === undefined,
+    isLocatedByKey: order !== undefined,
+    hiddenRowid: order === undefined && rowidColumn === undefined ? rowidNames[0] : undefined,
     isKeyless: key.length === 0,
   };
+}
+
+/**
+ * Locates rows by their declared primary key instead of their hidden rowid, so that a restored row
+ * can take a new rowid if its own is in use. Returns `shape` itself if the rowid may matter to the
+ * schema: a virtual table names the table, or a view or trigger names both it and a rowid.
+ */
+export function locatedByKey(
+  shape: TableShape,
+  { definition: { keyNames }, name, sql }: SchemaEntry,
+  schema: readonly SchemaEntry[],
+  queries: SchemaQueries,
+): TableShape {
+  if (shape.hiddenRowid === undefined || shape.isKeyless) return shape;
+  const usesRowid = (entry: SchemaEntry): boolean => {
+    if (entry.hasRows) return false;
+    const tokens = tokensOf(entry.sql);
+    return (
+      mentions(tokens, [name]) && (entry.isVirtual || mentions(tokens, ['rowid', '_rowid_', 'oid']))
+    );
+  };
+  if (schema.some(usesRowid)) return shape;
+  // The key's collations can differ from those of its columns, and are the same without rowids.
+  const separator = new TableText(sql).isStrict ? ',' : '';
+  const fields = queries.storedKeyOf(name, `${sql}\n${separator} WITHOUT ROWID`);
+  if (fields?.length !== keyNames.length) return shape;
+  const locator = keyNames.map((key, at) => ({ name: key, collation: fields[at]?.collation }));
+  return { ...shape, locator, isLocatedByKey: true };
 }
 
 /** The declaration of an FTS5 table. */
@@ -65,8 +94,8 @@ export function fullTextOf({ isVirtual, name, sql }: SchemaEntry): FullTextTable
       name,
       columns: names.map((column, at) => ({ name: column, at: at + 1, isKey: false })),
       locator: [{ name: 'rowid' }],
-      hasRowids: true,
-      hasHiddenRowid: true,
+      isLocatedByKey: false,
+      hiddenRowid: 'rowid',
       isKeyless: false,
     },
     content: option('content'),

@@ -28,7 +28,10 @@ const others = [
 const actions = ['CASCADE', 'CASCADE', 'SET NULL', 'NO ACTION', 'RESTRICT'];
 const words = ['red', 'green', 'blue', 'fox', 'owl', 'elk'];
 
-/** Generates the history with this seed. Its statements name all ids, except those of `audit`. */
+/**
+ * Generates the history with this seed. Its statements name all ids, except those of `audit` and
+ * the hidden rowids of `users` and `tags`, to which nothing refers.
+ */
 export function historyOf(seed: number): History {
   const { int } = seededRandom(seed);
   const pick = (items) => items[int(0, items.length - 1)];
@@ -55,6 +58,11 @@ export function historyOf(seed: number): History {
     },
     pairs: { key: ['k', 'n'], columns: { parent: reference, a: typed } },
     named: { key: ['rowid'], columns: { name: () => `'n${int(1, 60)}'`, a: value } },
+    users: { key: ['id'], columns: { code: () => int(1, 60), a: value } },
+    tags: {
+      key: ['k', 'n'],
+      columns: { owner: () => `(SELECT max(id) FROM users WHERE id <= ${id()})`, a: value },
+    },
     loose: { key: ['rowid'], columns: { a: value, b: typed } },
     docs: { key: ['id'], columns: { body: text, a: value } },
     notes: { key: ['rowid'], columns: { body: text, a: () => pick(['1', '1.5', 'NULL', "'x'"]) } },
@@ -76,6 +84,10 @@ export function historyOf(seed: number): History {
       PRIMARY KEY (k ${pick(['', 'COLLATE NOCASE'])}, n ${pick(['', 'DESC'])}),
       FOREIGN KEY (parent) ${refers('parent (id)')}) WITHOUT ROWID;
     CREATE TABLE named (name TEXT PRIMARY KEY, a ANY) STRICT;
+    CREATE VIEW numbered AS SELECT rowid, name FROM named;
+    CREATE TABLE users (id TEXT NOT NULL PRIMARY KEY, code INT UNIQUE, a ANY) ${pick(['', 'STRICT'])};
+    CREATE TABLE tags (n INT, k TEXT ${pick(['', 'COLLATE NOCASE'])}, owner TEXT ${refers('users')}, a,
+      PRIMARY KEY (k ${pick(['', 'COLLATE NOCASE', 'COLLATE BINARY'])}, n));
     CREATE TABLE loose (a);
     INSERT INTO loose VALUES (1), (2), (2);
     ALTER TABLE loose ADD COLUMN b ${type()} DEFAULT 7;
@@ -116,7 +128,7 @@ export function historyOf(seed: number): History {
   };
   // Most steps use the same few tables, so that they often depend on each other.
   const names = Object.keys(tables);
-  const hot = [pick(names), pick(['parent', 'child', pick(names)])];
+  const hot = [pick(names), pick(['parent', 'child', 'users', pick(names)])];
   const steps = (count, among) =>
     Array.from({ length: count }, () => {
       const statements = Array.from({ length: int(1, 3) }, () => statement(pick(among)));
@@ -129,10 +141,21 @@ export function historyOf(seed: number): History {
     'BEGIN; DROP INDEX by_parent; DROP TRIGGER child_deleted; DELETE FROM child; COMMIT',
   ]);
   const vacuum = () => (int(0, 11) === 0 ? ['VACUUM'] : []);
+  // A later insert with a new key takes the hidden rowid of a deleted row.
+  const refills = int(0, 3) === 0;
+  const deletes = `DELETE FROM ${pick(['users', 'tags'])} WHERE ${pick(['1', 'a NOT NULL', "typeof(a) <> 'text'"])}`;
+  const refill = `BEGIN; INSERT INTO users VALUES ('new', NULL, 1), ('newer', NULL, 2);
+    INSERT INTO tags VALUES (1, 'new', 'new', 1); COMMIT`;
+  const ordinary = () => (int(0, 7) === 0 ? [drop] : steps(pick([1, 1, 1, 2]), hot));
   return {
     seed,
     earlier: [`BEGIN; ${schema}; ${rows.join('; ')}; COMMIT`, ...steps(1, names), ...vacuum()],
-    mistake: int(0, 7) === 0 ? [drop] : steps(pick([1, 1, 1, 2]), hot),
-    later: [...steps(int(1, 2), names), ...vacuum(), ...steps(int(0, 2), hot)],
+    mistake: refills ? [...steps(int(0, 1), ['users', 'tags']), deletes] : ordinary(),
+    later: [
+      ...(refills ? [refill] : []),
+      ...steps(int(1, 2), names),
+      ...vacuum(),
+      ...steps(int(0, 2), hot),
+    ],
   };
 }

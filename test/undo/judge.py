@@ -4,8 +4,15 @@ A case has the steps of a history (see histories.ts). If a server has run it, it
 `dqlited history` reported, whether the undo succeeded, and the dumps after the undo and after the next
 command. Otherwise this program asks for the scripts, and runs them itself.
 
-The later steps are independent of the mistake if they have the same effects without it. The undo must
-then give the history without the mistake. In any case it must agree with `merged`, a model on rows.
+The verdict follows from native SQLite alone, and the commands must match it:
+
+  independent  The later steps have the same effects without the mistake. The undo must give the
+               history without it.
+  refused      A later step wrote to what the mistake had changed, or a constraint would fail. The undo
+               must change nothing.
+  merged       The later steps would have had other effects, but left no such trace. For example, a WHERE
+               clause missed a deleted row. The archive holds no statements, so no undo can know this.
+               It must keep the effects that they did have, which `merged` works out.
 """
 
 import json
@@ -14,8 +21,15 @@ import sqlite3
 import struct
 import sys
 
-KEYS = {"pairs": "k, n"}
-TABLES = ["audit", "parent", "child", "tree", "pairs", "named", "loose", "docs", "notes"]
+KEYS = {"pairs": "k, n", "users": "id", "tags": "k, n"}
+CONSTRAINED = ["parent", "child", "tree", "pairs", "named", "users", "tags"]
+TABLES = ["audit", *CONSTRAINED, "loose", "docs", "notes"]
+# The tables whose hidden rowids are no part of their rows' identity.
+RENUMBERED = ["users", "tags"]
+
+
+class State(dict):
+    """Maps each table to its rows by key, and "schema" to its objects. `rowids` is not compared."""
 
 
 class Text(bytes):
@@ -37,14 +51,16 @@ def columns_of(db, table):
 
 
 def state(db):
-    """Maps each table to its rows by key, and "schema" to its objects."""
-    found = {"schema": {name: (sql,) for name, sql in db.execute("SELECT name, sql FROM sqlite_schema WHERE sql NOT NULL")}}
+    found = State(schema={name: (sql,) for name, sql in db.execute("SELECT name, sql FROM sqlite_schema WHERE sql NOT NULL")})
+    found.rowids = {}
     for table in TABLES:
         key = KEYS.get(table, "rowid")
         width = key.count(",") + 1
         columns = columns_of(db, table)
         rows = db.execute(f"SELECT {key}, {', '.join(columns)} FROM {table}") if columns else []
         found[table] = {row[:width]: tuple(map(exact, row[width:])) for row in rows}
+        if columns and table in RENUMBERED:
+            found.rowids |= {(table, row[1:]): row[0] for row in db.execute(f"SELECT rowid, {key} FROM {table}")}
     return found
 
 
@@ -90,11 +106,11 @@ def run(db, steps, before):
     return effects, before
 
 
-def merged(before, after, live, is_vacuumed):
+def merged(changes, before, after, live, is_vacuumed):
     """Returns `live` with the changes reversed, and whether any of them conflicts."""
     result = {table: dict(rows) for table, rows in live.items()}
     has_conflict = False
-    for (table, key), change in effect(before, after).items():
+    for (table, key), change in changes.items():
         old, new, now = (found[table].get(key) for found in (before, after, live))
         if old and new and now and change[-1] != "replaced":
             is_whole = table == "loose" and is_vacuumed
@@ -118,7 +134,7 @@ def is_valid(found):
             if sql.startswith(prefix.encode()) and not name.startswith(b"sqlite_"):
                 db.execute(sql.decode())
     try:
-        for table in ["parent", "child", "tree", "pairs", "named"]:
+        for table in CONSTRAINED:
             for row in found[table].values():
                 values = [struct.unpack(">d", value)[0] if kind is float else value for kind, value in row]
                 places = ["CAST(? AS TEXT)" if kind is Text else "?" for kind, _ in row]
@@ -138,6 +154,17 @@ def checked(db):
 
 def same(found, wanted, what):
     assert found == wanted, f"{what}: {str(effect(wanted, found))[:1500]}"
+
+
+def renumbered(changes, before, live, undone):
+    """Checks that only restored rows have a new rowid, and only if theirs is in use. Returns whether any has."""
+    restored = {row for row, change in changes.items() if isinstance(change, tuple)}
+    kept = {row: rowid for row, rowid in live.rowids.items() if row not in restored}
+    assert kept.items() <= undone.rowids.items(), "a live row lost its rowid"
+    taken = {(table, rowid) for (table, _), rowid in kept.items()}
+    moved = [row for row in restored & before.rowids.keys() if undone.rowids[row] != before.rowids[row]]
+    assert all((row[0], before.rowids[row]) in taken for row in moved), "a free rowid was not restored"
+    return bool(moved)
 
 
 def ask(question):
@@ -181,13 +208,16 @@ def verdict(case):
     _, after = run(db, case["mistake"], before)
     images.append(db.serialize())
     changes = effect(before, after)
+    for table, key in before.rowids.keys() & after.rowids.keys():
+        if before.rowids[table, key] != after.rowids[table, key]:
+            changes[table, key] = (before[table][key], after[table][key], "replaced")
     if not changes:
         assert not case.get("isUndone"), "there was nothing to undo"
-        return "empty"
+        return ["empty"]
     is_vacuumed = "VACUUM" in case["later"]
     (effects, live), (other_effects, without) = run(db, case["later"], after), run(other, case["later"], before)
     is_independent = effects == other_effects
-    # A change of key replaces the row, so a later write to any of its columns depends on it.
+    # A new key or a new rowid replaces the row, so a later write to any of its columns depends on it.
     replaced = [row for row, change in changes.items() if change[-1] == "replaced"]
     is_independent &= all(live[table].get(key) == after[table][key] for table, key in replaced)
     # VACUUM renumbers the rows of a table that has no key.
@@ -200,7 +230,7 @@ def verdict(case):
             for op in ["inserted", "deleted"] if change[-1] == "replaced" else ops if table != "schema" else []:
                 counts.setdefault(table, {"inserted": 0, "updated": 0, "deleted": 0})[op] += 1
         assert counts == {table: one for table, one in listed.items() if any(one.values())}, f"history: {counts}"
-    wanted, has_conflict = merged(before, after, live, is_vacuumed)
+    wanted, has_conflict = merged(changes, before, after, live, is_vacuumed)
     if has_conflict or not is_valid(wanted):
         assert not is_independent, "the model refuses an independent commit"
         assert not is_undone, "the undo was not refused"
@@ -210,19 +240,21 @@ def verdict(case):
             old, new, now, got = (found[table].get(key) for found in (before, after, live, second))
             is_intact = now == new or (old and new and now and all(b == c for a, b, c in zip(old, new, now) if a != b))
             assert (table, key) in changes and is_intact and got == wanted[table].get(key), f"--skip-conflicts overwrote {table} {key}"
-        return "refused"
+        return ["refused"]
     assert is_undone, "the undo was refused"
     same(first, wanted, "after the undo")
     same(second, live, "after undoing the undo")
+    assert second.rowids == live.rowids, "undoing the undo changed rowids"
+    notes = ["renumbered"] if renumbered(changes, before, live, first) else []
     if not is_independent:
-        return "merged"
+        return ["merged", *notes]
     same(without_ids(first), without_ids(without), "against the history without the commit")
-    return "independent"
+    return ["independent", *notes]
 
 
 while line := sys.stdin.readline():
     try:
         result = verdict(json.loads(line))
     except (AssertionError, sqlite3.Error) as error:
-        result = f"wrong: {error}"
+        result = [f"wrong: {error}"]
     print(json.dumps(result), flush=True)

@@ -21,7 +21,7 @@ export async function judgeFor(t: Test, answer = undefined) {
     child.stdin.write(`${JSON.stringify(message)}\n`);
     return JSON.parse((await lines.next()).value);
   };
-  const totals = { independent: 0, merged: 0, refused: 0, empty: 0 };
+  const totals = { independent: 0, merged: 0, refused: 0, empty: 0, renumbered: 0 };
   const wrong = [];
   return {
     totals,
@@ -30,9 +30,10 @@ export async function judgeFor(t: Test, answer = undefined) {
     wants: (count) =>
       wrong.length < maxWrong && totals.independent + totals.merged + totals.refused < count,
     judge: async (outcome) => {
-      let verdict = await exchange(outcome);
-      while (typeof verdict !== 'string')
-        verdict = await exchange(await answer(directory, verdict));
+      let reply = await exchange(outcome);
+      while (!Array.isArray(reply)) reply = await exchange(await answer(directory, reply));
+      const [verdict, ...notes] = reply;
+      for (const note of notes) totals[note]++;
       const { err, hasSecondFailed, later, mistake, seed } = outcome;
       if (verdict === 'empty' || (verdict in totals && !hasSecondFailed)) totals[verdict]++;
       else wrong.push({ seed, verdict, err, mistake, later });

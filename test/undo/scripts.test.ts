@@ -86,6 +86,6 @@ t.test(
       if (seed % 100 === 0) t.comment(`seed ${seed}: ${JSON.stringify(judge.totals)}`);
     }
     t.strictSame(judge.wrong, []);
-    t.ok(judge.totals.independent > 0 && judge.totals.refused > 0, JSON.stringify(judge.totals));
+    t.ok(judge.totals.renumbered > 0 && judge.totals.refused > 0, JSON.stringify(judge.totals));
   },
 );
