@@ -58,7 +58,10 @@ export function createGateway(
         return;
       }
       const at = new Date().toISOString();
-      const advice = `if this was a mistake, find the change with \`dqlited history ${database}\` and revert it with \`dqlited undo ${database} ID\``;
+      const advice =
+        config.backupTo === undefined
+          ? 'to be able to reverse such a change with `dqlited history` and `dqlited undo`, start every server with --backup-to DIR|URL'
+          : `if this was a mistake, find the change with \`dqlited history ${database}\` and revert it with \`dqlited undo ${database} ID\``;
       logger.warn(
         { database, table, children, at, advice },
         'DROP TABLE deleted or changed rows of other tables',

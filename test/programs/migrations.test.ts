@@ -188,6 +188,6 @@ t.test('the console lists a drop that has cascaded', async (t) => {
   t.match(JSON.parse(entry.fields), { at: /^\d{4}-.*Z$/ });
   t.equal(
     sentenceOf(entry, []),
-    'Dropping the table users of the database logged deleted 2 rows of posts and changed 1 row of likes. If this was a mistake, find the change with `dqlited history logged` and revert it with `dqlited undo logged ID`.',
+    'Dropping the table users of the database logged deleted 2 rows of posts and changed 1 row of likes. To be able to reverse such a change with `dqlited history` and `dqlited undo`, start every server with --backup-to DIR|URL.',
   );
 });
