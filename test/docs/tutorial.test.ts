@@ -38,9 +38,8 @@ function openShell(t: Test, network: string, home: string) {
     output += text;
   });
   child.stdin.write('exec 2>&1\n');
-  // The page restores to a time that it gets from `date`, which must agree with the servers' clock.
+  // `dqlited history` waits for the archive by the wall clock, which must keep pace with the timers.
   child.stdin.write(`export NODE_OPTIONS='--require "${steadyPreload}"'\n`);
-  child.stdin.write(`date() { command date -d "@$(node -p 'Date.now() / 1000')" "$@"; }\n`);
   return {
     /** Returns the shell's output since the last code block was started. */
     output: () => output.replace(done, ''),
@@ -71,6 +70,7 @@ function comparable(output: string): string {
         .replace(/^\d+ (\S+ voter(?: \(leader\))? \w+) .*/, '$1')
         .replace(/\b\d{10,}\b/, 'ID')
         .replace(/[\d-]*T?\d\d:\d\d:\d\d[.\dZ]*/, 'TIME')
+        .replace(/^\d+(?= TIME)|(?<=commit |undid )\d+/, 'ID')
         .replace(/^\d+\.\d+\.\d+$/, 'VERSION')
         .replace(/:900[23]/, ':900X'),
     );
@@ -87,6 +87,11 @@ t.test('the tutorial works as printed', { skip: namespacesMissing() ?? false }, 
   const second = openShell(t, network, home);
   // `dqlited watch` begins each redraw by switching off line wrapping.
   const lastFrame = () => second.output().split('\x1b[?7l').at(-1) ?? '';
+  const run = async (code: string) => {
+    first.start(code);
+    await first.finished();
+    return first.output();
+  };
 
   for (const { language, code, section } of codeBlocksOf('docs/tutorial.md')) {
     if (language === 'text') {
@@ -99,18 +104,15 @@ t.test('the tutorial works as printed', { skip: namespacesMissing() ?? false }, 
     } else if (code.includes('dqlited watch')) {
       // `script` provides a terminal, without which the command would print JSON.
       second.start(`script -qfc '${code.trim()}' /dev/null`);
+    } else if (code.includes('dqlited history')) {
+      // Unlike a reader, the test can get here before a busy machine has archived the DELETE.
+      await until(
+        async () => / deleted$/m.test(await run(code)),
+        () => 'the archive has the DELETE',
+      );
     } else {
-      if (code.includes('$(date ')) {
-        // The page records the time in whole seconds. Unlike a reader, the test could get here
-        // within the same second as the writes that must come before that time.
-        const nextSecondMs = (Math.floor(Date.now() / 1000) + 1) * 1000;
-        await until(
-          () => Date.now() >= nextSecondMs,
-          () => 'the next second begins',
-        );
-      }
-      first.start(code);
-      await first.finished();
+      const [commitId] = first.output().match(/^\d+/m) ?? [];
+      await run(code.replace(/(?<=undo app )\d+/, commitId));
     }
   }
 });
