@@ -1,6 +1,5 @@
 // Plan: nightly 400s
 
-import t from 'tap';
 import { numberSetting } from '../support/settings.ts';
 import { historyOf } from './histories.ts';
 import { judgeFor } from './judge.ts';
@@ -10,11 +9,10 @@ const count = numberSetting('UNDO_HISTORIES', { short: 8, full: 8, nightly: 200 
 const firstSeed = numberSetting('UNDO_SEED', 1);
 /** Each command replays the log since the last snapshot, which follows this many histories. */
 const batchSize = 8;
-const perServer = 96;
+const perServer = 200;
 
 // Concurrent commands each listen for the end of the process.
 process.setMaxListeners(4 * batchSize);
-t.setTimeout(4 * 3_600_000);
 
 const mark = (id) => `INSERT INTO marks VALUES (${id})`;
 const nameOf = ({ seed }) => `seed${seed}`;
@@ -45,9 +43,10 @@ async function continued(site, outcome, period) {
 
 async function outcomesOf(site, histories) {
   const all = (items, work) => Promise.all(items.map(work));
+  await all(histories, (history) => site.steps(nameOf(history), history.earlier));
   const first = await site.period(() =>
-    all(histories, ({ earlier, later, mistake, ...history }) =>
-      site.steps(nameOf(history), [...earlier, mark(1), ...mistake, mark(2), ...later]),
+    all(histories, ({ later, mistake, ...history }) =>
+      site.steps(nameOf(history), [mark(1), ...mistake, mark(2), ...later]),
     ),
   );
   let outcomes = [];
@@ -59,18 +58,45 @@ async function outcomesOf(site, histories) {
   return outcomes;
 }
 
-t.test('the commands give what native SQLite gives without the commit, or refuse', async (t) => {
-  const judge = await judgeFor(t);
-  for (let seed = firstSeed; judge.wants(count); ) {
-    await t.test(`from seed ${seed}`, async (t) => {
-      const site = await siteFor(t);
-      for (const end = seed + perServer; seed < end && judge.wants(count); seed += batchSize) {
-        const histories = Array.from({ length: batchSize }, (_, at) => historyOf(seed + at));
-        for (const outcome of await outcomesOf(site, histories)) await judge.judge(outcome);
-      }
-      t.pass(JSON.stringify(judge.totals));
-    });
-    if (!t.passing()) return;
+async function judgeAll(judge, outcomes) {
+  for (const outcome of outcomes) await judge.judge(outcome);
+  process.stdout.write(`# up to seed ${outcomes.at(-1).seed}: ${JSON.stringify(judge.totals)}\n`);
+}
+
+/** Runs `work` with a stand-in for the test that owns its servers and directories. */
+async function withTeardown(work) {
+  const steps = [];
+  try {
+    return await work({ teardown: (step) => steps.unshift(step) });
+  } finally {
+    for (const step of steps) await step();
   }
-  t.strictSame(judge.wrong, []);
+}
+
+async function runOnOneServer(owner, judge, from) {
+  const site = await siteFor(owner, ['--sql-threads', '0']);
+  let judging = Promise.resolve();
+  for (let seed = from; seed < from + perServer && judge.wants(count); seed += batchSize) {
+    const histories = Array.from({ length: batchSize }, (_, at) => historyOf(seed + at));
+    // The judge works on one batch while the server runs the next.
+    const [outcomes] = await Promise.all([outcomesOf(site, histories), judging]);
+    judging = judgeAll(judge, outcomes);
+  }
+  await judging;
+}
+
+const { totals, wrong } = await withTeardown(async (owner) => {
+  const judge = await judgeFor(owner);
+  for (let seed = firstSeed; judge.wants(count); seed += perServer) {
+    await withTeardown((owner) => runOnOneServer(owner, judge, seed));
+  }
+  return judge;
+});
+
+// Imported last, because its async hooks would slow down the commands, which run in this process.
+const { default: t } = await import('tap');
+
+t.test('the commands give what native SQLite gives without the commit, or refuse', async (t) => {
+  t.strictSame(wrong, []);
+  t.ok(totals.independent > 0, JSON.stringify(totals));
 });

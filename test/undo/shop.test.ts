@@ -153,6 +153,8 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
     sqlite(result, `ATTACH '${original}' AS old`, lost, 'PRAGMA main.integrity_check'),
     '0\nok\n',
   );
+  const customers = 'SELECT * FROM old.customers EXCEPT SELECT * FROM main.customers';
+  t.equal(sqlite(result, `ATTACH '${original}' AS old`, customers), '');
   const linesOf = (query) => sqlite(result, query).trim().split('\n');
   const refs = new Set(linesOf("SELECT ref FROM orders WHERE note = 'new'"));
   const totals = new Map(

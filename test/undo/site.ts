@@ -1,8 +1,12 @@
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
+import { Databases } from '../../src/admin/databases.ts';
+import { LeaderAccess } from '../../src/admin/leader-access.ts';
 import { findArchives } from '../../src/archive/find-archive.ts';
 import { SqlRunner } from '../../src/cli/sql-runner.ts';
 import { askControl } from '../../src/observe/control.ts';
+import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
@@ -83,7 +87,8 @@ export async function siteFor(t: Test, flags: readonly string[] = []) {
     undo: (database, id, ...more) => dqlited(['undo', database, id, ...from, ...servers, ...more]),
     dump: async (database) => {
       const file = join(directory, `${++dumpCount}.db`);
-      await succeeding(['dump', '--from', daemon.address, database, file]);
+      const leader = new LeaderAccess([daemon.address], connectTo, undefined);
+      await writeFile(file, new Databases(leader).file(database));
       return file;
     },
   };
