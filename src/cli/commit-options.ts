@@ -1,4 +1,4 @@
-import { Argument, InvalidArgumentError, Option } from 'commander';
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import type { ArchivedCommits } from '../undo/archived-commits.ts';
 import { parseRange } from '../undo/commit-id.ts';
@@ -22,23 +22,31 @@ export interface CommitReader {
 
 /** Loaded on demand, because most commits can be read without SQLite. */
 let engine: SchemaQueries | undefined;
+/** SQLite's answers by table definition. Every version of the schema raises the same questions. */
+const storedKeys = new Map<string, ReturnType<SchemaQueries['storedKeyOf']>>();
 
-/** Creates the argument that names a commit or a range. */
-export function rangeArgument(name: string, description: string): Argument {
-  return new Argument(name, description).argParser((text) => {
-    const range = parseRange(text);
-    if (range !== undefined) return range;
+/**
+ * Adds the arguments that name a database and a commit or a range, and the `--table` option.
+ * @param docs the name and description of the commit's argument, and the description of `--table`
+ */
+export function withCommitArguments(
+  command: Command,
+  docs: Record<'idName' | 'id' | 'table', string>,
+): Command {
+  const range = new Argument(docs.idName, docs.id).argParser((text) => {
+    const parsed = parseRange(text);
+    if (parsed !== undefined) return parsed;
     throw new InvalidArgumentError(
       'It must be an id from `dqlited history`, or FIRST..LAST with two ids of the same timeline.',
     );
   });
-}
-
-/** Creates the `--table` option, which can be repeated. */
-export function tableOption(description: string): Option {
-  return new Option('--table <NAME>', `${description}; can be repeated`).argParser(
+  const table = new Option('--table <NAME>', `${docs.table}; can be repeated`).argParser(
     (name, earlier: readonly string[] | undefined) => [...(earlier ?? []), name],
   );
+  return command
+    .argument('<database>', 'the name of the database')
+    .addArgument(range)
+    .addOption(table);
 }
 
 /** Opens the archive, and shows the progress of reading it while `use` runs. */
@@ -52,7 +60,10 @@ export async function withCommits(
   const { loadEngine } = await import('../runtime/sql-threads/engine-loader.ts');
   const loaded = (): SchemaQueries => (engine ??= loadEngine('sqlite-wasm')());
   const queries: SchemaQueries = {
-    storedKeyOf: (table, sql) => loaded().storedKeyOf(table, sql),
+    storedKeyOf: (table, sql) => {
+      if (!storedKeys.has(sql)) storedKeys.set(sql, loaded().storedKeyOf(table, sql));
+      return storedKeys.get(sql);
+    },
     defaultsOf: (columns) => loaded().defaultsOf(columns),
   };
   const progress = new ProgressBar(terminal, 'reading the archive');

@@ -39,6 +39,8 @@ export type Commit = CommitId & ReplayedCommit;
 export interface RangeEffect extends Versions {
   readonly first: Commit;
   readonly count: number;
+  /** The earlier commits with the timestamp of `first`, which a restore to that time lacks too. */
+  readonly simultaneous: CommitRange | undefined;
 }
 
 /** Selects a database in an archive. */
@@ -136,10 +138,15 @@ export class ArchivedCommits {
         `the archive has no commit ${textOfId({ timeline, index })} of the database "${this.#source.database}": \`dqlited history\` lists the commits`,
       );
     let first: Commit | undefined;
-    let [count, lastIndex] = [0, 0];
+    let [count, lastIndex] = [0, 0 as Index];
+    /** The first commit with the latest timestamp. */
+    let oldest: Commit | undefined;
+    let simultaneous: CommitRange | undefined;
     const observe: Observer = (commit, apply, journal) => {
+      if (commit.timeMs !== oldest?.timeMs) oldest = commit;
       if (commit.index === range.first) {
         first = commit;
+        if (oldest !== commit) simultaneous = { timeline, first: oldest.index, last: lastIndex };
         journal().begin();
       }
       apply();
@@ -150,7 +157,7 @@ export class ArchivedCommits {
     return this.#replay(plan, span, observe, (journal) => {
       if (first === undefined || journal === undefined) throw missing(range.first);
       if (lastIndex !== range.last) throw missing(range.last);
-      return use({ ...journal.versions(), first, count });
+      return use({ ...journal.versions(), first, count, simultaneous });
     }).catch((error: unknown) => {
       throw error instanceof GapError && error.isAtStart ? missing(range.first) : error;
     });

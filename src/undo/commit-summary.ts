@@ -1,8 +1,11 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import type { RowChange, SchemaChange } from '../changes/diff/change.ts';
-import { type ChangeFinder, contentOf } from '../changes/diff/change-finder.ts';
+import { ChangeFinder, contentOf } from '../changes/diff/change-finder.ts';
+import { DatabaseFile } from '../changes/diff/database-file.ts';
+import { readSchema } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
-import { itemsOf, type Versions } from './page-journal.ts';
+import { itemsOf, resultOf, type Versions } from './page-journal.ts';
+import { fullTextOf } from './table-shape.ts';
 
 /** The number of rows of one table that were inserted, updated and deleted. */
 export type RowCounts = Record<RowChange['op'], number>;
@@ -26,7 +29,7 @@ export function tableFilter(names: readonly string[] = []): (table: string) => b
  * its text.
  * @param onIndex called for each change to the other shadow tables of a virtual table
  */
-export function* visibleChanges(
+function* visibleChanges(
   finder: ChangeFinder,
   queries: SchemaQueries,
   { after, before, changed }: Versions,
@@ -50,6 +53,23 @@ export function* visibleChanges(
   if (dropped.size === 0) return;
   for (const row of itemsOf(contentOf(before, queries, (table) => dropped.has(table)))) {
     if ('key' in row) yield* visible({ ...row, op: 'delete', old: row.new, new: undefined });
+  }
+}
+
+/** Like `visibleChanges`, but gives the rows of a full-text table its declared column names. */
+export function* shownChanges(
+  queries: SchemaQueries,
+  versions: Versions,
+): Generator<RowChange | SchemaChange> {
+  const declared = new Map<string, Pick<RowChange, 'columns' | 'keyColumns'>>();
+  for (const pages of [versions.before, versions.after]) {
+    for (const entry of resultOf(readSchema(resultOf(DatabaseFile.open(pages)), queries))) {
+      const names = fullTextOf(entry)?.shape.columns.map(({ name }) => name);
+      if (names) declared.set(entry.name, { columns: ['rowid', ...names], keyColumns: ['rowid'] });
+    }
+  }
+  for (const change of visibleChanges(new ChangeFinder(queries), queries, versions)) {
+    yield 'key' in change && change.scope ? { ...change, ...declared.get(change.table) } : change;
   }
 }
 

@@ -1,16 +1,21 @@
-// Plan: long 35s, covers src/changes/diff
+// Plan: long 45s, covers src/changes/diff
 
-import { spawnSync } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
+import { promisify } from 'node:util';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { run } from '../../src/cli/main.ts';
+import { MockBucket, mockEnvironment } from '../archive/mock-bucket.ts';
 import { bufferedText } from '../support/buffered-text.ts';
+import { TestAuthority } from '../support/certificates.ts';
 import { dqlited } from '../support/command-line.ts';
+import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
+import { until } from '../support/until.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -39,9 +44,9 @@ const contentOf = async (database) => contentOfFile(await site.dump(database));
 
 t.test('history lists, filters and shows commits', async (t) => {
   const id = await mistaken('listed', shop, 'DELETE FROM users WHERE id < 3');
-  const [, until] = (await site.period(async () => {})).slice(2);
+  const [, end] = (await site.period(async () => {})).slice(2);
   const list = async (...more) =>
-    (await dqlited(['history', 'listed', ...from, '--until', until, ...more])).out;
+    (await dqlited(['history', 'listed', ...from, '--until', end, ...more])).out;
   t.match(
     await list('--since', '2h'),
     /create table users;.*\n\d+ +\S+Z +users: 2 deleted; posts: 2 deleted\n$/,
@@ -169,6 +174,67 @@ t.test(
     );
   },
 );
+
+t.test('a row with a declared key gets a new hidden rowid if its own is in use', async (t) => {
+  const table = 'CREATE TABLE t (id TEXT PRIMARY KEY, v)';
+  const rows = "INSERT INTO t VALUES ('a', 1), ('b', 2), ('c', 3)";
+  const all = 'SELECT rowid, * FROM t';
+  const update = await mistaken('keyed', `${table}; ${rows}`, "UPDATE t SET v = 0 WHERE id = 'a'");
+  const id = await mistaken('keyed', 'SELECT 1', 'DELETE FROM t');
+  await sql('keyed', "INSERT INTO t VALUES ('new', 0)");
+  t.match(await undo('keyed', id, '--yes'), { code: 0 });
+  t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|0');
+  t.match(await undo('keyed', id, '--yes'), { err: /t \(id = 'a'\): its id has been reused/ });
+  t.match(await undo('keyed', update, '--yes'), { code: 0 }, 'an earlier commit finds its row');
+  t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|1');
+
+  const indexed = `CREATE VIRTUAL TABLE s USING fts5 (v, content = 't')`;
+  const logged =
+    'CREATE TABLE log (r); CREATE TRIGGER l AFTER INSERT ON t BEGIN INSERT INTO log VALUES (new.OID); END';
+  for (const [name, setup] of Object.entries({
+    indexed: `${table}; ${rows}; ${indexed}`,
+    logged: `${table}; ${rows}; ${logged}`,
+    nullKey: `${table}; INSERT INTO t VALUES (NULL, 1)`,
+    keyless: `CREATE TABLE t (id, v); ${rows}`,
+  })) {
+    const deletion = await mistaken(name, setup, 'DELETE FROM t');
+    await sql(name, "INSERT INTO t VALUES ('new', 0)");
+    const refusal = { code: 1, err: /rowid = 1\): its id has been reused/ };
+    t.match(await undo(name, deletion, '--yes'), refusal, name);
+  }
+});
+
+t.test('history shows a full-text table with its own column names', async (t) => {
+  const setup = "CREATE VIRTUAL TABLE s USING fts5 (title); INSERT INTO s VALUES ('a')";
+  for (const [at, mistake] of ['DELETE FROM s', 'DROP TABLE s'].entries()) {
+    const id = await mistaken(`text${at}`, setup, mistake);
+    const { out } = await dqlited(['history', `text${at}`, id, ...from]);
+    t.match(out, "delete s (rowid = 1): title = 'a'\n");
+  }
+});
+
+t.test('the suggested restore names the commits that share its millisecond', async (t) => {
+  await sql('burst', 'CREATE TABLE t (a)');
+  const script = Array.from({ length: 50 }, (_, at) => `ALTER TABLE t ADD c${at}`).join(';');
+  const burst = () => site.steps('burst', [script]);
+  const commits = (await site.history('burst', ...(await site.period(burst)))).slice(-50);
+  const shared = commits.findIndex(({ time }, at) => time === commits[at - 1]?.time);
+  for (const at of [0, shared].filter((one) => one >= 0)) {
+    const caveat =
+      at === 0 ? '' : `, which also lacks ${commits[at - 1].id} of the same millisecond`;
+    t.match(
+      (await undo('burst', commits[at].id, '--yes')).err,
+      `the earlier state${caveat}:\n`,
+      `commit ${at}`,
+    );
+  }
+});
+
+t.test('the warning about a cascading drop names the commands', async (t) => {
+  await sql('warned', shop, 'DROP TABLE users');
+  const log = await (await fetch(`http://${site.daemon.address}/api/log`)).text();
+  t.match(log, /`dqlited history warned`.*`dqlited undo warned ID`/);
+});
 
 t.test('a value that differs only in case, type or sign is a later write', async (t) => {
   const setup =
@@ -393,4 +459,39 @@ t.test('a lost COMMIT, or its lost response, neither fails the undo nor repeats 
     t.ok(proxy.arm(undefined), 'the fault has happened');
     t.equal(await sql(kind, posts), kind === 'cuts' ? '3' : '2');
   }
+});
+
+t.test('the commands, and the restore that they suggest, work with S3 and TLS', async (t) => {
+  const { endpoint } = await MockBucket.start(t);
+  const authority = await TestAuthority.create(await temporaryDirectory(t));
+  // biome-ignore lint/style/noProcessEnv: the server and the restore find the credentials there
+  Object.assign(process.env, mockEnvironment);
+  const store = ['s3://bucket/path', '--backup-endpoint', endpoint];
+  const certificate = await authority.issue('server', true);
+  const { address } = await daemonFor(t, ['--backup-to', ...store, ...certificate.flags]);
+  const servers = ['--servers', address, ...(await authority.issue('ops', false)).flags];
+  const command = (...args) => dqlited(args, mockEnvironment);
+  const query = async (database, text) =>
+    (await command('sql', ...servers, database, '.mode list', '.headers off', text)).out.trim();
+  const idOf = async (change) => {
+    let id = '';
+    await until(
+      async () => {
+        const { out } = await command('history', 'app', '--from', ...store);
+        id = out.match(new RegExp(`^\\d+(?= .*${change})`, 'm'))?.[0];
+        return id !== undefined;
+      },
+      () => `the archive has "${change}"`,
+    );
+    return id;
+  };
+  const undoing = async (change) =>
+    command('undo', 'app', await idOf(change), '--yes', '--from', ...store, ...servers);
+
+  await query('app', `${shop}; DELETE FROM users`);
+  t.match(await undoing('users: 3 deleted'), { code: 0 });
+  await query('app', 'ALTER TABLE users DROP COLUMN score');
+  const [, suggested] = (await undoing('alter table users')).err.match(/dqlited (restore .*)/);
+  await promisify(execFile)(program, suggested.split(' '));
+  t.equal(await query('app_before', 'SELECT sum(score) FROM users'), '5.1');
 });

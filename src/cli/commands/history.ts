@@ -18,16 +18,15 @@ import type { Commit } from '../../undo/archived-commits.ts';
 import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts';
 import {
   type CommitSummary,
+  shownChanges,
   summarize,
   tableFilter,
-  visibleChanges,
 } from '../../undo/commit-summary.ts';
 import { withArchiveOrAdvice } from '../archive-options.ts';
 import {
   type CommitOptions,
   type CommitReader,
-  rangeArgument,
-  tableOption,
+  withCommitArguments,
   withCommits,
 } from '../commit-options.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -48,18 +47,18 @@ const participles = { insert: 'inserted', update: 'updated', delete: 'deleted' }
 
 /** Adds `dqlited history`, which lists the commits in the archive. */
 export function addHistoryCommand(program: Command, terminal: Terminal): void {
-  const command = program
-    .command('history')
+  const command = withCommitArguments(program.command('history'), {
+    idName: '[id]',
+    id: 'the commit whose rows to show, or FIRST..LAST',
+    table: 'show only the changes to this table',
+  })
     .description("list a database's commits from the archive, or show the rows of one")
-    .argument('<database>', 'the name of the database')
-    .addArgument(rangeArgument('[id]', 'the commit whose rows to show, or FIRST..LAST'))
     .option(
       '--since <TIME>',
       'a time such as "2026-12-17 14:03", or a duration such as 2h (default: an hour before --until)',
       parseMoment,
     )
     .option('--until <TIME>', 'a time or a duration (default: now)', parseMoment)
-    .addOption(tableOption('show only the changes to this table'))
     .option(
       '--min-rows <N>',
       'list only commits that changed at least this many rows',
@@ -151,7 +150,7 @@ function showRows(
   const opening = `{"id":"${textOfRange(range)}","change":`;
   return commits.withRange(range, async (effect) => {
     progress.end();
-    for (const change of visibleChanges(new ChangeFinder(queries), queries, effect)) {
+    for (const change of shownChanges(queries, effect)) {
       if (!isWanted(change.table)) continue;
       const line: Text = json
         ? enclosed(opening, eventJson(change, 1), '}\n')

@@ -22,8 +22,7 @@ import { withArchiveOrAdvice } from '../archive-options.ts';
 import {
   type CommitOptions,
   type CommitReader,
-  rangeArgument,
-  tableOption,
+  withCommitArguments,
   withCommits,
 } from '../commit-options.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
@@ -52,12 +51,12 @@ export function addUndoCommand(program: Command, terminal: Terminal): void {
     '--kind <KIND>',
     `reverse only changes of this kind (${changeKinds.join(', ')}); can be repeated`,
   ).argParser((text, earlier: ChangeKind[] | undefined) => [...(earlier ?? []), parseKind(text)]);
-  const command = program
-    .command('undo')
+  const command = withCommitArguments(program.command('undo'), {
+    idName: '<id>',
+    id: 'an id from `dqlited history`, or FIRST..LAST',
+    table: 'reverse only the changes to this table',
+  })
     .description('reverse a commit, and keep everything that was written since')
-    .argument('<database>', 'the name of the database')
-    .addArgument(rangeArgument('<id>', 'an id from `dqlited history`, or FIRST..LAST'))
-    .addOption(tableOption('reverse only the changes to this table'))
     .addOption(kind)
     .option(
       '--skip-conflicts',
@@ -198,7 +197,7 @@ function report({ range, terminal }: Undo, outcome: Outcome): void {
 function withAlternative(
   undo: Undo,
   command: Command,
-  { first }: RangeEffect,
+  { first, simultaneous }: RangeEffect,
   refusal: Refusal,
 ): Failure {
   const { database, options, range } = undo;
@@ -217,8 +216,11 @@ function withAlternative(
   const words = Object.entries(flags).flatMap(([flag, value]) =>
     value === undefined ? [] : [`--${flag} ${shellWord(value)}`],
   );
+  const caveat = simultaneous
+    ? `, which also lacks ${textOfRange(simultaneous)} of the same millisecond`
+    : '';
   return new Failure(
-    `${textOfRange(range)} cannot be undone exactly, because ${escaped(refusal.message)}. Nothing was changed. Select other tables with --table, or copy what you need from the earlier state:\n  dqlited restore ${words.join(' ')}`,
+    `${textOfRange(range)} cannot be undone exactly, because ${escaped(refusal.message)}. Nothing was changed. Select other tables with --table, or copy what you need from the earlier state${caveat}:\n  dqlited restore ${words.join(' ')}`,
   );
 }
 
