@@ -73,7 +73,10 @@ async function startClients(servers) {
 
 /** Runs a command in a process of its own, and measures it. */
 async function measured(directory, args) {
-  const [preload, report] = [join(import.meta.dirname, 'peak-memory.cjs'), join(directory, 'peak')];
+  const [preload, report] = [
+    join(import.meta.dirname, 'resource-usage.cjs'),
+    join(directory, 'usage'),
+  ];
   const startedAt = performance.now();
   const { stdout } = await promisify(execFile)(
     process.execPath,
@@ -83,9 +86,11 @@ async function measured(directory, args) {
     },
   );
   const seconds = (performance.now() - startedAt) / 1000;
+  const { maxRSS, systemCPUTime, userCPUTime } = JSON.parse(readFileSync(report, 'utf8'));
+  const cpuSeconds = (userCPUTime + systemCPUTime) / 1e6;
   return {
     stdout,
-    figures: `${seconds.toFixed(1)} s, ${Math.round(readFileSync(report, 'utf8') / 1024)} MiB`,
+    figures: `${seconds.toFixed(1)} s (${cpuSeconds.toFixed(1)} s of CPU), ${Math.round(maxRSS / 1024)} MiB`,
   };
 }
 
@@ -95,6 +100,7 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
   const cluster = await TestCluster.of(t, 3, ['--backup-to', archive, '--statement-timeout', '0']);
   const servers = ['--servers', cluster.addresses.join()];
   t.match(await dqlited(['import', 'shop', original, '--skip-check', ...servers]), { code: 0 });
+  t.comment(`set up after ${Math.round(process.uptime())} s`);
   const proxy = await FaultyProxy.before(t, cluster.addresses);
   const clients = await startClients(cluster.addresses);
   t.teardown(clients.stop);
