@@ -6,18 +6,22 @@ import { childRows, deleteActionOf, foreignKeys, withoutForeignKeys } from './fo
 import { quotedName, runOwn } from './own-sql.ts';
 import type { PostponedActions } from './schema-log.ts';
 
+type Link = Pick<ForeignKey, 'child' | 'parent'>;
+
 /** Call this just before parent rows are deleted with foreign keys disabled. */
 export function postpone(
   connection: CoreConnection,
   key: ForeignKey,
   restoredBy: readonly string[] = [],
 ): PostponedActions {
-  const actions = { child: foldCase(key.child), parent: foldCase(key.parent), restoredBy };
-  const orphans = keysOf(connection, { ...actions, spared: '' }).map((one) =>
-    owedRows(one, 'orphans'),
-  );
-  const query = `SELECT json_group_array(DISTINCT reference) FROM (${orphans.join(' UNION ALL ')})`;
-  return { ...actions, spared: String(runOwn(connection, query, '[]')[0]?.[0]) };
+  const spared = orphansOf(connection, keysOf(connection, key));
+  return { child: foldCase(key.child), parent: foldCase(key.parent), restoredBy, spared };
+}
+
+/** Returns the references that violate these keys, as a JSON array. */
+export function orphansOf(connection: CoreConnection, keys: readonly ForeignKey[]): string {
+  const queries = keys.map((key) => `${owedRows(key, 'orphans')} GROUP BY 1`);
+  return JSON.stringify(queries.flatMap((query) => runOwn(connection, query, '[]').flat()));
 }
 
 /**
@@ -55,13 +59,13 @@ export function applyActions(
   return queue;
 }
 
-/** Returns true if a row of the child table has lost its parent since the actions were postponed. */
-export function hasOrphans(connection: CoreConnection, actions: PostponedActions): boolean {
-  const queries = keysOf(connection, actions).map((key) => `${owedRows(key, 'orphans')} LIMIT 1`);
-  return queries.some((query) => runOwn(connection, query, actions.spared).length > 0);
+/** Returns true if a row of the child table has no parent, and is not among those in `spared`. */
+export function hasOrphans(connection: CoreConnection, tables: Link, spared: string): boolean {
+  const queries = keysOf(connection, tables).map((key) => `${owedRows(key, 'orphans')} LIMIT 1`);
+  return queries.some((query) => runOwn(connection, query, spared).length > 0);
 }
 
-function keysOf(connection: CoreConnection, { child, parent }: PostponedActions): ForeignKey[] {
+function keysOf(connection: CoreConnection, { child, parent }: Link): ForeignKey[] {
   return foreignKeys(connection, parent).filter((key) => isSameName(key.child, child));
 }
 

@@ -36,6 +36,8 @@ export interface PostponedActions {
   readonly spared: string;
   /** An insert into one of these tables means that the transaction restores the child rows. */
   readonly restoredBy: readonly string[];
+  /** Once the actions have been applied to all rows, COMMIT only checks for orphans. */
+  readonly isApplied?: boolean;
 }
 
 /** What a transaction has done so far. Tables go by their current names, in upper case. */
@@ -47,6 +49,10 @@ class History {
   postponed: readonly PostponedActions[] = [];
   /** Whether SQLite has counted a deferred violation while actions were postponed. */
   hasViolated = false;
+  /** The references that had no parent before the first postponement, as a JSON array. */
+  oldOrphans = '[]';
+  /** The tables that have been dropped as if foreign keys were off. */
+  exempt: readonly string[] = [];
   checks: readonly CommitCheck[] = [];
   reports: readonly DropReport[] = [];
 }

@@ -1,6 +1,6 @@
 import { hasHint, keepChildRowsHint } from '../base/sql-hints.ts';
 import { foldCase, isSameName } from '../base/sql-kinds.ts';
-import { applyActions, hasOrphans, postpone } from './drop-actions.ts';
+import { applyActions, hasOrphans, orphansOf, postpone } from './drop-actions.ts';
 import { reportActions } from './drop-report.ts';
 import type { DropReport, Statement } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
@@ -46,11 +46,21 @@ export function dropTable(
         settle(connection, 'orphans', ({ child }) => child === name);
       return reportActions(connection, table, step);
     }
+    if (isExempt) history.exempt = [...history.exempt, name];
+    else if (history.postponed.length === 0 && canDefer(connection))
+      history.oldOrphans = orphansOf(connection, foreignKeys(connection));
     const added = kept.map((key) => postpone(connection, key, restorers(connection, key.child)));
     withoutForeignKeys(connection, step);
     history.postponed = [...history.postponed, ...added];
     return [{ table }];
   });
+}
+
+/** Returns true if no violation is pending yet, but one could be deferred until COMMIT. */
+function canDefer(connection: CoreConnection): boolean {
+  const deferred = "SELECT count(*) FROM main.sqlite_master WHERE instr(upper(sql), 'DEFERRED')";
+  if (connection.violatesForeignKeys) return false;
+  return connection.holds('PRAGMA defer_foreign_keys') || connection.holds(deferred);
 }
 
 /** Returns a child table if it has been read, and likewise the tables to which its rows cascade. */
@@ -99,8 +109,9 @@ function settle(
   isDue: (actions: PostponedActions) => boolean,
 ): void {
   const { history } = connection.schemaLog;
-  for (const actions of history.postponed.filter(isDue)) {
-    const owed = atomically(connection, () => applyActions(connection, actions, rows));
+  for (const actions of history.postponed.filter((one) => !one.isApplied && isDue(one))) {
+    const visited = atomically(connection, () => applyActions(connection, actions, rows));
+    const owed = visited.map((one) => ({ ...one, isApplied: rows === 'all' }));
     history.postponed = [...history.postponed.filter((one) => one !== actions), ...owed];
   }
 }
@@ -146,19 +157,21 @@ function refill(connection: CoreConnection, table: string, step: () => boolean):
  * drop rolls back, because some drivers reuse a connection after a failed COMMIT.
  */
 export function finishDrops(connection: CoreConnection): void {
-  const { created, hasViolated, postponed } = connection.schemaLog.history;
+  const { created, exempt, hasViolated, oldOrphans, postponed } = connection.schemaLog.history;
   if (postponed.length === 0) return;
   const keys = foreignKeys(connection);
   // An ordinary deferred violation leaves the transaction open, as in SQLite.
   if (connection.violatesForeignKeys && countOrphans(connection, keys) > 0) throw foreignKeyError();
   try {
-    const due = postponed.filter((actions) => hasOrphans(connection, actions));
-    const owed = due.flatMap((actions) => applyActions(connection, actions, 'orphans'));
+    const isDue = (one: PostponedActions): boolean => hasOrphans(connection, one, one.spared);
+    const owed = postponed
+      .filter(isDue)
+      .flatMap((one) => (one.isApplied ? one : applyActions(connection, one, 'orphans')));
     // Kept rows upset SQLite's counter (see `refill`), so check what it may have missed.
-    const doubtful = keys.filter(({ child }) => hasViolated || created.includes(foldCase(child)));
-    const key =
-      owed.find((actions) => hasOrphans(connection, actions)) ??
-      doubtful.find((one) => countOrphans(connection, [one]) > 0);
+    const doubtful = keys
+      .filter(({ child }) => hasViolated || created.includes(foldCase(child)))
+      .filter(({ child, parent }) => child === parent || !exempt.includes(foldCase(parent)));
+    const key = owed.find(isDue) ?? doubtful.find((one) => hasOrphans(connection, one, oldOrphans));
     const reason = `rows of ${key?.child} refer to rows of ${key?.parent} that are gone`;
     if (key) throw foreignKeyError(`${reason.toLowerCase()}, so the transaction was rolled back`);
   } catch (error) {

@@ -46,6 +46,12 @@ const migrations = {
     `BEGIN; CREATE TABLE keep AS SELECT * FROM users; ${refill}; DELETE FROM posts WHERE id = 1; COMMIT`,
     1,
   ],
+  'an old orphan does not fail a rebuild that defers and repairs a violation': [
+    `PRAGMA foreign_keys = OFF; ${blog()}; INSERT INTO posts VALUES (9, 9); PRAGMA foreign_keys = ON`,
+    `BEGIN; PRAGMA defer_foreign_keys = ON; ${rebuild()};
+      INSERT INTO posts VALUES (3, 7); INSERT INTO users VALUES (7, 'Cy'); COMMIT`,
+    4,
+  ],
   'a table that only looks like a copy does not stop a cascade': [
     `${blog()}; ${users('teams')}; INSERT INTO teams VALUES (1, 'Sales'), (2, 'Support')`,
     `BEGIN; DROP TABLE users; ${users('users')}; INSERT INTO users VALUES (1, 'Cy'), (2, 'Di'); COMMIT`,
@@ -151,6 +157,15 @@ t.test('a COMMIT that fails in place of the drop ends the transaction', async (t
   await connection.exec('INSERT INTO posts VALUES (3, 1)');
   connection.close();
   t.equal(await count('refused', 'posts'), 3);
+});
+
+t.test('a restored child row without a parent fails the COMMIT, and is not deleted', async (t) => {
+  await plain('restored', blog());
+  const sql = `BEGIN; PRAGMA defer_foreign_keys = ON; CREATE TABLE saved AS SELECT * FROM posts;
+    CREATE TABLE keep AS SELECT * FROM users WHERE id = 1; ${refill}; INSERT INTO posts SELECT * FROM saved;
+    CREATE TABLE keep AS SELECT * FROM users; ${refill}; COMMIT`;
+  t.match(await plain('restored', sql), { message: /FOREIGN KEY constraint failed/ });
+  t.equal(await count('restored', 'posts'), 2);
 });
 
 t.test('`off` applies to new connections and to the next HTTP request', async (t) => {

@@ -44,7 +44,7 @@ for (const mode of modes) {
         tally.programs++;
         if (hasFailure(expected.result)) tally.failing++;
         const found = differences(expected.result, await subject.run(program, frontEnd));
-        // An old release of SQLite cannot judge this failure. See `may_miscount` in reference.py.
+        // The reference cannot judge this failure. See `may_miscount` in reference.py.
         if (
           !(expected.mayMiscount && found.some((line) => /^got .* fails: FOREIGN KEY/.test(line)))
         )
@@ -65,7 +65,7 @@ for (const mode of modes) {
       return ++failures < maxFailures;
     });
     t.comment(
-      `told: ${mode}: ${counts.programs} programs, ${counts.covered} under the rule, ${counts.failing} with a failing statement, ${counts.undecided} that this SQLite cannot judge`,
+      `told: ${mode}: ${counts.programs} programs, ${counts.covered} under the rule, ${counts.failing} with a failing statement, ${counts.undecided} that the reference cannot judge`,
     );
     t.equal(counts.programs, seeds);
   });

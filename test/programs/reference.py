@@ -1,5 +1,6 @@
 """Runs programs on native SQLite. Reads one JSON request in each line, and answers with one line."""
 
+import collections
 import contextlib
 import json
 import re
@@ -15,29 +16,35 @@ class Native:
     """A database, and a connection that does exactly what SQLite does."""
 
     is_covered = False
-    # SQLite's count of violations can drop below zero for rows that it has never counted. Only recent releases take that for a violation.
+    # Whether SQLite's count of violations may fail a statement that succeeds here. For example, the count can drop
+    # below zero for rows that it has never included, and only recent releases take that for a violation.
     may_miscount = False
 
     def __init__(self, setup, enforces):
         self.enforces = enforces
-        self.db = sqlite3.connect(":memory:", isolation_level=None)
+        self.db = sqlite3.connect(":memory:", isolation_level=None, cached_statements=0)
         for sql in setup:
             self.db.execute(sql)
         self.db.execute(f"PRAGMA foreign_keys = {enforces:d}")
 
     def reconnect(self):
-        image = self.db.serialize()
-        self.db = sqlite3.connect(":memory:", isolation_level=None)
-        self.db.deserialize(image)
+        # A deserialized database would leave its uncommitted changes out of the next image.
+        copy = sqlite3.connect(":memory:")
+        copy.deserialize(self.db.serialize())
+        self.db = sqlite3.connect(":memory:", isolation_level=None, cached_statements=0)
+        copy.backup(self.db)
         self.db.execute(f"PRAGMA foreign_keys = {self.enforces:d}")
 
     def rows(self, sql, *args):
         return self.db.execute(sql, args).fetchall()
 
     def run(self, sql):
-        if sql.startswith("DROP TABLE") and self.rows("PRAGMA foreign_keys")[0][0]:
+        if IS_OLD and sql.startswith("DROP TABLE") and self.rows("PRAGMA foreign_keys")[0][0]:
             self.note_orphans(sql.split()[-1])
         return self.rows(sql)
+
+    def changes(self):
+        return self.rows("SELECT changes()")[0][0]
 
     def note_orphans(self, table):
         with contextlib.suppress(sqlite3.Error):
@@ -56,31 +63,70 @@ class Model(Native):
 
     def run(self, sql):
         verb, *words = sql.split()
+        self.refilled = None
         if not self.db.in_transaction:
             self.created, self.read, self.copied, self.owed, self.savepoints = set(), set(), set(), [], []
-            self.old_orphans = self.orphans() if verb in ("BEGIN", "SAVEPOINT") else set()
+            self.violations = set()
+            self.has_acted = False
+            self.old_orphans = {one[1:] for one in self.orphans()} if verb in ("BEGIN", "SAVEPOINT") else set()
         names = [name for name, _ in self.savepoints]
         if verb == "COMMIT" or (verb == "RELEASE" and names[:1] == words):
             return self.commit(sql)
         if match := re.match(r"INSERT .*?INTO (\w+)", sql):
             self.db.execute(f"EXPLAIN {sql}").close()
             self.restore(match[1])
-        rows = self.drop(words[-1], sql) if sql.startswith("DROP TABLE") else self.rows(sql)
-        if match and any(parent == match[1] for _, parent, _, _ in self.owed):
-            self.note_orphans(match[1])
+        if sql.startswith("DROP TABLE"):
+            rows = self.drop(words[-1], sql)
+        elif match and self.owed:
+            rows = self.refill(match[1], sql)
+        else:
+            rows = self.write(sql) if verb in ("INSERT", "UPDATE", "DELETE") else self.rows(sql)
         if verb in ("BEGIN", "SAVEPOINT"):
-            self.savepoints.append((words[0] if verb == "SAVEPOINT" else None, (self.created, self.read, self.copied, self.owed)))
+            self.savepoints.append((words[0] if verb == "SAVEPOINT" else None, (self.created, self.read, self.copied, self.owed, self.violations)))
         elif verb == "RELEASE":
             del self.savepoints[names.index(words[0]) :]
         elif verb == "ROLLBACK":
             self.rows("PRAGMA writable_schema = RESET")
             if words and self.without != "savepoints":
-                self.created, self.read, self.copied, self.owed = self.savepoints[names.index(words[1])][1]
+                self.created, self.read, self.copied, self.owed, self.violations = self.savepoints[names.index(words[1])][1]
         elif verb == "ALTER":
             self.rename(words[1], words[-1])
         elif not sql.startswith("CREATE VIEW"):
             self.note(sql)
         return rows
+
+    @contextlib.contextmanager
+    def noting_violations(self):
+        """Records the rows that lose their parent meanwhile. Kept rows make SQLite's own count unreliable."""
+        before = self.orphans()
+        try:
+            yield
+        finally:
+            self.violations = self.violations.union(self.orphans() - before)
+
+    def write(self, sql):
+        with self.noting_violations():
+            rows = super().run(sql)
+        # SQLite counts the copy of an old orphan as a violation, unless kept rows happen to make up for it.
+        copies = {one for one in self.violations if one[1:] in self.old_orphans}
+        self.violations = self.violations - copies
+        self.may_miscount |= bool(copies)
+        return rows
+
+    def refill(self, table, sql):
+        """Inserts rows while child rows are being kept. If that fails, those must not be the reason."""
+        try:
+            return self.write(sql)
+        except sqlite3.IntegrityError as error:
+            if "FOREIGN KEY" not in str(error):
+                raise
+        with self.noting_violations(), self.pointing(lambda child, parent: None if parent == table != child else parent):
+            rows = self.rows(sql)
+            self.refilled = super().changes()
+            return rows
+
+    def changes(self):
+        return super().changes() if self.refilled is None else self.refilled
 
     def note(self, sql):
         read = set(re.findall(r"SELECT .* FROM (\w+)", sql))
@@ -102,6 +148,7 @@ class Model(Native):
 
         self.read = follow(self.read - (self.created & {old})) | (self.read if self.without == "rebuilt child" else set())
         self.created, self.copied = follow(self.created), follow(self.copied)
+        self.violations = {(new if table == old else table, *rest) for table, *rest in self.violations}
         self.owed = [
             (new if child == old else child, new or old if parent == old else parent, ids, follow(restorers))
             for child, parent, ids, restorers in self.owed
@@ -118,6 +165,7 @@ class Model(Native):
         return {child}.union(*(self.restorers(one, (*seen, child)) for one in self.children(child, "CASCADE")))
 
     def drop(self, table, sql):
+        self.db.execute(f"EXPLAIN {sql}").close()
         tables = dict(self.rows(TABLES))
         enforces = self.rows("PRAGMA foreign_keys")[0][0] and table in tables
         is_exempt = self.without != "prefixes" and any(prefix + table in tables for prefix in ("__new_", "_alembic_tmp_"))
@@ -125,20 +173,17 @@ class Model(Native):
         if enforces and (is_exempt or is_copied) and any(key[1] == table for one in tables.values() for key in KEY.finditer(one)):
             self.is_covered = True
             ids = [id for id, in self.rows(f"SELECT id FROM main.{table}")]
-            before = self.orphans()
             owed = [] if is_exempt else [(child, table, ids, self.restorers(child)) for child in self.children(table)]
             with self.pointing(lambda child, parent: None if table in (child, parent) else parent):
                 self.rows(sql)
             self.owed = self.owed + owed
-            if is_exempt:
-                self.old_orphans = self.old_orphans | (self.orphans() - before)
             if self.without == "inserts":
                 for child in sorted(self.read):
                     self.restore(child)
         elif enforces and self.children(table) and any(child == table for child, *_ in self.owed):
             self.drop_owing(table, sql)
         else:
-            super().run(sql)
+            self.write(sql)
         self.rename(table, None)
         return []
 
@@ -149,7 +194,7 @@ class Model(Native):
             for child, parent, ids, _ in self.owed:
                 if child == table:
                     self.act_on_orphans(child, parent, ids)
-            super().run(sql)
+            self.write(sql)
         except sqlite3.Error:
             self.rows("ROLLBACK TO owing")
             self.rows("PRAGMA writable_schema = RESET")
@@ -162,6 +207,8 @@ class Model(Native):
         present = {id for id, in self.rows(f"SELECT id FROM main.{parent}")} if is_back else set()
         if gone := set(ids) - present:
             self.act(child, parent, gone)
+            if child == parent:
+                self.act_on_orphans(child, parent, present)
 
     def restore(self, table):
         for at, (child, parent, ids, restorers) in enumerate(self.owed):
@@ -171,12 +218,14 @@ class Model(Native):
 
     def act(self, child, parent, ids):
         """Does to a child table what the deletion of these parent rows does. The commit checks the result."""
+        self.has_acted = True
         tables = dict(self.rows(TABLES))
         defers = self.rows("PRAGMA defer_foreign_keys")[0][0]
         self.db.executemany("REPLACE INTO ghost VALUES (?)", [(id,) for id in ids])
         with self.pointing(lambda one, to: "ghost" if (one, to) == (child, parent) else to if to in tables else None):
             self.rows("PRAGMA defer_foreign_keys = ON")
-            self.rows("DELETE FROM ghost")
+            with self.noting_violations():
+                self.rows("DELETE FROM ghost")
             self.rows(f"PRAGMA defer_foreign_keys = {defers}")
 
     @contextlib.contextmanager
@@ -200,13 +249,16 @@ class Model(Native):
             write(original)
 
     def commit(self, sql):
-        if not self.owed:
+        if not (self.owed or self.has_acted):
             return self.rows(sql)
+        failure = sqlite3.IntegrityError("FOREIGN KEY constraint failed")
+        if self.violations.intersection(self.orphans()):
+            raise failure
         for child, parent, ids, _ in self.owed if self.without != "commit" else ():
             self.act_on_orphans(child, parent, ids)
-        if self.without != "commit" and self.orphans() - self.old_orphans:
+        if self.violations.intersection(self.orphans()):
             self.run("ROLLBACK")
-            raise sqlite3.IntegrityError("FOREIGN KEY constraint failed")
+            raise failure
         try:
             return self.rows(sql)
         except sqlite3.IntegrityError:
@@ -215,9 +267,13 @@ class Model(Native):
             return []
 
     def orphans(self):
-        """Returns each reference without a parent, in a form that survives renames."""
-        found = self.rows("PRAGMA foreign_key_check")
-        return {self.rows(f"SELECT id, up, side, ? FROM main.{table} WHERE rowid = ?", key, row)[0] for table, row, _, key in found}
+        """Counts the references without a parent, by table, column and value."""
+        found = collections.Counter()
+        for table, row, _, key in self.rows("PRAGMA main.foreign_key_check"):
+            [(column,)] = self.rows('SELECT "from" FROM pragma_foreign_key_list(?) WHERE id = ?', table, key)
+            [(value,)] = self.rows(f"SELECT {column} FROM main.{table} WHERE rowid = ?", row)
+            found[table, column, value] += 1
+        return found
 
 
 def outcome_of(database, sql):
@@ -225,7 +281,7 @@ def outcome_of(database, sql):
         rows = database.run(sql.replace("BEGIN CONCURRENT", "BEGIN"))
     except sqlite3.Error as error:
         return {"error": str(error)}
-    return {"rows": rows, "changes": database.rows("SELECT changes()")[0][0]}
+    return {"rows": rows, "changes": database.changes()}
 
 
 def answer(setup, scripts, mode, without, is_session, stops_at_error):
@@ -244,7 +300,7 @@ def answer(setup, scripts, mode, without, is_session, stops_at_error):
     schema = database.rows("SELECT type, name, sql FROM main.sqlite_schema WHERE name <> 'ghost'")
     tables = [name for type, name, _ in schema if type == "table" and not name.startswith("search_")]
     rows = [[name, *row] for name in tables for row in database.rows(f"SELECT * FROM main.{name}")]
-    return {"outcomes": outcomes, "schema": schema, "rows": rows, "isCovered": database.is_covered, "mayMiscount": database.may_miscount and IS_OLD}
+    return {"outcomes": outcomes, "schema": schema, "rows": rows, "isCovered": database.is_covered, "mayMiscount": database.may_miscount}
 
 
 for line in sys.stdin:
