@@ -361,13 +361,15 @@ export class SqliteConnection implements CoreConnection {
   /**
    * Reloads the schema if another connection has changed it, and returns true if SQLite may have
    * compiled against a stale schema. SQLite reloads the schema automatically when a statement names
-   * an unknown object, but not when a CREATE collides with a cached object that has since been
+   * an unknown object, but not when a new name collides with a cached object that has since been
    * dropped.
    */
   #hasOldSchema(): boolean {
-    const before = this.#schemaCookie;
-    this.catchUp();
-    return before !== this.#schemaCookie;
+    if (this.database.schemaCookie === this.#schemaCookie) return false;
+    if (this.file.idle) this.catchUp();
+    // BEGIN IMMEDIATE does not check the cached schema against the database, but any query does.
+    else this.holds('SELECT 1 FROM main.sqlite_schema WHERE 0');
+    return true;
   }
 
   /**

@@ -168,6 +168,17 @@ t.test('a restored child row without a parent fails the COMMIT, and is not delet
   t.equal(await count('restored', 'posts'), 2);
 });
 
+t.test('a script may use names that another connection has just given up', async (t) => {
+  const other = await SqlConnection.open(port, 'names');
+  t.teardown(() => other.close());
+  await plain('names', `${users('users')}; ${users('old')}`);
+  await other.exec('DROP TABLE old');
+  t.notMatch(await plain('names', 'ALTER TABLE users RENAME TO old; SELECT 1'), { code: String });
+  await other.exec('ALTER TABLE old DROP COLUMN name');
+  t.notMatch(await plain('names', 'ALTER TABLE old ADD COLUMN name; SELECT 1'), { code: String });
+  t.strictSame(await other.query('SELECT count(name) FROM old'), [[0n]]);
+});
+
 t.test('`off` applies to new connections and to the next HTTP request', async (t) => {
   await plain('off', blog());
   const enforces = async (connection) => (await connection.query('PRAGMA foreign_keys'))[0][0];
