@@ -43,32 +43,37 @@ export function dqliteServers(name: string, kind: Kind): Contestant {
 export interface Member {
   readonly id: number;
   readonly directory: string;
+  readonly host: string;
   readonly port: number;
+  readonly address: string;
   readonly peerAddress: string;
 }
 
 /** Allocates directories and ports for three servers, without starting them. */
 export function threeMembers(surroundings: Surroundings): Promise<Member[]> {
   return Promise.all(
-    [1, 2, 3].map(async (id) => ({
-      id,
-      directory: await surroundings.newDirectory(id),
-      port: await lastingPort(),
-      peerAddress: `127.0.0.1:${await lastingPort()}`,
-    })),
+    [1, 2, 3].map(async (id) => {
+      const directory = await surroundings.newDirectory(id);
+      const [host, port] = [surroundings.hostOf(id), await lastingPort()];
+      const peerAddress = `${host}:${await lastingPort()}`;
+      return { id, directory, host, port, address: `${host}:${port}`, peerAddress };
+    }),
   );
 }
 
 /**
- * Starts servers concurrently, because they wait for each other before serving.
+ * Starts three servers concurrently, because they wait for each other before serving.
  * @param load the load generator, which is used to find the leader
  */
 export async function startTogether(
-  commands: readonly ServerCommand[],
+  surroundings: Surroundings,
+  commandOf: (member: Member, all: readonly Member[]) => ServerCommand,
   load: string,
 ): Promise<RunningCluster> {
+  const members = await threeMembers(surroundings);
+  const commands = members.map((one) => surroundings.inside(one.id, commandOf(one, members)));
   const servers = await Promise.all(commands.map(startServer));
-  const addresses = servers.map(({ address }) => address);
+  const addresses = members.map(({ address }) => address);
   return {
     addresses,
     commands,

@@ -3,13 +3,19 @@ import type { ServerCommand } from '../test/support/server-process.ts';
 import type { Conditions } from './cells.ts';
 import { atExit, compile, run, startHelper } from './native.ts';
 
+/** A process gives each of its networks a block of 8 addresses, within one block of 256. */
+const addressesPerNetwork = 8;
+const maxNetworks = 256 / addressesPerNetwork;
+let created = 0;
+
 /**
  * Puts each server in its own network namespace, with native/slow-wire.c delaying every packet
  * between servers. Clients reach the servers over a bridge with no delay.
  */
 export class DelayedNetwork {
   readonly #delayUs: number;
-  readonly #name = `b${process.pid % 100_000}`;
+  readonly #serial = created++ % maxNetworks;
+  readonly #name = `b${process.pid % 100_000}n${this.#serial}`;
   readonly #subnet = `10.${200 + (process.pid % 50)}.${Math.floor(process.pid / 50) % 250}`;
   #wire: ChildProcess | undefined;
   #forget = (): void => {};
@@ -19,7 +25,7 @@ export class DelayedNetwork {
   }
 
   hostOf(id: number): string {
-    return `${this.#subnet}.${id}`;
+    return `${this.#subnet}.${this.#serial * addressesPerNetwork + id}`;
   }
 
   inside(id: number, command: ServerCommand): ServerCommand {
@@ -31,7 +37,7 @@ export class DelayedNetwork {
     const program = compile('slow-wire');
     this.#forget = atExit(() => this.disconnect());
     run('ip', 'link', 'add', this.#bridge, 'type', 'bridge');
-    run('ip', 'addr', 'add', `${this.#subnet}.254/24`, 'dev', this.#bridge);
+    run('ip', 'addr', 'add', `${this.hostOf(addressesPerNetwork - 2)}/29`, 'dev', this.#bridge);
     run('ip', 'link', 'set', this.#bridge, 'up');
     const ids = [1, 2, 3];
     for (const id of ids) this.#addNamespace(id);
@@ -67,7 +73,7 @@ export class DelayedNetwork {
     run('ip', 'netns', 'add', namespace);
     run('ip', 'link', 'add', link, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace);
     run('ip', 'link', 'set', link, 'master', this.#bridge, 'up');
-    run('ip', '-n', namespace, 'addr', 'add', `${this.hostOf(id)}/24`, 'dev', 'eth0');
+    run('ip', '-n', namespace, 'addr', 'add', `${this.hostOf(id)}/29`, 'dev', 'eth0');
     for (const name of ['eth0', 'lo']) run('ip', '-n', namespace, 'link', 'set', name, 'up');
   }
 }

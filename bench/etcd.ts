@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { ServerCommand } from '../test/support/server-process.ts';
-import { type Contestant, type Member, startTogether, threeMembers } from './contestant.ts';
+import { type Contestant, type Member, startTogether } from './contestant.ts';
 import { buildGo } from './load.ts';
 
 const modfileFlag = '-modfile=etcd.mod';
@@ -21,20 +21,15 @@ export function etcd(): Contestant {
   return {
     name: `etcd ${version?.[1]}`,
     load,
-    async start(surroundings) {
-      const members = await threeMembers(surroundings);
-      const cluster = members.map(({ id, peerAddress }) => `${id}=http://${peerAddress}`).join(',');
-      return startTogether(
-        members.map((member) => commandOf(member, cluster)),
-        load,
-      );
-    },
+    start: (surroundings) => startTogether(surroundings, commandOf, load),
   };
 }
 
-function commandOf({ directory, id, peerAddress, port }: Member, cluster: string): ServerCommand {
+function commandOf(member: Member, all: readonly Member[]): ServerCommand {
+  const { address, directory, id, peerAddress, port } = member;
+  const cluster = all.map((one) => `${one.id}=http://${one.peerAddress}`).join(',');
   const peerUrl = `http://${peerAddress}`;
-  const clientUrl = `http://127.0.0.1:${port}`;
+  const clientUrl = `http://${address}`;
   const args = [
     ...['--name', String(id), '--data-dir', directory, '--initial-cluster', cluster],
     ...['--listen-client-urls', clientUrl, '--advertise-client-urls', clientUrl],

@@ -8,24 +8,13 @@ import { tmpdir } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from '../packages/client/src/index.ts';
-import { type ServerProcess, startServer } from '../test/support/server-process.ts';
-import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
+import { type Contestant, dqliteServers } from './contestant.ts';
 import { etcd } from './etcd.ts';
-import { untilWrite } from './first-write.ts';
 import { ourKind } from './kinds.ts';
+import { goClient, timeFailover, type Writer } from './leader-faults.ts';
 import { surroundingsFor } from './surroundings.ts';
 
-/**
- * The time allowed for a server to restart and catch up. A random delay is added to it, so that
- * each fault hits at a different point in the heartbeat interval.
- */
-const settleMs = 2000;
 const retryMs = 10;
-
-/** Injects the fault, and resolves to the milliseconds until a write succeeds. */
-type Writer = (cluster: RunningCluster, leader: string, fault: () => void) => Promise<number>;
-
-const signals = { killed: 'SIGKILL', stopped: 'SIGSTOP' } as const;
 
 /**
  * Writes once to warm up the connection, injects the fault, and retries a write until it succeeds.
@@ -69,29 +58,6 @@ const httpAtFollower: Writer = ({ addresses }, leader, fault) => {
   }, fault);
 };
 
-/**
- * Returns a writer that runs the Go load generator at the path `load`. It is given only the
- * surviving servers' addresses, so it never waits for the failed leader.
- */
-function goClient(load: string): Writer {
-  return ({ addresses }, leader, fault) => {
-    const survivors = addresses.filter((address) => address !== leader);
-    return untilWrite(load, { addresses: survivors }, async () => fault());
-  };
-}
-
-async function measure(cluster: RunningCluster, writer: Writer, fault: keyof typeof signals) {
-  await pause(settleMs * (1 + Math.random() / 10));
-  const leader = await cluster.leader();
-  const at = cluster.addresses.indexOf(leader);
-  const server = cluster.servers[at] as ServerProcess;
-  const ms = await writer(cluster, leader, () => process.kill(server.processId, signals[fault]));
-  const command = cluster.commands[at];
-  if (fault === 'stopped') process.kill(server.processId, 'SIGCONT');
-  else if (command !== undefined) cluster.servers[at] = await startServer(command);
-  return ms;
-}
-
 async function report(contestant: Contestant, writers: Readonly<Record<string, Writer>>) {
   const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, tmpdir());
   const cluster = await contestant.start(surroundings);
@@ -100,7 +66,7 @@ async function report(contestant: Contestant, writers: Readonly<Record<string, W
       for (const fault of ['killed', 'stopped'] as const) {
         const times: number[] = [];
         for (let round = 0; round < Number(values.rounds); round++) {
-          times.push(Math.round(await measure(cluster, writer, fault)));
+          times.push(Math.round(await timeFailover(cluster, writer, fault)));
         }
         times.sort((a, b) => a - b);
         const figures = `${times[times.length >> 1]} ms (${times[0]}-${times.at(-1)})`;

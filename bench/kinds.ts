@@ -1,6 +1,8 @@
+import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { cLibraryVersion, cNodeCommand, cNodeMissing } from '../test/interop/c-node.ts';
+import { builtRelease } from '../test/support/built-release.ts';
 import { daemonCommand } from '../test/support/daemon.ts';
 import type { ServerCommand } from '../test/support/server-process.ts';
 
@@ -70,6 +72,23 @@ export function ourKind({ archive, profile, checkout, certificates }: OurOptions
       return { ...command, command: process.execPath, args };
     },
   };
+}
+
+/** Returns a directory as it is, or builds a commit. */
+export function checkoutOf(before: string): string {
+  if (existsSync(join(before, 'bin/dqlited'))) return resolve(before);
+  const args = [
+    '-C',
+    import.meta.dirname,
+    'rev-parse',
+    '--quiet',
+    '--verify',
+    '--short=8',
+    `${before}^{commit}`,
+  ];
+  const { status, stdout } = spawnSync('git', args, { encoding: 'utf8' });
+  if (status !== 0) throw new Error(`${before} is neither a checkout nor a commit`);
+  return join(builtRelease(stdout.trim(), { withAddon: true }), '../..');
 }
 
 /** Returns the TLS flags for a directory of certificates (see `Kind`). */

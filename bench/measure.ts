@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Cell } from './cells.ts';
 import type { Kind } from './kinds.ts';
 import { type LoadReport, prepareTables, runLoad } from './load.ts';
@@ -32,36 +31,18 @@ export interface Measuring {
   readonly seconds: number;
   /** How long each workload runs as a warm-up, before the first measurement. */
   readonly warmUpSeconds: number;
-  readonly surroundings: Surroundings;
   readonly onSample: (sample: Sample) => void;
-}
-
-const idleMs = 1000;
-
-/**
- * Runs all benchmark cases on a three-server cluster of each kind of server in turn. The order is
- * reversed in every other round, so that drift in the machine's speed affects all kinds equally.
- */
-export async function measureAll(kinds: readonly Kind[], measuring: Measuring): Promise<Sample[]> {
-  const samples: Sample[] = [];
-  for (let round = 0; round < measuring.rounds; round++) {
-    for (const kind of round % 2 === 0 ? kinds : kinds.toReversed()) {
-      samples.push(...(await measureKind(kind, round, measuring)));
-    }
-  }
-  return samples;
 }
 
 /**
  * Measures two or more kinds of server with all their clusters running at once. The kinds alternate
  * within each benchmark case, so that every sample is paired with one taken at nearly the same
- * time. This keeps the ratios reliable even on a busy machine. The servers must run on loopback
- * addresses.
+ * time. This keeps the ratios reliable even on a busy machine.
  */
 export async function measureInTurns(
   kinds: readonly Kind[],
   newSurroundings: () => Promise<Surroundings>,
-  measuring: Omit<Measuring, 'surroundings'>,
+  measuring: Measuring,
 ): Promise<Sample[]> {
   const samples: Sample[] = [];
   const clusters: { kind: Kind; cluster: ThreeServers; idle: readonly number[] }[] = [];
@@ -89,26 +70,6 @@ export async function measureInTurns(
   } finally {
     await Promise.all(clusters.map(({ cluster }) => cluster.stop()));
     await Promise.all(all.map((surroundings) => surroundings.close()));
-  }
-}
-
-async function measureKind(kind: Kind, round: number, measuring: Measuring): Promise<Sample[]> {
-  const cluster = await ThreeServers.start(kind, measuring.surroundings);
-  const samples: Sample[] = [];
-  try {
-    await prepareTables(cluster);
-    await pause(idleMs);
-    const idle = cluster.servers.map((server) => server.residentBytes());
-    await warmUp(cluster, measuring);
-    for (const cell of measuring.cells) {
-      const measured = await measureCell(cluster, cell, measuring.seconds * 1000, idle);
-      const sample = { round, kind: kind.name, ...cell, ...measured };
-      measuring.onSample(sample);
-      samples.push(sample);
-    }
-    return samples;
-  } finally {
-    await cluster.stop();
   }
 }
 

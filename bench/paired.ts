@@ -90,7 +90,7 @@ async function ourEntrants(): Promise<Entrant[]> {
 async function measureNewClusters(entrants: readonly Entrant[]): Promise<void> {
   const wanted = rows.filter((row) => row === 'memory' || row === 'import');
   if (wanted.length === 0) return;
-  const file = sqliteFile(directory, importMegabytes);
+  const file = wanted.includes('import') ? sqliteFile(directory, importMegabytes) : '';
   const measuring = {
     surroundings: await newSurroundings(),
     rows: wanted,

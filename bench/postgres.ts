@@ -1,10 +1,11 @@
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, readdirSync } from 'node:fs';
+import { appendFileSync, chmodSync, existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ServerCommand, startServer } from '../test/support/server-process.ts';
 import { until } from '../test/support/until.ts';
 import { type Contestant, type Member, type RunningCluster, threeMembers } from './contestant.ts';
 import { buildGo } from './load.ts';
+import type { Surroundings } from './surroundings.ts';
 
 const load = join(import.meta.dirname, 'bin/load-postgres');
 /** Debian's packages install each PostgreSQL version in a subdirectory of this directory. */
@@ -16,10 +17,12 @@ const versions = '/usr/lib/postgresql';
  */
 const settings = [
   'synchronous_standby_names=ANY 1 (*)',
-  'listen_addresses=127.0.0.1',
   'unix_socket_directories=',
   'shared_buffers=512MB',
 ];
+
+/** Admits the clients and the standbys from the subnet of a delayed network. */
+const access = 'host all all samenet trust\nhost replication all samenet trust\n';
 
 /** PostgreSQL refuses to run as root. */
 const isRoot = process.getuid?.() === 0;
@@ -38,21 +41,22 @@ export function postgres(): Contestant {
   return {
     name: `PostgreSQL ${version}`,
     load,
-    start: async (surroundings) => startCluster(programs, await threeMembers(surroundings)),
+    start: (surroundings) => startCluster(programs, surroundings),
   };
 }
 
-async function startCluster(programs: string, members: readonly Member[]): Promise<RunningCluster> {
+async function startCluster(programs: string, surroundings: Surroundings): Promise<RunningCluster> {
+  const members = await threeMembers(surroundings);
   const run = (program: string, ...args: string[]): string =>
     execFileSync('env', [...asOwner, join(programs, program), ...args], {
       cwd: '/',
       encoding: 'utf8',
       stdio: 'pipe',
     });
-  const addresses = members.map(({ port }) => `127.0.0.1:${port}`);
+  const addresses = members.map(({ address }) => address);
   const [primary = ''] = addresses;
   const url = `postgres://bench@${primary}/postgres`;
-  const commands = members.map((member) => commandOf(programs, member));
+  const commands = members.map((one) => surroundings.inside(one.id, commandOf(programs, one)));
   const servers: RunningCluster['servers'] = [];
   const stop = async (): Promise<void> =>
     void (await Promise.all(servers.map((one) => one.stop())));
@@ -68,9 +72,12 @@ async function startCluster(programs: string, members: readonly Member[]): Promi
     for (const [standbys, { directory }] of members.entries()) {
       if (isRoot) giveToPostgres(directory);
       chmodSync(directory, 0o700);
-      if (standbys === 0)
+      if (standbys === 0) {
         run('initdb', '--no-sync', '--auth=trust', '--locale=C', '-U', 'bench', directory);
-      else run('pg_basebackup', '--checkpoint=fast', '-R', '-d', url, '-D', directory);
+        appendFileSync(join(directory, 'pg_hba.conf'), access);
+      } else {
+        run('pg_basebackup', '--no-sync', '--checkpoint=fast', '-R', '-d', url, '-D', directory);
+      }
       servers.push(await startServer(commands[standbys] as ServerCommand));
       await until(
         () => hasStandbys(standbys),
@@ -91,8 +98,11 @@ function giveToPostgres(directory: string): void {
   execFileSync('chown', ['postgres:', directory]);
 }
 
-function commandOf(programs: string, { directory, port }: Member): ServerCommand {
-  const options = [...settings, `port=${port}`].flatMap((setting) => ['-c', setting]);
+function commandOf(programs: string, { directory, host, port }: Member): ServerCommand {
+  const options = [...settings, `listen_addresses=${host}`, `port=${port}`].flatMap((one) => [
+    '-c',
+    one,
+  ]);
   const server = [...asOwner, join(programs, 'postgres'), '-D', directory, ...options];
   // The benchmark waits for a line on stdout to tell that a server has started. PostgreSQL prints
   // nothing there, so a shell prints "started" before it runs the server.

@@ -1,7 +1,8 @@
 import { openAsBlob, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { ServerCommand } from '../test/support/server-process.ts';
 import { until } from '../test/support/until.ts';
-import { type Contestant, startTogether, threeMembers } from './contestant.ts';
+import { type Contestant, type Member, startTogether } from './contestant.ts';
 import { buildGo } from './load.ts';
 
 const modfileFlag = '-modfile=rqlite.mod';
@@ -20,23 +21,7 @@ export function rqlite(): Contestant {
   return {
     name: `rqlite ${/rqlite\/v8 v(\S+)/.exec(modules)?.[1]}`,
     load,
-    async start(surroundings) {
-      const members = await threeMembers(surroundings);
-      const cluster = members.map(({ peerAddress }) => peerAddress).join(',');
-      const commands = members.map(({ directory, id, peerAddress, port }) => ({
-        command: server,
-        args: [
-          ...['-node-id', String(id), '-http-addr', `127.0.0.1:${port}`],
-          ...['-raft-addr', peerAddress, '-bootstrap-expect', '3', '-join', cluster],
-          directory,
-        ],
-        port,
-        // Treat the server as ready once it prints its startup banner. That is enough, because the
-        // load generator waits for a leader.
-        ready: '\n',
-      }));
-      return startTogether(commands, load);
-    },
+    start: (surroundings) => startTogether(surroundings, commandOf, load),
     async importFile(cluster, file) {
       // A new cluster has a leader before it accepts requests.
       await until(
@@ -51,4 +36,16 @@ export function rqlite(): Contestant {
       if (!response.ok) throw new Error(`rqlite does not take the file: ${await response.text()}`);
     },
   };
+}
+
+function commandOf(member: Member, all: readonly Member[]): ServerCommand {
+  const { address, directory, id, peerAddress, port } = member;
+  const cluster = all.map((one) => one.peerAddress).join(',');
+  const args = [
+    ...['-node-id', String(id), '-http-addr', address, '-raft-addr', peerAddress],
+    ...['-bootstrap-expect', '3', '-join', cluster, directory],
+  ];
+  // Treat the server as ready once it prints its startup banner. That is enough, because the load
+  // generator waits for a leader.
+  return { command: server, args, port, ready: '\n' };
 }

@@ -12,11 +12,12 @@ import { type Cell, type Conditions, connectionCounts, targetOf, workloads } fro
 import { isolationParts, measureIsolation } from './isolation.ts';
 import { cKind, type Kind, ourKind } from './kinds.ts';
 import { buildLoad } from './load.ts';
-import { type Measuring, measureAll, measureInTurns, type Sample } from './measure.ts';
+import { measureInTurns, type Sample } from './measure.ts';
 import { pictureOf } from './picture.ts';
 import { perSecond, summarizeCells, titleOf } from './report.ts';
+import { hardwareKinds } from './shop/hardware.ts';
 import { measureShop, shopParts, shopSystems } from './shop/run.ts';
-import { type Surroundings, surroundingsFor } from './surroundings.ts';
+import { surroundingsFor } from './surroundings.ts';
 import { number, tablesOf } from './table.ts';
 
 interface Options {
@@ -126,15 +127,12 @@ program
       .default(['dqlited', 'postgres', 'rqlite']),
   )
   .option('--before <commit>', 'also run the dqlited of this commit, or of this built checkout')
-  .option('--speed-cells <cells...>', 'the cells of `speed`', [
-    'insert@1',
-    'insert@64',
-    'page@1',
-    'page@64',
-    'report@4',
-    'transfer@64',
-    'signup@16',
-  ])
+  .addOption(
+    new Option('--hardware <kind>', 'the disks and the network of `speed`; realistic needs root')
+      .choices(Object.keys(hardwareKinds))
+      .default('realistic'),
+  )
+  .option('--speed-cells <cells...>', 'the cells of `speed`; the default depends on the hardware')
   .option('--byte-cells <cells...>', 'the cells of `bytes`', [
     'insert@200/s',
     'insert@1',
@@ -142,6 +140,8 @@ program
   ])
   .option('--rounds <n>', 'the number of times to measure each cell of `speed`', positive, 5)
   .option('--seconds <n>', 'the length of such a round', positive, 10)
+  .option('--failovers <n>', 'how often `speed` kills each leader at its end', notNegative, 5)
+  .option('--warm-up-seconds <n>', 'how long a new cluster runs unmeasured', positive, 10)
   .option('--byte-seconds <n>', 'how long each unpaced cell of `bytes` runs', positive, 60)
   .option('--paced-seconds <n>', 'how long each paced cell of `bytes` runs', positive, 300)
   .option('--orders <n>', 'the initial number of orders', positive, 1_000_000)
@@ -181,11 +181,7 @@ async function measure(options: Options): Promise<Results> {
   const newSurroundings = () => surroundingsFor(conditions, resolve(options.directory));
   const warmUpSeconds = options.quick ? 1 : options.warmUpSeconds;
   const measuring = { cells, rounds, seconds, warmUpSeconds, onSample: printSample };
-  // Only one cluster at a time can have a delayed network.
-  const samples =
-    networkDelayMs > 0
-      ? await measureApart(kinds, newSurroundings, measuring)
-      : await measureInTurns(kinds, newSurroundings, measuring);
+  const samples = await measureInTurns(kinds, newSurroundings, measuring);
   const names = kinds.map(({ name }) => name);
   return {
     date: new Date().toISOString(),
@@ -195,19 +191,6 @@ async function measure(options: Options): Promise<Results> {
     kinds: names,
     samples,
   };
-}
-
-async function measureApart(
-  kinds: readonly Kind[],
-  newSurroundings: () => Promise<Surroundings>,
-  measuring: Omit<Measuring, 'surroundings'>,
-): Promise<Sample[]> {
-  const surroundings = await newSurroundings();
-  try {
-    return await measureAll(kinds, { ...measuring, surroundings });
-  } finally {
-    await surroundings.close();
-  }
 }
 
 function kindsOf(options: Options): Kind[] {

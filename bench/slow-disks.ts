@@ -38,15 +38,19 @@ export class SlowDisks {
       for (const directory of [slow, this.directoryOf(id)]) mkdirSync(directory);
       await startHelper(program, [slow, image, String(this.#delayUs)]);
       this.#mounted.push(slow);
-      run('mount', '-o', 'loop', join(slow, 'disk'), this.directoryOf(id));
+      // Without `noinit_itable`, ext4 would fill in its inode tables during the measurements.
+      run('mount', '-o', 'loop,noinit_itable', join(slow, 'disk'), this.directoryOf(id));
       this.#mounted.push(this.directoryOf(id));
     }
   }
 
-  /** Unmounts the disks, which also stops the processes that serve them. */
+  /**
+   * Unmounts the disks, which also stops the processes that serve them. It does so lazily, because
+   * servers that have just been killed may still have files open.
+   */
   unmount(): void {
     this.#forget();
     for (let at = this.#mounted.pop(); at !== undefined; at = this.#mounted.pop())
-      run('umount', at);
+      run('umount', '--lazy', at);
   }
 }

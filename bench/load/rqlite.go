@@ -16,14 +16,14 @@ import (
 
 // The rqlite protocol. Reads use rqlite's default consistency level.
 
-const (
-	electionTimeout = 30 * time.Second
-	electionPause   = 50 * time.Millisecond
-)
+const electionTimeout = 30 * time.Second
+
+// Unlike the default client, this one ignores proxy settings, which would apply to a delayed network.
+var direct = http.Client{Transport: &http.Transport{}}
 
 // connectorTo waits for a leader and connects only to it, as dqlite clients do.
 func connectorTo(addresses []string) (driver.Connector, error) {
-	for deadline := time.Now().Add(electionTimeout); time.Now().Before(deadline); time.Sleep(electionPause) {
+	for deadline := time.Now().Add(electionTimeout); time.Now().Before(deadline); time.Sleep(redialPause) {
 		for _, address := range addresses {
 			if leader := leaderKnownBy(address); leader != "" {
 				return httpConnector{leader}, nil
@@ -34,7 +34,7 @@ func connectorTo(addresses []string) (driver.Connector, error) {
 }
 
 func leaderKnownBy(address string) string {
-	answer, err := http.Get("http://" + address + "/nodes")
+	answer, err := direct.Get("http://" + address + "/nodes")
 	if err != nil {
 		return ""
 	}

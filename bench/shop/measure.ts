@@ -1,11 +1,15 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { until } from '../../test/support/until.ts';
+import type { Conditions } from '../cells.ts';
 import type { RunningCluster } from '../contestant.ts';
-import { type LoadReport, runLoad } from '../load.ts';
+import { goClient, timeFailover } from '../leader-faults.ts';
+import { type LoadReport, prepareTables, runLoad } from '../load.ts';
 import { spreadOf } from '../report.ts';
 import { surroundingsFor } from '../surroundings.ts';
 import type { ShopSize } from './database.ts';
+import { hardwareUse, type Probe, shortestRoundTripMs } from './hardware.ts';
 import {
   deviceWriteBytes,
   diskWriteBytes,
@@ -14,7 +18,7 @@ import {
   watchDirectories,
 } from './meters.ts';
 import type { System } from './systems.ts';
-import type { ShopCell } from './workloads.ts';
+import { cellOf, type ShopCell } from './workloads.ts';
 
 /** The figures that a measurement can yield. Bytes are per operation. */
 export interface Figures {
@@ -37,6 +41,8 @@ export interface Figures {
 export interface Sample extends Figures {
   readonly system: string;
   readonly cell: string;
+  /** Set if dqlited had the settings `transactions concurrent` and `ids reserved`. */
+  readonly isConcurrent?: true;
   readonly errors: LoadReport['errors'];
 }
 
@@ -46,9 +52,11 @@ export interface Setup {
   /** The shop database as an SQLite file. */
   readonly file: string;
   readonly size: ShopSize;
+  readonly hardware: Conditions;
   readonly log: (line: string) => void;
 }
 
+const probeMs = 1000;
 /** Long enough for the last commit to reach every server and the archive. */
 const settleMs = 3000;
 const maxSettleMs = 30_000;
@@ -85,6 +93,14 @@ export class Shop {
     for (const close of this.#closers.splice(0).reverse()) await close();
   }
 
+  get name(): string {
+    return this.#system.name;
+  }
+
+  get failsOver(): boolean {
+    return this.#system.failsOver;
+  }
+
   supports({ isInteractive }: ShopCell): boolean {
     return this.#system.hasTransactions || !isInteractive;
   }
@@ -92,6 +108,55 @@ export class Shop {
   /** Measures a workload's speed. */
   async time(cell: ShopCell, seconds: number): Promise<Sample> {
     return (await this.#run(cell, seconds * 1000)).sample;
+  }
+
+  /**
+   * Like `time`, but measures transactions with the default settings and then with concurrent ones.
+   * A system without such settings runs once, and that run stands for both.
+   */
+  async timeEachSetting(cell: ShopCell, seconds: number): Promise<Sample[]> {
+    const byDefault = await this.time(cell, seconds);
+    if (!cell.isInteractive) return [byDefault];
+    const { setConcurrent } = this.#system;
+    if (setConcurrent === undefined) return [byDefault, { ...byDefault, isConcurrent: true }];
+    await setConcurrent(this.#cluster, true);
+    const concurrent = await this.time(cell, seconds);
+    await setConcurrent(this.#cluster, false);
+    return [byDefault, { ...concurrent, isConcurrent: true }];
+  }
+
+  /** Observes the slow disks and the slow network while a single client inserts. */
+  async probe(): Promise<Probe> {
+    const before = hardwareUse(this.#cluster, this.#directories);
+    const { operations, p50Us } = await this.#run(cellOf('insert@1'), probeMs);
+    const after = hardwareUse(this.#cluster, this.#directories);
+    const flushes = after.flushes - before.flushes;
+    return {
+      system: this.name,
+      commitMs: p50Us / 1000,
+      flushesPerCommit: flushes / operations,
+      flushMs: (after.flushMs - before.flushMs) / flushes,
+      packetsPerCommit: (after.packets - before.packets) / operations,
+      roundTripMs: shortestRoundTripMs(this.#cluster),
+    };
+  }
+
+  /** Kills the leader several times, and returns the milliseconds until each next write. */
+  async timeFailovers(count: number): Promise<number[]> {
+    const cluster = this.#cluster;
+    await prepareTables(cluster, this.#load);
+    const times: number[] = [];
+    while (times.length < count) {
+      // A member that is still starting up would hold up the election.
+      for (const address of cluster.addresses) {
+        await until(
+          () => isReady(address),
+          () => `${this.name} is not ready at ${address}`,
+        );
+      }
+      times.push(await timeFailover(cluster, goClient(this.#load), 'killed'));
+    }
+    return times;
   }
 
   /** Like `time`, but also counts what is sent and stored. No other cluster may be running. */
@@ -121,8 +186,8 @@ export class Shop {
   }
 
   async #start(hasArchive: boolean): Promise<void> {
-    const { directory, file, log, size } = this.#setup;
-    const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, directory);
+    const { directory, file, hardware, log, size } = this.#setup;
+    const surroundings = await surroundingsFor(hardware, directory);
     this.#closers.push(() => surroundings.close());
     if (hasArchive) {
       const archive = mkdtempSync(join(directory, 'archive-'));
@@ -152,13 +217,13 @@ export class Shop {
       LOAD_CUSTOMERS: String(customers),
       LOAD_RATE: String(cell.rate ?? 0),
     };
-    const target = { addresses: this.#cluster.addresses, begin: 'BEGIN CONCURRENT', environment };
+    const target = { addresses: this.#cluster.addresses, environment };
     let networkBefore = 0;
     const begin = (): void => {
       networkBefore = loopbackBytes();
     };
     const report = await runLoad(target, cell, Math.round(durationMs), begin, this.#load);
-    const { errors, operations, p99Us, seconds } = report;
+    const { errors, operations, p50Us, p99Us, seconds } = report;
     const system = this.#system.name;
     if (operations === 0) throw new Error(`${system}, ${cell.name}: ${JSON.stringify(errors)}`);
     const sample: Sample = {
@@ -168,7 +233,7 @@ export class Shop {
       perSecond: operations / seconds,
       p99Ms: p99Us / 1000,
     };
-    return { networkBytes: loopbackBytes() - networkBefore, operations, sample };
+    return { networkBytes: loopbackBytes() - networkBefore, operations, p50Us, sample };
   }
 
   /** Waits for background writes, such as those of the import, which belong to what came before. */
@@ -196,4 +261,10 @@ export class Shop {
       archiveBytes: bytesOf(archived),
     };
   }
+}
+
+async function isReady(address: string): Promise<boolean> {
+  const response = await fetch(`http://${address}/readyz`).catch(() => undefined);
+  await response?.text();
+  return response?.ok === true;
 }

@@ -13,10 +13,26 @@ export function loopbackBytes(): number {
  */
 export function deviceWriteBytes(directory: string): number | undefined {
   execFileSync('sync', ['--file-system', directory]);
+  return deviceCounters(directory)?.writtenBytes;
+}
+
+/** What a block device has done since it appeared. */
+interface DeviceCounters {
+  readonly writtenBytes: number;
+  readonly flushes: number;
+  /** The total duration of the flushes. */
+  readonly flushMs: number;
+}
+
+/** Returns the counters of the block device that holds a directory, if there is such a device. */
+export function deviceCounters(directory: string): DeviceCounters | undefined {
   const device = execFileSync('stat', ['--format=%Hd:%Ld', directory], { encoding: 'utf8' });
   const path = `/sys/dev/block/${device.trim()}/stat`;
   if (!existsSync(path)) return undefined;
-  return 512 * Number(readFileSync(path, 'utf8').trim().split(/\s+/)[6]);
+  // Linux describes the fields in Documentation/block/stat.rst.
+  const fields = readFileSync(path, 'utf8').trim().split(/\s+/);
+  const field = (at: number): number => Number(fields[at]);
+  return { writtenBytes: 512 * field(6), flushes: field(15), flushMs: field(16) };
 }
 
 /**

@@ -38,16 +38,25 @@ export function shopTable(samples: readonly Sample[]): string {
       return [[cell, title, ...medians, ...ratios]];
     }),
   );
-  const errors = samples.flatMap(({ cell, errors, system }) =>
+  const head = ['', '', ...systems, ...others.map((name) => `${ours} / ${name}`)];
+  return table([head, ...rows]);
+}
+
+/** Returns a line for each error that the clients met. */
+export function errorsOf(samples: readonly Sample[]): string {
+  const lines = samples.flatMap(({ cell, errors, system }) =>
     Object.entries(errors).map(([text, count]) => `${system}, ${cell}: ${count} times ${text}\n`),
   );
-  const head = ['', '', ...systems, ...others.map((name) => `${ours} / ${name}`)];
-  return table([head, ...rows]) + errors.join('');
+  return lines.join('');
 }
 
 /** Formats the median and the range of the ratios of paired rounds. */
 export function pairedRatio(above: readonly number[], below: readonly number[]): string {
   if (above.length === 0 || above.length !== below.length) return '';
-  const { max, median, min } = spreadOf(above.map((one, round) => one / (below[round] ?? 0)));
-  return above.length === 1 ? number(median) : `${number(median)} (${number(min)}-${number(max)})`;
+  return medianAndRange(above.map((one, round) => one / (below[round] ?? 0)));
+}
+
+export function medianAndRange(values: readonly number[]): string {
+  const { max, median, min } = spreadOf(values);
+  return values.length === 1 ? number(median) : `${number(median)} (${number(min)}-${number(max)})`;
 }

@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { program } from '../../test/support/daemon.ts';
 import { type Contestant, dqliteServers, type RunningCluster } from '../contestant.ts';
 import { importFile } from '../import.ts';
 import { ourKind } from '../kinds.ts';
@@ -20,6 +21,10 @@ export interface System {
   readonly name: string;
   /** Whether a transaction can span several requests. */
   readonly hasTransactions: boolean;
+  /** Whether a cluster replaces a dead leader without further software. */
+  readonly failsOver: boolean;
+  /** Turns the settings for concurrent transactions on or off, if the system needs any. */
+  setConcurrent?(cluster: RunningCluster, isOn: boolean): Promise<unknown>;
   /** @param archive the directory for continuous backup, if the system has that */
   contestant(archive?: string): Contestant;
   /** @param file the shop database as an SQLite file */
@@ -32,12 +37,20 @@ const sizeQuery = 'SELECT page_count * page_size FROM pragma_page_count, pragma_
 
 /** @param checkout runs the dqlited of this built checkout */
 export function dqlitedSystem(name: string, checkout?: string): System {
+  const command = checkout === undefined ? program : join(checkout, 'bin/dqlited');
+  const run = ({ addresses }: RunningCluster, ...args: string[]) =>
+    promisify(execFile)(command, [...args, '--servers', addresses.join()]);
   return {
     name,
     hasTransactions: true,
+    failsOver: true,
+    setConcurrent: (cluster, isOn) =>
+      Promise.all([
+        run(cluster, 'database', 'set', 'bench', 'transactions', isOn ? 'concurrent' : 'locking'),
+        run(cluster, 'database', 'set', 'bench', 'ids', isOn ? 'reserved' : 'ordered'),
+      ]),
     contestant: (archive) => dqliteServers(name, ourKind({ archive, checkout })),
-    fill: (cluster, file) =>
-      importFile(cluster, file, checkout && join(checkout, 'bin/dqlited'), 'bench'),
+    fill: (cluster, file) => importFile(cluster, file, command, 'bench'),
     async counters(cluster) {
       const metrics = await askLeader(cluster, '/metrics');
       const metric = (one: string): number =>
@@ -48,7 +61,7 @@ export function dqlitedSystem(name: string, checkout?: string): System {
       };
     },
     dataBytes: async (cluster) =>
-      Number(/\d+/.exec(await askLeader(cluster, '/bench', sizeQuery))?.[0]),
+      Number(/\d+/.exec((await run(cluster, 'sql', 'bench', sizeQuery)).stdout)?.[0]),
   };
 }
 
@@ -68,6 +81,7 @@ export function postgresSystem(): System {
   return {
     name: contestant.name,
     hasTransactions: true,
+    failsOver: false,
     contestant: () => contestant,
     fill: (cluster, _file, size) => psql(cluster, ...shopInPostgres(size)),
     async counters(cluster) {
@@ -89,6 +103,7 @@ export function rqliteSystem(): System {
   return {
     name: contestant.name,
     hasTransactions: false,
+    failsOver: true,
     contestant: () => contestant,
     fill: async (cluster, file) => contestant.importFile?.(cluster, file),
     // rqlite does not count the bytes of its log.
@@ -102,11 +117,11 @@ export function rqliteSystem(): System {
   };
 }
 
-async function askLeader(cluster: RunningCluster, path: string, body?: string): Promise<string> {
+async function askLeader(cluster: RunningCluster, path: string): Promise<string> {
   const url = `http://${await cluster.leader()}${path}`;
   // A kept connection may have been closed by the server during a measurement.
   const headers = { connection: 'close' };
-  const response = await fetch(url, { headers, ...(body && { method: 'POST', body }) });
+  const response = await fetch(url, { headers });
   const text = await response.text();
   if (!response.ok) throw new Error(`${url}: ${text}`);
   return text;

@@ -5,8 +5,8 @@ const workloads: Readonly<Record<string, { title: string; isInteractive?: true }
   page: { title: 'read 20 orders with a join' },
   mix: { title: '80 % reads, 20 % writes' },
   report: { title: 'sum 20 000 orders' },
-  transfer: { title: 'transaction: read one row, update two', isInteractive: true },
-  signup: { title: 'transaction: insert a customer and three orders', isInteractive: true },
+  transfer: { title: 'transaction: read one order, update two', isInteractive: true },
+  signup: { title: 'transaction: add a customer and three orders', isInteractive: true },
 };
 
 /** Enough that one slow commit does not hold up the next ones. */

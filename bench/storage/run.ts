@@ -2,18 +2,17 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
-import { builtRelease } from '../../test/support/built-release.ts';
+import { checkoutOf } from '../kinds.ts';
 import { buildLoad } from '../load.ts';
-import { spreadOf } from '../report.ts';
 import { shopFile, shopSize } from '../shop/database.ts';
-import { pairedRatio } from '../shop/report.ts';
-import { number, table } from '../table.ts';
+import { medianAndRange, pairedRatio } from '../shop/report.ts';
+import { table } from '../table.ts';
 import { ArchivedCluster, type Setup } from './cluster.ts';
 import { type Figures, measureArchives, measurePeak, measureWrites } from './cycles.ts';
-import { measureRecovery } from './recovery.ts';
+import { measureRecovery, measureRestart } from './recovery.ts';
 
 const root = join(import.meta.dirname, '../..');
-const parts = ['peak', 'writes', 'archive', 'recovery'] as const;
+const parts = ['peak', 'writes', 'archive', 'recovery', 'restart'] as const;
 
 interface Options {
   readonly parts: readonly (typeof parts)[number][];
@@ -26,13 +25,8 @@ interface Options {
 
 const options = new Command('node --import=tsx bench/storage/run.ts')
   .addOption(new Option('--parts <names...>', 'what to measure').choices(parts).default([...parts]))
-  .option('--before <commit>', 'also run the dqlited of this commit')
-  .option(
-    '--rounds <n>',
-    'the cycles of `peak`, and the rounds of `archive` and `recovery`',
-    Number,
-    5,
-  )
+  .option('--before <commit>', 'also run the dqlited of this commit, or of this built checkout')
+  .option('--rounds <n>', 'the cycles of `peak`, and the rounds of the later parts', Number, 5)
   .option('--connections <n>', 'the clients of `archive`', Number, 64)
   .option('--orders <n>', 'the initial number of orders', Number, 1_000_000)
   .option('--directory <dir>', 'where to create the files', join(import.meta.dirname, '../results'))
@@ -48,9 +42,7 @@ await setUpOrExit();
 // A checkout checks its build on every start, which would count toward the times.
 const installed = join(installedProgram(root), '../..');
 const checkouts: [name: string, directory: string][] = [['dqlited', installed]];
-if (options.before !== undefined) {
-  checkouts.push(['before', join(builtRelease(options.before, { withAddon: true }), '../..')]);
-}
+if (options.before !== undefined) checkouts.push(['before', checkoutOf(options.before)]);
 const parent = resolve(options.directory);
 mkdirSync(parent, { recursive: true });
 const size = shopSize(options.orders, Math.ceil(options.orders / 10));
@@ -74,6 +66,12 @@ async function measure(part: Options['parts'][number]): Promise<void> {
     return print(
       all,
       await withClusters(all, (clusters) => measureRecovery(clusters, options.rounds)),
+    );
+  }
+  if (part === 'restart') {
+    return print(
+      checkouts,
+      await withClusters(checkouts, (clusters) => measureRestart(clusters, options.rounds)),
     );
   }
   const measureOne = {
@@ -107,7 +105,7 @@ function print(which: typeof checkouts, columns: readonly Figures[][]): void {
   const rows = Object.keys(columns[0]?.[0] ?? {}).map((title) => {
     const values = columns.map((rounds) => rounds.map((figures) => figures[title] ?? Number.NaN));
     const [ours = [], ...others] = values;
-    const medians = values.map((rounds) => number(spreadOf(rounds).median));
+    const medians = values.map(medianAndRange);
     return [title, ...medians, ...others.map((other) => pairedRatio(ours, other))];
   });
   const head = ['', ...names, ...names.slice(1).map((name) => `dqlited / ${name}`)];
