@@ -41,9 +41,14 @@ export function dropTable(
     const isCopied = !(autocommit || isExempt) && history.copied.includes(name);
     const kept = isCopied ? keys.filter(({ child }) => child !== table) : [];
     if (table === undefined || !(isExempt || kept.length > 0)) {
-      // SQLite fails a drop that cascades from rows whose own parent is missing.
-      if (keys.some(({ child }) => child !== table))
-        settle(connection, 'orphans', ({ child }) => child === name);
+      const children = keys.filter(({ child }) => child !== table);
+      const isOwed = ({ child }: PostponedActions): boolean => child === name;
+      if (children.length > 0 && history.postponed.some(isOwed)) {
+        // SQLite miscounts in a drop that deletes rows whose own parent is missing.
+        settle(connection, 'orphans', isOwed);
+        const checked = children.map((key) => ({ ...postpone(connection, key), isApplied: true }));
+        history.postponed = [...history.postponed, ...checked];
+      }
       return reportActions(connection, table, step);
     }
     if (isExempt) history.exempt = [...history.exempt, name];

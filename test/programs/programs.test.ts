@@ -8,7 +8,7 @@ import { numberSetting, textSetting } from '../support/settings.ts';
 import { frontEndOf, frontEnds } from './front-ends.ts';
 import { programOf, shrink, textOf } from './program.ts';
 import { clauses, Reference } from './reference.ts';
-import { differences, hasFailure } from './result.ts';
+import { differences, divergesAtViolation, hasFailure } from './result.ts';
 import { forSeeds, Subject } from './subject.ts';
 
 const first = numberSetting('PROGRAM_SEED', 1);
@@ -43,12 +43,10 @@ for (const mode of modes) {
         else if (mode === 'auto') expected = await reference.run(program, frontEnd, 'on');
         tally.programs++;
         if (hasFailure(expected.result)) tally.failing++;
-        const found = differences(expected.result, await subject.run(program, frontEnd));
-        // The reference cannot judge this failure. See `may_miscount` in reference.py.
-        if (
-          !(expected.mayMiscount && found.some((line) => /^got .* fails: FOREIGN KEY/.test(line)))
-        )
-          return found;
+        const got = await subject.run(program, frontEnd);
+        // See `may_miscount` in reference.py.
+        if (!(expected.mayMiscount && divergesAtViolation(expected.result, got)))
+          return differences(expected.result, got);
         tally.undecided++;
         return [];
       };

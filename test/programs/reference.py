@@ -16,8 +16,8 @@ class Native:
     """A database, and a connection that does exactly what SQLite does."""
 
     is_covered = False
-    # Whether SQLite's count of violations may fail a statement that succeeds here. For example, the count can drop
-    # below zero for rows that it has never included, and only recent releases take that for a violation.
+    # Whether SQLite's count of violations may be wrong, because of orphans that predate the transaction.
+    # For example, their removal can take it below zero, which only recent releases treat as a violation.
     may_miscount = False
 
     def __init__(self, setup, enforces):
@@ -105,6 +105,8 @@ class Model(Native):
             self.violations = self.violations.union(self.orphans() - before)
 
     def write(self, sql):
+        if self.owed and sql.startswith("DROP TABLE"):
+            self.may_miscount |= any(table == sql.split()[-1] and tuple(rest) in self.old_orphans for table, *rest in self.orphans())
         with self.noting_violations():
             rows = super().run(sql)
         # SQLite counts the copy of an old orphan as a violation, unless kept rows happen to make up for it.
@@ -269,10 +271,12 @@ class Model(Native):
     def orphans(self):
         """Counts the references without a parent, by table, column and value."""
         found = collections.Counter()
-        for table, row, _, key in self.rows("PRAGMA main.foreign_key_check"):
-            [(column,)] = self.rows('SELECT "from" FROM pragma_foreign_key_list(?) WHERE id = ?', table, key)
-            [(value,)] = self.rows(f"SELECT {column} FROM main.{table} WHERE rowid = ?", row)
-            found[table, column, value] += 1
+        tables = dict(self.rows(TABLES))
+        for table, sql in tables.items():
+            for column, parent in re.findall(r'(\w+)(?: DEFAULT 1)? REFERENCES "?(\w+)', sql):
+                present = f"SELECT id FROM main.{parent}" if parent in tables else ""
+                query = f"SELECT {column} FROM main.{table} WHERE {column} NOT NULL AND {column} NOT IN ({present})"
+                found.update((table, column, value) for value, in self.rows(query))
         return found
 
 

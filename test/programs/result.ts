@@ -43,6 +43,15 @@ export function resultOf(scripts, stopsAtError: boolean, { outcomes, rows, schem
   };
 }
 
+/** Returns true if the first outcome that differs is a violated foreign key in either result. */
+export function divergesAtViolation(
+  { outcomes: one }: Result,
+  { outcomes: other }: Result,
+): boolean {
+  const at = one.findIndex((line, i) => line !== other[i]);
+  return [one[at], other[at]].some((line) => line?.includes(' fails: FOREIGN KEY'));
+}
+
 /** Returns the lines that only one of the results has, or nothing if they are equal. */
 export function differences(expected: Result, got: Result): string[] {
   const [one, other] = [expected, got].map(({ contents, outcomes }) => [...outcomes, ...contents]);
