@@ -32,6 +32,12 @@ const assertions = {
   resolved: 'nothing was changed, because of conflicts or errors',
 } as const;
 
+/**
+ * Begins a transaction that cannot conflict with another writer. A deferred one can, even if it only
+ * fills temporary tables, and so can BEGIN IMMEDIATE in a database with concurrent transactions.
+ */
+export const begin = 'BEGIN EXCLUSIVE';
+
 const skippedPerStatement = 1000;
 
 /**
@@ -67,12 +73,12 @@ export class UndoScript {
     this.skipsConflicts = options.skipsConflicts;
   }
 
-  /** Writes the statements that upload the changes, before the write lock is taken. */
+  /** Writes the statements that upload the changes, in a transaction of their own. */
   async stage(write: Write): Promise<void> {
     const checks = Object.entries(assertions).map(
       ([name, message]) => `${name} CONSTRAINT ${quotedName(message)} CHECK (${name})`,
     );
-    for (const sql of ['BEGIN', ...this.#cleanUp()]) await write(sql);
+    for (const sql of [begin, ...this.#cleanUp()]) await write(sql);
     await write(
       `CREATE TABLE ${findings} (id INTEGER UNIQUE, reason, phase,\n  ${checks.join(',\n  ')})`,
     );
@@ -126,7 +132,7 @@ export class UndoScript {
     const isRecreated = (name: string): boolean => newTables.some((table) => table.name === name);
     return [
       'PRAGMA foreign_keys = OFF',
-      'BEGIN IMMEDIATE',
+      begin,
       // This opens a transaction even if BEGIN has failed.
       'SAVEPOINT dqlited_undo',
       assertion('unchanged', this.#hasSchema([...written, ...toRebuild, ...keys.tables])),

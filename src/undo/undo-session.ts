@@ -8,13 +8,16 @@ import { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { Refusal } from './reversal.ts';
 import { findings, phase } from './staged-table.ts';
-import type { ScriptOptions, Skipped, UndoScript } from './undo-script.ts';
+import { begin, type ScriptOptions, type Skipped, type UndoScript } from './undo-script.ts';
 
 /** The most conflicts that are described. The printed script lists all. */
 const maxListedConflicts = 1000;
 
 /** More than the schema changes that other clients can make while the leader changes. */
 const cookieStep = 1024;
+
+/** Much work precedes the wait for the write lock, so only the command's own timeout should end it. */
+const lockWaitMs = 86_400_000;
 
 const sqliteConstraint = 19;
 const sqliteCorruptVtab = 267;
@@ -78,10 +81,10 @@ export class UndoSession {
    */
   async run(script: UndoScript, ending: 'COMMIT' | 'ROLLBACK'): Promise<Outcome> {
     try {
-      return await this.#onLeader(
-        async (connection) =>
-          (await this.#settle(connection)) ?? this.#attempt(connection, script, ending),
-      );
+      return await this.#onLeader(async (connection) => {
+        await this.#exec(connection, `PRAGMA busy_timeout = ${lockWaitMs}`);
+        return (await this.#settle(connection)) ?? this.#attempt(connection, script, ending);
+      });
     } catch (error) {
       if (this.#doubt === undefined) throw explained(error);
       throw new Failure(
@@ -95,7 +98,7 @@ export class UndoSession {
     if (this.#doubt === undefined) return undefined;
     const { cookieAfter, cookieBefore, outcome } = this.#doubt;
     // Once this session has the write lock, the earlier one can no longer commit.
-    await this.#exec(connection, 'BEGIN IMMEDIATE');
+    await this.#exec(connection, begin);
     const cookie = await this.#number(connection, 'PRAGMA schema_version');
     await this.#exec(connection, 'ROLLBACK');
     const follows = (earlier: number): boolean => (cookie - earlier) >>> 0 < cookieStep;
@@ -117,7 +120,7 @@ export class UndoSession {
       let cookieBefore = 0;
       for (const sql of script.transaction) {
         await write(sql);
-        if (sql === 'BEGIN IMMEDIATE') {
+        if (sql === begin) {
           cookieBefore = await this.#number(connection, 'PRAGMA schema_version');
         }
       }

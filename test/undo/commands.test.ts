@@ -461,6 +461,21 @@ t.test('a lost COMMIT, or its lost response, neither fails the undo nor repeats 
   }
 });
 
+t.test('another writer does not make a large undo fail', async (t) => {
+  const busy = await siteFor(t, ['--busy-timeout', '0']);
+  await busy.sql('app', shop, 'UPDATE posts SET text = randomblob(300000)');
+  const period = await busy.period(() => busy.sql('app', 'DELETE FROM posts'));
+  const { id } = (await busy.history('app', ...period)).at(-1);
+  const proxy = await FaultyProxy.before(t, [busy.daemon.address]);
+  proxy.arm({
+    atText: 'CREATE TABLE temp.dqlited_undo_findings',
+    action: () => busy.steps('app', ['UPDATE users SET score = 7']),
+  });
+  const flags = [...busy.from, '--servers', proxy.addresses[0], '--yes'];
+  t.match(await dqlited(['undo', 'app', id, ...flags]), { code: 0, err: /undid/ });
+  t.ok(proxy.arm(undefined), 'the other client has tried to write');
+});
+
 t.test('the commands, and the restore that they suggest, work with S3 and TLS', async (t) => {
   const { endpoint } = await MockBucket.start(t);
   const authority = await TestAuthority.create(await temporaryDirectory(t));

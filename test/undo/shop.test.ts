@@ -15,6 +15,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { shopFile, shopSize } from '../../bench/shop/database.ts';
 import { connect } from '../../packages/client/src/database.ts';
+import { findArchives } from '../../src/archive/find-archive.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
@@ -71,6 +72,16 @@ async function startClients(servers) {
   return { failures, inserted, totals, stop, untilMore };
 }
 
+/** Waits until the archive has a later write than any so far. The clients must be writing. */
+async function untilArchived(to) {
+  const nowMs = Date.now();
+  const hasLaterWrite = async () => {
+    const [archive] = await findArchives({ to, environment: {} });
+    return archive !== undefined && (await (await archive.newestTimeline()).end()).timeMs > nowMs;
+  };
+  await until(hasLaterWrite, () => 'the archive catches up', 10);
+}
+
 /** Runs a command in a process of its own, and measures it. */
 async function measured(directory, args) {
   const [preload, report] = [
@@ -100,7 +111,7 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
   const cluster = await TestCluster.of(t, 3, ['--backup-to', archive, '--statement-timeout', '0']);
   const servers = ['--servers', cluster.addresses.join()];
   t.match(await dqlited(['import', 'shop', original, '--skip-check', ...servers]), { code: 0 });
-  t.comment(`set up after ${Math.round(process.uptime())} s`);
+  t.comment(`set up ${orders + orders / 10} orders after ${Math.round(process.uptime())} s`);
   const proxy = await FaultyProxy.before(t, cluster.addresses);
   const clients = await startClients(cluster.addresses);
   t.teardown(clients.stop);
@@ -116,15 +127,9 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
     );
     await clients.untilMore();
     const filters = ['--since', since, '--table', 'orders', '--min-rows', String(rows), '--json'];
-    let history = { stdout: '', figures: '' };
-    await until(
-      async () => {
-        history = await measured(directory, ['history', 'shop', '--from', archive, ...filters]);
-        return history.stdout !== '';
-      },
-      () => 'the archive has the DELETE',
-      10,
-    );
+    await untilArchived(archive);
+    const history = await measured(directory, ['history', 'shop', '--from', archive, ...filters]);
+    t.comment(`history of ${rows} deleted orders: ${history.figures}`);
     const { id, tables } = JSON.parse(history.stdout);
     t.strictSame(tables, { orders: { inserted: 0, updated: 0, deleted: rows } });
 
@@ -138,9 +143,7 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
     const flags = ['--from', archive, '--servers', proxy.addresses.join(), '--yes'];
     const undo = await measured(directory, ['undo', 'shop', id, ...flags]);
     t.ok(proxy.arm(undefined), 'the leader was killed');
-    t.comment(
-      `${rows} of ${orders + orders / 10} orders: history ${history.figures}; undo ${undo.figures}`,
-    );
+    t.comment(`undo of ${rows} deleted orders: ${undo.figures}`);
     await leader.process.kill();
     await cluster.start(leader);
     await cluster.untilRoles({ voter: 3 });
