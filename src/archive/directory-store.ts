@@ -44,7 +44,14 @@ export class DirectoryStore implements ObjectStore {
 
   async get(name: string): Promise<StoredObject | undefined> {
     const bytes = await readFile(join(this.#root, name)).catch(ifMissing);
-    return bytes && { bytes, tag: tagOf(bytes) };
+    if (bytes === undefined) return undefined;
+    return {
+      bytes,
+      // Only the lease's readers need the tag, and hashing every object would slow down a restore.
+      get tag() {
+        return tagOf(bytes);
+      },
+    };
   }
 
   async put(name: string, bytes: Buffer): Promise<void> {
