@@ -64,7 +64,9 @@ export class GenerationWriter {
   readonly #file: WritableFile;
   readonly #blocks: Blocks;
   readonly #checksum: (bytes: Uint8Array) => number;
-  readonly #run = Buffer.alloc(maxRunBytes);
+  /** Holds the small writes in flight, followed by the current run at `#runStart`. */
+  readonly #buffer = Buffer.allocUnsafeSlow(shortRunsAtOnce * shortRunBytes + maxRunBytes);
+  #runStart = 0;
   #runBlock = 0;
   #runBytes = 0;
   /** The writes in flight. These promises never reject; errors are stored in `#failure`. */
@@ -222,20 +224,21 @@ export class GenerationWriter {
       await this.#flush();
       this.#runBlock = block;
     }
-    this.#run.set(content, this.#runBytes);
+    this.#buffer.set(content, this.#runStart + this.#runBytes);
     this.#runBytes += checkpointBlockBytes;
   }
 
   async #flush(): Promise<void> {
     if (this.#runBytes === 0) return;
-    const run = this.#run.subarray(0, this.#runBytes);
+    const run = this.#buffer.subarray(this.#runStart, this.#runStart + this.#runBytes);
     const offset = this.#runBlock * checkpointBlockBytes;
     this.#runBytes = 0;
     if (run.length > shortRunBytes) {
       await this.#file.write(run, offset);
       return;
     }
-    const written = this.#file.write(Buffer.from(run), offset).catch((error) => {
+    this.#runStart += run.length;
+    const written = this.#file.write(run, offset).catch((error) => {
       this.#failure ??= { error };
     });
     this.#inFlight.push(written);
@@ -248,6 +251,7 @@ export class GenerationWriter {
    */
   async #settled(): Promise<void> {
     await Promise.all(this.#inFlight.splice(0));
+    this.#runStart = 0;
     if (this.#failure === undefined) return;
     // A disk write failed. That takes precedence over any failure to read the changed pages, so
     // clear the flag to make the caller treat this as a disk error.
