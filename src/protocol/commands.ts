@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts';
+import { copyBytes } from '../base/copy-bytes.ts';
 import { WireError } from '../base/errors.ts';
 import { type Kind, nameText, uint32, uint64 } from './kinds.ts';
 import { type AnyMessageOf, codecOf } from './table.ts';
@@ -50,7 +51,7 @@ const pages: Kind<readonly Page[]> = {
     const runs = values.length > fewPages ? contiguousRuns(values) : values.map(contentOf);
     for (const run of runs) {
       const at = to.take(run.length);
-      to.bytes.set(run, at);
+      copyBytes(run, to.bytes, at);
     }
   },
   read: readPages,
@@ -114,7 +115,7 @@ const deltaGroups: Kind<readonly DeltaGroup[]> = {
       for (const { hasBase, number } of pages) {
         at = bytes.writeUInt32LE(hasBase ? number + hasBaseBit : number, at);
       }
-      bytes.set(block, at);
+      copyBytes(block, bytes, at);
       at += block.length;
     }
   },

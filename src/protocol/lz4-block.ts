@@ -1,3 +1,4 @@
+import { copyBytes } from '../base/copy-bytes.ts';
 import { WireError } from '../base/errors.ts';
 
 const minMatchBytes = 4;
@@ -10,33 +11,47 @@ const shortRunBytes = 24;
  * @throws WireError if the block is malformed, or has another length
  */
 export function decodeLz4Block(block: Uint8Array, window: Uint8Array, start: number): void {
+  const blockEnd = block.length;
+  const windowEnd = window.length;
   let from = 0;
   let to = start;
-  const nextByte = (): number => {
-    if (from >= block.length) throw malformed();
-    return block[from++] as number;
-  };
-  const lengthFrom = (nibble: number): number => {
-    let length = nibble;
-    for (let more = nibble === 15 ? 255 : 0; more === 255; length += more) more = nextByte();
-    return length;
-  };
   for (;;) {
-    const token = nextByte();
-    const literals = lengthFrom(token >>> 4);
-    if (literals > block.length - from || literals > window.length - to) throw malformed();
-    if (literals > shortRunBytes) window.set(block.subarray(from, from + literals), to);
+    if (from >= blockEnd) throw malformed();
+    const token = block[from++] as number;
+    const literals = lengthAt(block, from, token >>> 4);
+    from += bytesOfLength(literals);
+    if (literals > blockEnd - from || literals > windowEnd - to) throw malformed();
+    if (literals > shortRunBytes) copyBytes(block, window, to, from, from + literals);
     else for (let at = 0; at < literals; at++) window[to + at] = block[from + at] as number;
     from += literals;
     to += literals;
-    if (from === block.length) break;
-    const distance = nextByte() | (nextByte() << 8);
-    const length = lengthFrom(token & 15) + minMatchBytes;
-    if (distance === 0 || distance > to || length > window.length - to) throw malformed();
+    if (from === blockEnd) break;
+    if (from + 2 > blockEnd) throw malformed();
+    const distance = (block[from] as number) | ((block[from + 1] as number) << 8);
+    const extra = lengthAt(block, from + 2, token & 15);
+    from += 2 + bytesOfLength(extra);
+    const length = extra + minMatchBytes;
+    if (distance === 0 || distance > to || length > windowEnd - to) throw malformed();
     copyMatch(window, to - distance, to, to + length);
     to += length;
   }
-  if (to !== window.length) throw malformed();
+  if (to !== windowEnd) throw malformed();
+}
+
+/** Returns a length that begins with `nibble`. If that is 15, the bytes from `from` add to it. */
+function lengthAt(block: Uint8Array, from: number, nibble: number): number {
+  if (nibble < 15) return nibble;
+  let length = nibble;
+  for (let at = from; at < block.length; at++) {
+    length += block[at] as number;
+    if (block[at] !== 255) return length;
+  }
+  throw malformed();
+}
+
+/** Returns how many bytes a length takes besides its nibble. */
+function bytesOfLength(length: number): number {
+  return length < 15 ? 0 : (((length - 15) / 255) | 0) + 1;
 }
 
 /** Fills `to` up to `end` from `from`. If the ranges overlap, the source repeats. */

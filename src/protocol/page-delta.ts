@@ -1,5 +1,6 @@
+import { copyBytes } from '../base/copy-bytes.ts';
 import { WireError } from '../base/errors.ts';
-import { type DeltaGroup, maxGroupPages, type Page, pageBytes } from './commands.ts';
+import { type DeltaGroup, type Page, pageBytes } from './commands.ts';
 import type { DeltaArena } from './delta-arena.ts';
 import { decodeLz4Block } from './lz4-block.ts';
 
@@ -13,8 +14,15 @@ export interface DeltaCodec {
   readonly checksum: Checksum;
 }
 
+/** A page with the checksum of its contents. */
+export interface CheckedPage extends Page {
+  readonly checksum: number;
+}
+
 /** A changed page, with the contents that it replaces if every server is known to have them. */
 export interface ChangedPage extends Page {
+  /** The checksum of the contents, or 0 or undefined if it has yet to be computed. */
+  readonly checksum?: number | undefined;
   readonly base: Uint8Array | undefined;
 }
 
@@ -63,16 +71,16 @@ export function encodeDelta(
 function encodeGroup(changed: readonly ChangedPage[], codec: DeltaCodec): DeltaGroup {
   let baseBytes = 0;
   const pages = changed.map(({ base, content, number }, at) => {
-    contents.set(content, at * pageBytes);
+    copyBytes(content, contents, at * pageBytes);
     if (base !== undefined) {
-      bases.set(base, baseBytes);
+      copyBytes(base, bases, baseBytes);
       baseBytes += pageBytes;
     }
     return { number, hasBase: base !== undefined };
   });
   const content = contents.subarray(0, pages.length * pageBytes);
   const block = codec.compress(content, bases.subarray(0, baseBytes));
-  return { pages, checksum: checksumOf(pages, content, codec.checksum), block };
+  return { pages, checksum: checksumOf(changed, codec.checksum), block };
 }
 
 /**
@@ -89,35 +97,51 @@ export function expandDelta(
   baseOf: (number: number) => Uint8Array | undefined,
   checksum: Checksum,
   arena?: DeltaArena,
-): Page[] {
-  const expanded: Page[] = [];
+): CheckedPage[] {
+  const expanded: CheckedPage[] = [];
   for (const group of groups) {
     const { block, pages } = group;
-    let baseBytes = 0;
+    const baseBytes = pages.reduce((sum, { hasBase }) => sum + (hasBase ? pageBytes : 0), 0);
+    const resultBytes = pages.length * pageBytes;
+    const window = arena?.take(baseBytes, resultBytes) ?? new Uint8Array(baseBytes + resultBytes);
+    let at = 0;
     for (const { hasBase, number } of pages) {
       if (!hasBase) continue;
-      windows.set(baseOf(number) ?? zeros, baseBytes);
-      baseBytes += pageBytes;
+      copyBytes(baseOf(number) ?? zeros, window, at);
+      at += pageBytes;
     }
-    const window = windows.subarray(0, baseBytes + pages.length * pageBytes);
     decodeLz4Block(block, window, baseBytes);
-    const result = window.subarray(baseBytes);
-    if (checksumOf(pages, result, checksum) !== group.checksum) throw new WrongBaseError(group);
-    const copy = arena?.take(result.length) ?? Buffer.allocUnsafeSlow(result.length);
-    copy.set(result);
-    pages.forEach(({ number }, at) => {
-      expanded.push({ number, content: copy.subarray(at * pageBytes, (at + 1) * pageBytes) });
+    const result = pages.map(({ number }, position) => {
+      const start = baseBytes + position * pageBytes;
+      const content = window.subarray(start, start + pageBytes);
+      return { number, content, checksum: checksum(content, 0) };
     });
+    if (checksumOf(result, checksum) !== group.checksum) throw new WrongBaseError(group);
+    for (const page of result) expanded.push(page);
   }
   return expanded;
 }
 
 const zeros = new Uint8Array(pageBytes);
-/** Room for the dictionary and the result of the largest group. */
-const windows = new Uint8Array(2 * maxGroupPages * pageBytes);
+const numberBytes = Buffer.alloc(4);
+/** For each bit, what a checksum of just that bit becomes after a page of zeros. */
+let afterZeros: Int32Array | undefined;
 
-function checksumOf(pages: DeltaGroup['pages'], content: Uint8Array, checksum: Checksum): number {
-  const numbers = Buffer.allocUnsafe(4 * pages.length);
-  for (const [at, { number }] of pages.entries()) numbers.writeUInt32LE(number, 4 * at);
-  return checksum(content, checksum(numbers, 0));
+/**
+ * Returns the checksum of the page numbers followed by the pages. A CRC is linear, so this follows
+ * from the checksums of the single pages, without another pass over their contents.
+ */
+function checksumOf(pages: readonly Omit<ChangedPage, 'base'>[], checksum: Checksum): number {
+  afterZeros ??= Int32Array.from({ length: 32 }, (_, bit) => checksum(zeros, 2 ** bit));
+  let sum = 0;
+  for (const { number } of pages) {
+    numberBytes.writeUInt32LE(number);
+    sum = checksum(numberBytes, sum);
+  }
+  for (const page of pages) {
+    const before = sum;
+    sum = page.checksum || checksum(page.content, 0);
+    for (let bit = 0; bit < 32; bit++) sum ^= (afterZeros[bit] as number) & -((before >>> bit) & 1);
+  }
+  return sum >>> 0;
 }

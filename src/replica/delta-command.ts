@@ -1,5 +1,6 @@
-import { type Allocate, encodeCommand, type Page, pageBytes } from '../protocol/commands.ts';
+import { type Allocate, encodeCommand, pageBytes } from '../protocol/commands.ts';
 import { type ChangedPage, type DeltaCodec, encodeDelta } from '../protocol/page-delta.ts';
+import type { CapturedPage } from '../vfs/files/paged-database.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 
@@ -16,14 +17,14 @@ const maxShareOfPages = 3 / 4;
 export function deltaCommand(
   database: Database,
   before: Version,
-  transactions: readonly (readonly Page[])[],
+  transactions: readonly (readonly CapturedPage[])[],
   codec: DeltaCodec,
   allocate: Allocate,
 ): Buffer | undefined {
   // Servers differ in how they represent a database that is new or deleted, so it is no base.
   if (before.pageCount === 1) return undefined;
-  const withBase = ({ content, number }: Page): ChangedPage => {
-    return { number, content, base: residentPage(database, number, before) };
+  const withBase = ({ checksum, content, number }: CapturedPage): ChangedPage => {
+    return { number, content, checksum, base: residentPage(database, number, before) };
   };
   const changed = transactions.map((pages) => pages.map(withBase));
   const pages = changed.flat();

@@ -102,22 +102,13 @@ export class Outgoing {
    * changed it.
    */
   #pagesNow(): readonly (readonly CapturedPage[])[] {
-    const newest = new Map<number, { number: number; content: Uint8Array }>();
+    const newest = new Map<number, CapturedPage>();
     const lists: CapturedPage[][] = [];
     for (const { pages } of this.#transactions) {
-      const list: CapturedPage[] = [];
-      for (const { content, number } of pages) {
-        const known = newest.get(number);
-        if (known !== undefined) known.content = content;
-        else {
-          const page = { number, content };
-          newest.set(number, page);
-          list.push(page);
-        }
-      }
-      lists.push(list);
+      lists.push(pages.filter(({ number }) => !newest.has(number)));
+      for (const page of pages) newest.set(page.number, page);
     }
-    return lists;
+    return lists.map((list) => list.map((page) => newest.get(page.number) ?? page));
   }
 
   /**

@@ -147,3 +147,19 @@ t.test('pages are whole while a member is being added, or does not accept deltas
   leader.write([2], 2);
   t.equal(leader.kinds, 'frames frames delta frames');
 });
+
+t.test('a page keeps the checksum of its commit on every server', (t) => {
+  const [leader, follower] = [new Server(true), new Server(false)];
+  leader.write([2, 3], 3);
+  leader.write([2, 3], 3);
+  leader.consensus.commit();
+  follower.apply(leader.consensus.proposed);
+  t.equal(leader.kinds, 'frames delta');
+  for (const { database } of [leader, follower]) {
+    const image = database.pinCommitted();
+    const wanted = [1, 2, 3].map((number) => crc(database.page(number, database.committed)));
+    t.same(image.checksumsOf([1, 2, 3]), wanted);
+    image.release();
+  }
+  t.end();
+});

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import { copyBytes } from '../../base/copy-bytes.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { entryTypeNumbers, entryTypeOf } from '../../protocol/peer-codec.ts';
 import type { Applied } from '../../raft/events.ts';
@@ -78,7 +79,7 @@ function joined(buffers: readonly Buffer[], sizeBytes: number): ArrayBuffer {
   const all = Buffer.allocUnsafeSlow(sizeBytes);
   let at = 0;
   for (const buffer of buffers) {
-    all.set(buffer, at);
+    copyBytes(buffer, all, at);
     at += buffer.length;
   }
   return all.buffer;

@@ -1,3 +1,4 @@
+import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 
 /** A run of contiguous pages in shared memory. */
@@ -34,7 +35,7 @@ export function bytesOfSlice({ numbers, pages }: PageSlice): Buffer {
   const bytes = Buffer.allocUnsafeSlow(numbers.length * pageBytes);
   let at = 0;
   for (const { count, memory, start } of pages) {
-    bytes.set(new Uint8Array(memory, start, count * pageBytes), at);
+    copyBytes(new Uint8Array(memory, start, count * pageBytes), bytes, at);
     at += count * pageBytes;
   }
   return bytes;

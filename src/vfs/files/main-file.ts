@@ -1,4 +1,5 @@
 import { assert, assertSession } from '../../base/assert.ts';
+import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { LostPageError, PageFault } from '../backing/page-source.ts';
 import { changeCounterAt, presentToSqlite } from '../page-one.ts';
@@ -250,7 +251,7 @@ export class MainFile {
       return resultCode.shortRead;
     }
     const from = offset - (number - 1) * pageBytes;
-    if (length === pageBytes) memory.set(content, pointer);
+    if (length === pageBytes) copyBytes(content, memory, pointer);
     else for (let i = 0; i < length; i++) memory[pointer + i] = content[from + i] ?? 0;
     if (number === 1) {
       const counter = own === undefined ? version.counter : undefined;

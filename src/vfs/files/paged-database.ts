@@ -88,6 +88,8 @@ export interface CapturedPage {
    * replaces them is committed.
    */
   readonly content: Uint8Array;
+  /** The checksum of `content`, or 0 or undefined if it is unknown. See `PageChecksums`. */
+  readonly checksum?: number | undefined;
 }
 
 /** The pages for one log entry of a large transaction. They may have to be read from disk first. */

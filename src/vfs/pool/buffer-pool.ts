@@ -1,3 +1,4 @@
+import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { CheckpointSource, type PageFile } from '../backing/checkpoint-source.ts';
 import type { LogAccess } from '../backing/log-file.ts';
@@ -33,7 +34,7 @@ export interface BufferPoolDependencies {
    */
   readonly logAccess?: LogAccess;
   readonly onGivenBack?: OnGivenBack | undefined;
-  /** The checkpoint's checksum. If given, the pool keeps `PageChecksums`. */
+  /** The checksum of the log and the checkpoint. If given, the pool keeps `PageChecksums`. */
   readonly pageChecksum?: ((page: Uint8Array) => number) | undefined;
 }
 
@@ -237,7 +238,7 @@ export class BufferPool extends PageMemory {
     for (let at = 0; at < slots.length; at++) {
       const slot = slots[at] ?? 0;
       const frame = this.slots.frameOf(slot);
-      if (frame !== 0) target.set(this.frames.page(frame), at * pageBytes);
+      if (frame !== 0) copyBytes(this.frames.page(frame), target, at * pageBytes);
       else if (slot === 0) target.fill(0, at * pageBytes, (at + 1) * pageBytes);
       else {
         const first = at;

@@ -55,8 +55,6 @@ export class Slab {
    */
   readonly freePositions = new Uint8Array(framesPerSlab);
   freeCount = 0;
-  /** Views of the frames, created lazily. */
-  readonly #pages: (Uint8Array | undefined)[] = new Array(framesPerSlab);
 
   constructor(memory = new SharedArrayBuffer(memoryBytes)) {
     this.memory = memory;
@@ -67,13 +65,8 @@ export class Slab {
   /** Returns the 4096 bytes of a frame, and marks it as used. */
   page(position: number): Uint8Array {
     this.used[position] = 1;
-    return this.#pages[position] ?? this.#view(position);
-  }
-
-  #view(position: number): Uint8Array {
-    const page = new Uint8Array(this.memory, position * pageBytes, pageBytes);
-    this.#pages[position] = page;
-    return page;
+    // A new view costs less than the cache misses of fetching a stored one.
+    return new Uint8Array(this.memory, position * pageBytes, pageBytes);
   }
 }
 

@@ -7,23 +7,23 @@ import { checkpointSourceId, type SlotTable } from '../backing/slot-table.ts';
  * these checksums too.
  */
 export class PageChecksums {
+  readonly compute: (page: Uint8Array) => number;
   readonly #slots: SlotTable;
-  readonly #checksum: (page: Uint8Array) => number;
   /** The checksum of each slot, or 0 if it is unknown. */
   #known = new Uint32Array(1024);
 
   constructor(slots: SlotTable, checksum: (page: Uint8Array) => number) {
     this.#slots = slots;
-    this.#checksum = checksum;
+    this.compute = checksum;
   }
 
-  record(slot: number, page: Uint8Array): void {
+  record(slot: number, checksum: number): void {
     if (slot >= this.#known.length) {
       const known = new Uint32Array(Math.ceil(1.5 * slot));
       known.set(this.#known);
       this.#known = known;
     }
-    this.#known[slot] = this.#checksum(page);
+    this.#known[slot] = checksum;
   }
 
   /** Call this for consecutive slots whose new pages are not in memory. */
@@ -40,6 +40,6 @@ export class PageChecksums {
   /** Returns false if a slot's page is known to have changed. */
   isIntact(slot: number, page: Uint8Array): boolean {
     const known = this.of(slot);
-    return known === 0 || known === this.#checksum(page) >>> 0;
+    return known === 0 || known === this.compute(page) >>> 0;
   }
 }

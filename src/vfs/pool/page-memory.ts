@@ -1,6 +1,8 @@
+import { copyBytes } from '../../base/copy-bytes.ts';
 import { SlotTable } from '../backing/slot-table.ts';
 import type { PageRun } from '../checkpoint/page-slice.ts';
 import type { Frames } from './frames.ts';
+import type { PageChecksums } from './page-checksums.ts';
 
 /**
  * Page memory as seen by a writer. Each page is identified by a slot, numbered from 1. The main
@@ -16,6 +18,8 @@ export abstract class PageMemory {
   readsFromFile = 0;
   readonly frames: Frames;
   readonly slots = new SlotTable();
+  /** Undefined if this memory does not keep the checksums of its pages. */
+  abstract readonly checksums: PageChecksums | undefined;
 
   constructor(frames: Frames) {
     this.frames = frames;
@@ -55,7 +59,7 @@ export abstract class PageMemory {
       // Allocate the frame directly rather than through `newFrame`, which makes room by evicting
       // pages and so could evict one that this loop has just loaded.
       const frame = this.frames.take(slot);
-      this.frames.page(frame).set(content);
+      copyBytes(content, this.frames.page(frame));
       this.slots.setFrame(slot, frame);
       this.forgetLocation(slot);
     }
@@ -107,7 +111,7 @@ export abstract class PageMemory {
   protected newFrame(slot: number, content?: Uint8Array): number {
     if (this.isFull()) this.freeSome();
     const frame = this.frames.take(slot);
-    if (content !== undefined) this.frames.page(frame).set(content);
+    if (content !== undefined) copyBytes(content, this.frames.page(frame));
     this.slots.setFrame(slot, frame);
     return frame;
   }

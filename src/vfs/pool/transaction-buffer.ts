@@ -32,6 +32,7 @@ export class TransactionBuffer extends PageMemory {
    * The file that receives pages when the buffer is full. If undefined, all pages stay in memory.
    */
   spillFile: ScratchFile | undefined;
+  readonly checksums = undefined;
   readonly #checksum: (page: Uint8Array) => number;
   readonly #page = Buffer.alloc(pageBytes);
   #nextBlock = 0;

@@ -56,9 +56,11 @@ export class CapturedTransaction implements SpeculativeTransaction {
   }
 
   get pages(): readonly CapturedPage[] {
-    return this.numbers.map((number, at) => ({
-      number,
-      content: this.#memory.page(this.slots[at] ?? 0),
+    const memory = this.#memory;
+    return this.slots.map((slot, at) => ({
+      number: this.numbers[at] ?? 0,
+      content: memory.page(slot),
+      checksum: memory.checksums?.of(slot),
     }));
   }
 

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type {
   CapturedPage,
@@ -338,14 +339,11 @@ export class Database implements PagedDatabase {
   applyRemote(pages: readonly CapturedPage[], pageCount = this.#pageCountAfter(pages)): void {
     assert(this.#chain.length === 0, 'nothing is speculative while another server leads');
     if (this.writer !== undefined) this.dropSpeculative();
-    const slots = new Map<number, number>();
-    for (const { number, content } of pages) {
-      if (number > pageCount) continue;
-      const known = slots.get(number);
-      if (known === undefined) slots.set(number, this.#copied(content));
-      else this.store.memory.page(known).set(content);
-    }
-    this.publish(slots, pageCount);
+    const latest = new Map<number, CapturedPage>();
+    for (const page of pages) if (page.number <= pageCount) latest.set(page.number, page);
+    const draft = this.draft();
+    for (const page of latest.values()) draft.copy(page);
+    this.publishDraft(draft, pageCount);
     this.commitOldest();
   }
 
@@ -449,7 +447,7 @@ export class Database implements PagedDatabase {
     assert(content.length === pageBytes, 'a page is 4096 bytes');
     const { memory } = this.store;
     const slot = memory.take();
-    memory.page(slot).set(content);
+    copyBytes(content, memory.page(slot));
     return slot;
   }
 }

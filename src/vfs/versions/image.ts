@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { PageRun } from '../checkpoint/page-slice.ts';
 import type { PageStore } from '../page-store.ts';
@@ -67,7 +68,7 @@ export function imageOf(database: PinnableDatabase, version: Version): Image {
       check();
       const slot = database.slotOf(number, version);
       if (slot === 0) target.fill(0, offset, offset + pageBytes);
-      else target.set(memory.readUncached(slot), offset);
+      else copyBytes(memory.readUncached(slot), target, offset);
     },
     copyPages: (numbers, target, offset) => {
       check();

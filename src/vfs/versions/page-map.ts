@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import { copyBytes } from '../../base/copy-bytes.ts';
 
 /*
  * A database's page map is a copy-on-write radix tree from page numbers to slots in the buffer
@@ -15,6 +16,7 @@ import { assert } from '../../base/assert.ts';
 const entryBits = 8;
 export const entriesPerNode = 2 ** entryBits;
 const entryMask = entriesPerNode - 1;
+const nodeBytes = entriesPerNode * Int32Array.BYTES_PER_ELEMENT;
 /** The number of pages that a page map can address, indexed by the number of levels in its tree. */
 const capacities = [0, 1, 2, 3, 4].map((levels) => entriesPerNode ** levels);
 
@@ -61,6 +63,7 @@ export class PageNodes {
   readonly blocks: Int32Array[] = [];
   /** The database version that created each node. */
   readonly births: number[] = [];
+  readonly #blockBytes: Uint8Array[] = [];
   readonly #free: number[] = [];
   /**
    * The lowest node number that has never been allocated. It starts at 1, because node 0 is
@@ -80,12 +83,11 @@ export class PageNodes {
   /** Allocates a copy of a node. */
   copy(node: number, version: number): number {
     const copy = this.#take(version);
-    const from = (node & nodeMask) << entryBits;
-    const to = (copy & nodeMask) << entryBits;
-    const source = this.#block(node);
-    const target = this.#block(copy);
-    if (source === target) target.copyWithin(to, from, from + entriesPerNode);
-    else target.set(source.subarray(from, from + entriesPerNode), to);
+    const source = this.#blockBytes[node >>> nodeBits];
+    const target = this.#blockBytes[copy >>> nodeBits];
+    assert(source !== undefined && target !== undefined, 'a node that was taken has a block');
+    const from = (node & nodeMask) * nodeBytes;
+    copyBytes(source, target, (copy & nodeMask) * nodeBytes, from, from + nodeBytes);
     return copy;
   }
 
@@ -112,8 +114,9 @@ export class PageNodes {
   #take(version: number): number {
     const node = this.#free.pop() ?? this.#next++;
     if (node >>> nodeBits >= this.blocks.length) {
-      const memory = new SharedArrayBuffer(nodesPerBlock * entriesPerNode * 4);
+      const memory = new SharedArrayBuffer(nodesPerBlock * nodeBytes);
       this.blocks.push(new Int32Array(memory));
+      this.#blockBytes.push(new Uint8Array(memory));
     }
     this.births[node] = version;
     return node;

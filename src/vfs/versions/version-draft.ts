@@ -1,3 +1,6 @@
+import { assert } from '../../base/assert.ts';
+import { copyBytes } from '../../base/copy-bytes.ts';
+import { pageBytes } from '../../protocol/commands.ts';
 import type { CapturedPage } from '../files/paged-database.ts';
 import { claimedPageCount } from '../page-one.ts';
 import type { BufferPool } from '../pool/buffer-pool.ts';
@@ -45,12 +48,15 @@ export class VersionDraft {
     return root === this.#base.root && levels === this.#base.levels;
   }
 
-  /** Sets the contents of a page, taking ownership of the slot. Each page may be set only once. */
-  put(page: number, slot: number): void {
+  /**
+   * Sets the contents of a page, taking ownership of the slot. Each page may be set only once.
+   * @param checksum see `CapturedPage`
+   */
+  put(page: number, slot: number, checksum?: number): void {
     const { memory } = this.#store;
     memory.slots.setBirth(slot, this.number);
     if (memory.slots.frameOf(slot) === 0) memory.checksums?.forget(slot, 1);
-    else memory.checksums?.record(slot, memory.page(slot));
+    else memory.checksums?.record(slot, checksum || memory.checksums.compute(memory.page(slot)));
     this.tree.growTo(page);
     this.tree.put(page, slot);
     this.numbers.push(page);
@@ -91,11 +97,12 @@ export class VersionDraft {
   }
 
   /** Sets a page to a copy of these contents. */
-  copy({ content, number }: CapturedPage): void {
+  copy({ checksum, content, number }: CapturedPage): void {
+    assert(content.length === pageBytes, 'a page is 4096 bytes');
     const { memory } = this.#store;
     const slot = memory.take();
-    memory.page(slot).set(content);
-    this.put(number, slot);
+    copyBytes(content, memory.page(slot));
+    this.put(number, slot, checksum);
   }
 
   /**

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type {
   PagedDatabase,
@@ -77,7 +78,7 @@ export class WriteTransaction {
       this.#slots.set(number, slot);
     }
     const page = this.#memory.pageForOverwrite(slot);
-    page.set(source.subarray(pointer, pointer + pageBytes));
+    copyBytes(source, page, 0, pointer, pointer + pageBytes);
     if (number === 1) stampWalFormat(page);
     if (number > this.pageCount) this.pageCount = number;
     return true;
