@@ -265,11 +265,11 @@ export class SqliteConnection implements CoreConnection {
     }
   }
 
-  prepare(sql: Uint8Array, offset = 0): Prepared {
+  prepare(sql: Uint8Array, offset = 0, isRest = false): Prepared {
     const { file } = this;
-    // Check the limits on SQL complexity only for the first statement (offset 0), because that
+    // Check the limits on SQL complexity only for the first statement, because that
     // check covers the whole SQL text, including the later statements in it.
-    const excess = offset === 0 ? excessIn(sql) : undefined;
+    const excess = offset === 0 && !isRest ? excessIn(sql) : undefined;
     if (excess !== undefined) throw DqliteError.of('tooDeep', excess);
     this.refreshSchema();
     if (!this.autocommit && isLikePragma(sql, offset)) endHiddenStatements(this);

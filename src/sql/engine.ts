@@ -192,8 +192,9 @@ export interface Connection {
   /**
    * Compiles the statement that starts at byte `offset` of `sql`. For multi-statement SQL, call
    * this with offset 0 first and then with each `tail`, without modifying the bytes in between.
+   * @param isRest true if `sql` is the end of a text whose first statement has been compiled
    */
-  prepare(sql: Uint8Array, offset?: number): Prepared;
+  prepare(sql: Uint8Array, offset?: number, isRest?: boolean): Prepared;
   /** Like `prepare`, but gives up and returns undefined if that would block the thread for long. */
   prepareBriefly(sql: Uint8Array, offset?: number): Prepared | undefined;
   /**
@@ -376,6 +377,8 @@ export interface Prepared {
  * again.
  */
 export interface Statement extends ParameterSink {
+  /** How many runs in a row have been too long for the main thread. The executor counts them. */
+  overruns?: number;
   /** The memory that the compiled statement uses. */
   readonly memoryBytes: number;
   /** The SQL text, without parameter values. The caller must not modify it. */

@@ -51,6 +51,7 @@ export class SqliteStatement implements Statement {
   readonly readOnly: boolean;
   readonly parameterCount: number;
   connectionBound: boolean;
+  overruns = 0;
   #takenVmSteps = 0;
   readonly controls: boolean;
   readonly volatile: boolean;

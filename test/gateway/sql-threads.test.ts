@@ -156,3 +156,42 @@ t.test('a write without parameters that took long the last time begins on a thre
   t.not(pool.size, 0);
   t.equal(await client.query('SELECT group_concat(v) FROM t'), 'a,b');
 });
+
+t.test('a script in a moved transaction is checked as a whole before it runs', async (t) => {
+  const client = await new Harness({ moving: 'all' }).open();
+  await client.exec('CREATE TABLE t(v); BEGIN; INSERT INTO t VALUES (1)');
+  const deep = `${'('.repeat(1001)}3${')'.repeat(1001)}`;
+  const script = `SAVEPOINT s; INSERT INTO t VALUES (2); RELEASE s; INSERT INTO t VALUES ${deep}`;
+  t.match(await client.exec(script), 'more than 1000 nested parentheses');
+  t.equal(await client.query('SELECT group_concat(v) FROM t'), '1');
+});
+
+t.test('a statement that keeps taking long begins on a thread until it is short', async (t) => {
+  const series = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < ?)';
+  for (const sql of [
+    `${series} SELECT max(x) FROM c`,
+    `${series} INSERT INTO t SELECT max(x) FROM c RETURNING v`,
+  ]) {
+    const harness = new Harness({ moving: 'long' });
+    const client = await harness.open();
+    await client.exec('CREATE TABLE t(v)');
+    const pool = harness.pool as ThreadPool;
+    const runs = t.capture(pool, 'run', pool.run);
+    const placeOf = async (count: number, wasLong = true): Promise<string> => {
+      pool.wasLong = () => wasLong;
+      t.equal(await client.query(sql, count), String(count));
+      return runs().length === 0 ? 'main' : 'thread';
+    };
+    const long = 50_000;
+    await placeOf(long);
+    t.equal(await placeOf(1), 'main', 'one long run is no pattern');
+    await placeOf(long);
+    t.equal(await placeOf(1), 'main', 'nor are two with a short one between them');
+    await placeOf(long);
+    await placeOf(long);
+    t.equal(await placeOf(1), 'thread');
+    t.equal(await placeOf(1), 'thread');
+    t.equal(await placeOf(1, false), 'main');
+    t.equal(await placeOf(1), 'main');
+  }
+});

@@ -160,7 +160,11 @@ export class Executor {
     const thread = transaction.thread();
     meter.startNext();
     if (thread !== undefined) {
-      const steps = thread.execute({ sql: sql.subarray(offset), ...cursor.rest });
+      const steps = thread.execute({
+        sql: sql.subarray(offset),
+        isRest: offset > 0,
+        ...cursor.rest,
+      });
       const taken = yield* this.#statement(transactionControlOf(sql, offset), steps);
       cursor.skip(taken.types, taken.values);
       if (!isBlankFrom(sql, offset + taken.sql)) meter.finishEarly();

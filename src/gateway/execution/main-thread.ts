@@ -25,6 +25,12 @@ const maxParameterBytes = 512 * 1024;
  */
 const flushMs = 50;
 
+/**
+ * A statement that has exceeded its time budget this many times in a row is no longer tried on the
+ * main thread, for as long as it takes at least `minMs` on SQL threads.
+ */
+const knownLong = { overruns: 2, minMs: 5 } as const;
+
 /** Runs statements on the main thread, as long as they are short and their pages are in memory. */
 export class MainThread {
   readonly #context: ExecutionContext;
@@ -122,14 +128,29 @@ export class MainThread {
     if (statement instanceof RemoteStatement) return true;
     if (transaction.replay.isFull) return !endsTransaction(statement);
     if (!this.canMove(statement)) return false;
-    if (valueBytes > maxParameterBytes) return true;
+    if (valueBytes > maxParameterBytes || this.skips(statement)) return true;
     if (!isWrite(statement)) return false;
     if (transaction.movesEarly && transaction.isOpen) return true;
     // VACUUM runs for milliseconds before SQLite first calls the progress handler, so the main
     // thread cannot stop it in time. Predict such writes instead, by checking whether the same
-    // statement was slow the last time it ran. Reads skip this check, because they are too short to
-    // justify the cost of the lookup.
+    // statement was slow the last time it ran.
     return statement.parameterCount === 0 && sqlThreads?.wasLong(statement) === true;
+  }
+
+  /** Returns true if the statement that has just been started is known to need an SQL thread. */
+  skips(statement: Statement): boolean {
+    const { running, sqlThreads } = this.#context;
+    if ((statement.overruns ?? 0) < knownLong.overruns) return false;
+    if (sqlThreads?.wasLong(statement, knownLong.minMs) !== true) return false;
+    running.forfeit();
+    return true;
+  }
+
+  /** Stops timing a statement, and notes whether it was too long. */
+  stop(statement: Statement): void {
+    const { running } = this.#context;
+    running.stop();
+    statement.overruns = running.overBudget ? (statement.overruns ?? 0) + 1 : 0;
   }
 
   /**
@@ -177,8 +198,8 @@ export class MainThread {
    * called after every attempt on the session's own connection, including failed ones.
    */
   end(statement: Statement): void {
-    const { commits, connection, meter, onRan, running } = this.#context;
-    running.stop();
+    const { commits, connection, meter, onRan } = this.#context;
+    this.stop(statement);
     try {
       onRan?.(statement);
       meter.attempted(statement);

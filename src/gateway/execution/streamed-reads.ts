@@ -183,7 +183,8 @@ export class StreamedReads {
     const { conditions, format, record, requester } = this.#context;
     const { parameters, reader, statement } = read;
     new ParameterCursor(parameters).bind(statement, statement.parameterCount, true);
-    if (reader === undefined && this.#mainThread.isTooLong(statement, 0))
+    const here = this.#mainThread;
+    if (reader === undefined ? here.isTooLong(statement, 0) : here.skips(statement))
       return this.#tooLong(read);
     // The statement's first step determines which snapshot it reads. Its result columns are not
     // known until then, because the schema may have changed since it was compiled.
@@ -246,10 +247,10 @@ export class StreamedReads {
       this.#mainThread.end(statement);
       return;
     }
-    const { meter, onRan, running } = this.#context;
+    const { meter, onRan } = this.#context;
     onRan?.(reader.lent?.statement);
     if (!reader.gone) meter.attempted(statement);
-    running.stop();
+    this.#mainThread.stop(statement);
     if (!reader.gone) reader.connection.confined = false;
     this.#mainThread.suspend(reader.connection);
     this.#readers.giveBack(reader);

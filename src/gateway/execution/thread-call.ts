@@ -42,6 +42,7 @@ export function longStatement(
     sql: new Uint8Array(text.sql),
     types: new Uint8Array(text.types),
     values: new Uint8Array(text.values),
+    isRest: text.isRest,
     database,
     version,
     transaction: undefined,

@@ -108,6 +108,11 @@ export class RunningTime {
     this.#checkAt = (now + checkIntervalMs) as Instant;
   }
 
+  /** Gives up the time budget of a statement that moves to an SQL thread without being tried. */
+  forfeit(): void {
+    this.#overBudget = true;
+  }
+
   /** Stops timing when the statement finishes. */
   stop(): void {
     this.#stopAt = never;

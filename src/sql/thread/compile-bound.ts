@@ -26,7 +26,7 @@ export function compileBound(
 ): Compiled {
   const { statement, tail } =
     kept === undefined
-      ? connection.prepare(text.sql, before.sql)
+      ? connection.prepare(text.sql, before.sql, text.isRest)
       : { statement: kept, tail: text.sql.length };
   if (statement === undefined) throw DqliteError.of('emptyStatement');
   const cursor = new ParameterCursor({

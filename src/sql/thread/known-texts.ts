@@ -36,8 +36,8 @@ export class KnownTexts {
    * Returns true if the statement was slow the last time it ran. This is called for small writes
    * too, so it avoids fetching their SQL until at least one statement has been recorded.
    */
-  wasLong(statement: Text): boolean {
-    return this.#texts.size > 0 && (this.#texts.get(keyOf(statement.sql)) ?? 0) >= longMs;
+  wasLong(statement: Text, minMs = longMs): boolean {
+    return this.#texts.size > 0 && (this.#texts.get(keyOf(statement.sql)) ?? 0) >= minMs;
   }
 
   /** Records the duration of a statement that finished on a thread. */

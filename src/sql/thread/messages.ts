@@ -18,6 +18,8 @@ import type { Executions } from './executions.ts';
 /** SQL text together with its parameters. */
 export interface BoundText extends Parameters {
   readonly sql: Uint8Array;
+  /** See `Connection.prepare`. */
+  readonly isRest?: boolean | undefined;
 }
 
 /** Everything other than the data that a statement's result depends on. */

@@ -52,23 +52,30 @@ export class PooledThread {
   readonly slice: SlicedThread;
   #seenGroups = 0;
   #seenNodes = 0;
+  #seenLogRuns: number | undefined;
 
   constructor(slice: SlicedThread, create: (thread: PooledThread) => SqlThread) {
     this.slice = slice;
     this.handle = create(this);
   }
 
-  /** Returns the changes to page memory since this thread's last statement. */
+  /**
+   * Returns the changes to page memory since this thread's last statement. Nothing is sent twice,
+   * because passing shared memory to a thread takes longer than running a small statement.
+   */
   takeChanges({ memory, nodes }: PageStore): Omit<PageChanges, 'spill'> {
     const { frames, slots } = memory;
+    const { shared } = memory.sources;
+    const isFirst = this.#seenLogRuns === undefined;
     const changes: Omit<PageChanges, 'spill'> = {
       slabs: frames.changesSince(this.seenSlabs),
       groups: slots.groups.slice(this.#seenGroups).map((group) => group.shared),
       nodes: nodes.blocks.slice(this.#seenNodes).map(({ buffer }) => buffer as SharedArrayBuffer),
       spares: frames.takeSpares(this.usedSlabs),
-      reader: this.reader,
-      sources: memory.sources.shared,
+      reader: isFirst ? this.reader : undefined,
+      sources: shared.logRuns.length === this.#seenLogRuns ? undefined : shared,
     };
+    this.#seenLogRuns = shared.logRuns.length;
     this.usedSlabs = 0;
     this.seenSlabs = frames.changeCount;
     this.#seenGroups = slots.groups.length;

@@ -27,8 +27,9 @@ export interface SqlThreads {
   run(statement: LongStatement): ThreadStatement;
   /**
    * Returns true if the same SQL ran so long last time that it should go straight to an SQL thread.
+   * @param minMs the duration that counts as long, if there are other signs that the statement is
    */
-  wasLong(statement: Text): boolean;
+  wasLong(statement: Text, minMs?: number): boolean;
 }
 
 /** A handle on a statement, or on a whole explicit transaction, that runs on an SQL thread. */

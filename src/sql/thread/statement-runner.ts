@@ -398,7 +398,7 @@ function withoutRows(job: Job, used: Used, { statement, taken }: Compiled): Runn
 
 /** Compiles and describes a statement without running it. */
 function inspect(job: Job, used: Used): RunningStatement {
-  const { statement, tail } = used.connection.prepare(job.sql);
+  const { statement, tail } = used.connection.prepare(job.sql, 0, job.isRest);
   if (statement === undefined) throw DqliteError.of('emptyStatement');
   const taken = { sql: tail, types: 0, values: 0 };
   return { ...withoutRows(job, used, { statement, taken }), details: detailsOf(statement) };

@@ -150,8 +150,8 @@ export class ThreadPool implements SqlThreads {
     return job;
   }
 
-  wasLong(statement: Text): boolean {
-    return this.#texts.wasLong(statement);
+  wasLong(statement: Text, minMs?: number): boolean {
+    return this.#texts.wasLong(statement, minMs);
   }
 
   /** Frees memory by terminating the idle threads that have run a statement, and waits for them. */

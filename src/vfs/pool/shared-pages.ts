@@ -33,10 +33,11 @@ export interface PageChanges {
   readonly spares: readonly SharedArrayBuffer[];
   /**
    * A shared integer in which the SQL thread announces the frame that it is reading, so that the
-   * main thread does not reuse that frame. See `Eviction.readers`.
+   * main thread does not reuse that frame. See `Eviction.readers`. Only the first update has it.
    */
-  readonly reader: Int32Array;
-  readonly sources: SharedSources;
+  readonly reader: Int32Array | undefined;
+  /** Undefined if the thread already has all of this memory. */
+  readonly sources: SharedSources | undefined;
   /**
    * The descriptor of the spill file for the pages that the thread writes. If undefined, they stay
    * in memory.
@@ -78,9 +79,11 @@ export class SharedPages {
   }
 
   follow({ groups, nodes, reader, slabs, sources }: PageChanges): void {
-    this.#log.memory = sources.logRuns;
-    this.#reader = reader;
-    this.#sources = sources;
+    if (reader !== undefined) this.#reader = reader;
+    if (sources !== undefined) {
+      this.#log.memory = sources.logRuns;
+      this.#sources = sources;
+    }
     // Invalidate the read-ahead buffer. It is tagged with the id of the file that it was read from,
     // and since the last update that id may have been reassigned to a different file.
     this.#sourceOfRun = noSource;
