@@ -163,6 +163,62 @@ t.test('each module imports only what the table allows', (t) => {
   t.end();
 });
 
+/** The files of src/ that the client may import. */
+const sharedWithClient = {
+  base: [
+    'address',
+    'error-table',
+    'errors',
+    'failed-transaction',
+    'row-patch',
+    'savepoints',
+    'signals',
+    'sql-kinds',
+    'sql-lexer',
+    'sql-pragmas',
+    'sql-statements',
+    'sqlite-code-names',
+    'text-file',
+  ],
+  protocol: [
+    'framer',
+    'kinds',
+    'open-flags',
+    'parameters',
+    'requests',
+    'responses',
+    'values',
+    'words',
+  ],
+};
+
+t.test('the client imports only the files that are shared with it', (t) => {
+  const imported = sources
+    .filter((path) => path.startsWith('packages/client/'))
+    .flatMap(importsOf)
+    .filter((path) => !path.startsWith('packages/client/'));
+  const shared = Object.entries(sharedWithClient).flatMap(([directory, names]) =>
+    names.map((name) => `src/${directory}/${name}.ts`),
+  );
+  t.strictSame([...new Set(imported)].sort(), shared.sort());
+  t.end();
+});
+
+t.test('the server uses the client through one entry point', (t) => {
+  // These use the public API, as any application does.
+  const applications = /^src\/(embedded|testing|cli\/demo)\//;
+  const wrong = sources
+    .filter((path) => path.startsWith('src/'))
+    .flatMap((path) =>
+      [...read(path).matchAll(/'[./]+packages\/client\/src\/([^']+)'/g)]
+        .filter(([, file]) => file !== 'internal.ts')
+        .filter(([, file]) => file !== 'index.ts' || !applications.test(path))
+        .map(([, file]) => `${path} -> ${file}`),
+    );
+  t.strictSame(wrong, []);
+  t.end();
+});
+
 t.test('no modules import each other in a circle', (t) => {
   const done = new Set<string>();
   const follow = (module: string, path: readonly string[]): void => {

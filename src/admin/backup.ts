@@ -1,4 +1,4 @@
-import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Dial } from '../../packages/client/src/internal.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { askServer, isUnknownRequest } from './cluster.ts';
 

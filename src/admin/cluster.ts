@@ -1,7 +1,11 @@
-import { Connection } from '../../packages/client/src/connection.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, refusedForMs, ServerList } from '../../packages/client/src/leader.ts';
-import type { Dial } from '../../packages/client/src/socket.ts';
+import {
+  ClientError,
+  Connection,
+  connectToLeader,
+  type Dial,
+  refusedForMs,
+  ServerList,
+} from '../../packages/client/src/internal.ts';
 import { errorTable } from '../base/errors.ts';
 import type { Role } from '../protocol/log.ts';
 import { type Founding, type Report, readReport, toWireJson } from '../protocol/report.ts';

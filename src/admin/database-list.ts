@@ -1,5 +1,4 @@
-import { Connection } from '../../packages/client/src/connection.ts';
-import type { Dial } from '../../packages/client/src/socket.ts';
+import { Connection, type Dial } from '../../packages/client/src/internal.ts';
 import { textOfName } from '../protocol/kinds.ts';
 
 /** An entry in a server's list of databases. */

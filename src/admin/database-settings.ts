@@ -1,4 +1,4 @@
-import { ClientError } from '../../packages/client/src/errors.ts';
+import { ClientError } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { settingsFormats } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';

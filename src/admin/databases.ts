@@ -1,5 +1,4 @@
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
+import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { problemOfSetting, withDefaults } from '../protocol/database-settings.ts';

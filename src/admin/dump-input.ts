@@ -1,6 +1,5 @@
 import type { Socket } from 'node:net';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectionError } from '../../packages/client/src/socket.ts';
+import { ClientError, connectionError } from '../../packages/client/src/internal.ts';
 import { WireError } from '../base/errors.ts';
 import type { Frame } from '../protocol/framer.ts';
 import { textOfName } from '../protocol/kinds.ts';

@@ -1,9 +1,12 @@
 import type { Socket } from 'node:net';
-import { handshakeWord } from '../../packages/client/src/connection.ts';
-import { refuseNul } from '../../packages/client/src/conversions.ts';
-import { errorOfSignal } from '../../packages/client/src/deadline.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import { type Dial, openSocket } from '../../packages/client/src/socket.ts';
+import {
+  ClientError,
+  type Dial,
+  errorOfSignal,
+  handshakeWord,
+  openSocket,
+  refuseNul,
+} from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
 import { nameOfText } from '../protocol/kinds.ts';

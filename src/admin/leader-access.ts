@@ -1,8 +1,12 @@
-import type { Connection } from '../../packages/client/src/connection.ts';
-import { pause } from '../../packages/client/src/deadline.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, refusedForMs, ServerList } from '../../packages/client/src/leader.ts';
-import type { Dial } from '../../packages/client/src/socket.ts';
+import {
+  ClientError,
+  type Connection,
+  connectToLeader,
+  type Dial,
+  pause,
+  refusedForMs,
+  ServerList,
+} from '../../packages/client/src/internal.ts';
 import { DumpConnection } from './dump.ts';
 
 const retryPauseMs = 100;

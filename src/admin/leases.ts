@@ -1,6 +1,9 @@
-import type { Connection } from '../../packages/client/src/connection.ts';
-import { type Limit, pause } from '../../packages/client/src/deadline.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
+import {
+  ClientError,
+  type Connection,
+  type Limit,
+  pause,
+} from '../../packages/client/src/internal.ts';
 import { errorTable, Failure, UsageError } from '../base/errors.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { Request } from '../protocol/requests.ts';

@@ -1,6 +1,8 @@
-import type { Connection } from '../../packages/client/src/connection.ts';
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
+import {
+  ClientError,
+  type Connection,
+  DatabaseConnection,
+} from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';

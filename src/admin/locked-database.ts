@@ -1,4 +1,4 @@
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { internalHint } from '../base/sql-hints.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { LeaderAccess } from './leader-access.ts';

@@ -2,7 +2,7 @@
 // of the leader's.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClientError } from '../../packages/client/src/errors.ts';
+import { ClientError } from '../../packages/client/src/internal.ts';
 import { errorTable } from '../base/errors.ts';
 import type { Role } from '../protocol/log.ts';
 import type { Cluster } from './cluster.ts';

@@ -1,4 +1,4 @@
-import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Dial } from '../../packages/client/src/internal.ts';
 import type { Server } from '../protocol/log.ts';
 import type { Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';

@@ -1,8 +1,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Connection } from '../../packages/client/src/connection.ts';
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import type { Dial } from '../../packages/client/src/socket.ts';
+import {
+  ClientError,
+  Connection,
+  DatabaseConnection,
+  type Dial,
+} from '../../packages/client/src/internal.ts';
 import { listDatabases } from './database-list.ts';
 import { LeaderAccess } from './leader-access.ts';
 import { schemaCookieOf } from './locked-database.ts';

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Option } from 'commander';
-import { signalOf } from '../../packages/client/src/deadline.ts';
+import { signalOf } from '../../packages/client/src/internal.ts';
 import { Databases } from '../admin/databases.ts';
 import { LeaderAccess } from '../admin/leader-access.ts';
 import { UsageError } from '../base/errors.ts';

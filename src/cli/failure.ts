@@ -1,6 +1,9 @@
 import { CommanderError } from 'commander';
-import { ClientError, type ClientErrorCode } from '../../packages/client/src/errors.ts';
-import { NoServerError } from '../../packages/client/src/leader.ts';
+import {
+  ClientError,
+  type ClientErrorCode,
+  NoServerError,
+} from '../../packages/client/src/internal.ts';
 import { errorTable, isExpected, stackVariable, UsageError } from '../base/errors.ts';
 import type { Terminal } from './output/terminal.ts';
 

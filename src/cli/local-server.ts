@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { openSocket } from '../../packages/client/src/socket.ts';
+import { openSocket } from '../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import {
   askControl,

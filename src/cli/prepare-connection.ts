@@ -1,6 +1,6 @@
 import { access, constants } from 'node:fs/promises';
 import type { Command } from 'commander';
-import { type Dial, dialWithLogin } from '../../packages/client/src/socket.ts';
+import { type Dial, dialWithLogin } from '../../packages/client/src/internal.ts';
 import { UsageError } from '../base/errors.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
 import { problemOfTls, type TlsFiles, tlsFilesOf } from '../settings/tls-files.ts';

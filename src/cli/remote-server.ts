@@ -1,9 +1,13 @@
 import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectionError, type Dial, openSocket } from '../../packages/client/src/socket.ts';
-import { basicAuthorization } from '../../packages/client/src/subscription.ts';
+import {
+  basicAuthorization,
+  ClientError,
+  connectionError,
+  type Dial,
+  openSocket,
+} from '../../packages/client/src/internal.ts';
 import { Failure } from '../base/errors.ts';
 import { escaped } from '../base/terminal-text.ts';
 import type { OperationResult } from '../observe/control.ts';

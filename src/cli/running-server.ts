@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { ClientError } from '../../packages/client/src/errors.ts';
+import { ClientError } from '../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import type { OperationResult } from '../observe/control.ts';
 import type { Operations } from '../observe/operations.ts';

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Dial } from '../../packages/client/src/internal.ts';
 import { settings, variableOf } from '../settings/options.ts';
 import {
   addresses,

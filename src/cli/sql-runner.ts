@@ -1,12 +1,21 @@
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
-import { errorOfSignal, pause } from '../../packages/client/src/deadline.ts';
-import { type Effects, effectsOf, effectsOfText } from '../../packages/client/src/effects.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, refusedForMs, ServerList } from '../../packages/client/src/leader.ts';
-import { notExecuted, partlyExecuted, shouldRetry } from '../../packages/client/src/retry.ts';
-import { SessionState } from '../../packages/client/src/session-state.ts';
-import type { Dial } from '../../packages/client/src/socket.ts';
-import { rollBack } from '../../packages/client/src/transaction-probe.ts';
+import {
+  ClientError,
+  connectToLeader,
+  DatabaseConnection,
+  type Dial,
+  type Effects,
+  effectsOf,
+  effectsOfText,
+  errorOfSignal,
+  notExecuted,
+  partlyExecuted,
+  pause,
+  refusedForMs,
+  rollBack,
+  ServerList,
+  SessionState,
+  shouldRetry,
+} from '../../packages/client/src/internal.ts';
 import type { SqlText } from '../base/sql-lexer.ts';
 import type { RowPrinter } from '../formats/row-printers.ts';
 import type { Value } from '../protocol/values.ts';

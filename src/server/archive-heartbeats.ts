@@ -1,5 +1,4 @@
-import { Connection } from '../../packages/client/src/connection.ts';
-import type { Dial } from '../../packages/client/src/socket.ts';
+import { Connection, type Dial } from '../../packages/client/src/internal.ts';
 import { isUnknownRequest } from '../admin/cluster.ts';
 import type { Server } from '../protocol/log.ts';
 

@@ -1,4 +1,4 @@
-import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Dial } from '../../packages/client/src/internal.ts';
 import { prepareSelfRepair } from '../cluster/members/self-repair.ts';
 import { MalformedFileError } from '../storage/directory/app-files.ts';
 import { DataDirectory } from '../storage/directory/directory.ts';

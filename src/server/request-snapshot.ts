@@ -1,4 +1,4 @@
-import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Dial } from '../../packages/client/src/internal.ts';
 import { pollSnapshot } from '../admin/backup.ts';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { lossConditions } from '../observe/archive-conditions.ts';

@@ -1,4 +1,4 @@
-import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Dial } from '../../packages/client/src/internal.ts';
 import { withNewAddress } from '../cluster/forming/own-entry.ts';
 import { getCertificate } from '../cluster/members/get-certificate.ts';
 import { establishIdentity } from '../cluster/members/identity.ts';

@@ -1,5 +1,5 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Dial } from '../../packages/client/src/internal.ts';
 import { reportOf } from '../admin/cluster.ts';
 import type { Archive } from '../archive/archive.ts';
 import { type ArchiveLocation, openLocation, readKey } from '../archive/archive-location.ts';

@@ -1,6 +1,6 @@
 // Classifies the failures of page requests, and translates them into SQLite result codes.
 
-import { ClientError } from '../../packages/client/src/errors.ts';
+import { ClientError } from '../../packages/client/src/internal.ts';
 import { isUnknownRequest } from '../admin/cluster.ts';
 import { abortCode, conflictCode } from '../base/error-table.ts';
 import { errorTable, isExpected } from '../base/errors.ts';

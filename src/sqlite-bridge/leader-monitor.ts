@@ -1,6 +1,10 @@
-import type { Connection } from '../../packages/client/src/connection.ts';
-import { Deadline, eitherOf } from '../../packages/client/src/deadline.ts';
-import { connectToLeader, type ServerList } from '../../packages/client/src/leader.ts';
+import {
+  type Connection,
+  connectToLeader,
+  Deadline,
+  eitherOf,
+  type ServerList,
+} from '../../packages/client/src/internal.ts';
 
 /** If the leader takes longer than this to respond, the other servers are asked too. */
 const silenceMs = 500;

@@ -1,6 +1,4 @@
-import type { Connection } from '../../packages/client/src/connection.ts';
-import type { Deadline } from '../../packages/client/src/deadline.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
+import { ClientError, type Connection, type Deadline } from '../../packages/client/src/internal.ts';
 import { askAboutLease, LeasesUnknown } from '../admin/leases.ts';
 import { errorTable } from '../base/errors.ts';
 import { nameOfText } from '../protocol/kinds.ts';

@@ -1,7 +1,12 @@
-import type { Connection } from '../../packages/client/src/connection.ts';
-import { Deadline, eitherOf, pause } from '../../packages/client/src/deadline.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, ServerList } from '../../packages/client/src/leader.ts';
+import {
+  ClientError,
+  type Connection,
+  connectToLeader,
+  Deadline,
+  eitherOf,
+  pause,
+  ServerList,
+} from '../../packages/client/src/internal.ts';
 import { askAboutLease, type LeaseRequest } from '../admin/leases.ts';
 import { errorTable, isExpected } from '../base/errors.ts';
 import { type Claim, leaseHeartbeatMs, whileStoppingFormat } from '../protocol/leases.ts';

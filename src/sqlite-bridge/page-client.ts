@@ -1,8 +1,13 @@
 import { randomBytes } from 'node:crypto';
-import type { Connection } from '../../packages/client/src/connection.ts';
-import { Deadline, eitherOf, pause } from '../../packages/client/src/deadline.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectToLeader, type ServerList } from '../../packages/client/src/leader.ts';
+import {
+  ClientError,
+  type Connection,
+  connectToLeader,
+  Deadline,
+  eitherOf,
+  pause,
+  type ServerList,
+} from '../../packages/client/src/internal.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { VersionName } from '../protocol/page-access.ts';
 import type { ResponseOf } from '../protocol/responses.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { chmodSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
-import { connectToLeader, type ServerList } from '../../packages/client/src/leader.ts';
+import { connectToLeader, type ServerList } from '../../packages/client/src/internal.ts';
 import { Failure } from '../base/errors.ts';
 import { ExtensionLink } from './extension-link.ts';
 import { verdictOn } from './failures.ts';

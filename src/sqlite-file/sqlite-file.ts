@@ -1,7 +1,7 @@
 import { realpath, stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { untilAborted } from '../../packages/client/src/deadline.ts';
+import { untilAborted } from '../../packages/client/src/internal.ts';
 import type { LoadedFile } from '../admin/load.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';

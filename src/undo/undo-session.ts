@@ -1,6 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
-import { ClientError } from '../../packages/client/src/errors.ts';
+import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../admin/leader-access.ts';
 import { Failure } from '../base/errors.ts';
 import type { SqlValue } from '../changes/diff/change.ts';

@@ -1,6 +1,4 @@
-import { Connection } from '../../../packages/client/src/connection.ts';
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import { ClientError, Connection, type Dial } from '../../../packages/client/src/internal.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { FeedDirectory } from './feed-directory.ts';

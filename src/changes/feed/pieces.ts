@@ -1,5 +1,4 @@
-import type { Connection } from '../../../packages/client/src/connection.ts';
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import { ClientError, type Connection } from '../../../packages/client/src/internal.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { ResponseOf } from '../../protocol/responses.ts';
 import type { FeedLog } from './feed-log.ts';

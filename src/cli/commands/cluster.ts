@@ -1,7 +1,5 @@
 import type { Command } from 'commander';
-import { signalOf } from '../../../packages/client/src/deadline.ts';
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import { ClientError, type Dial, signalOf } from '../../../packages/client/src/internal.ts';
 import { Cluster, describeServer, type Member, setWeight } from '../../admin/cluster.ts';
 import { afterOtherChanges, ensureRole } from '../../admin/member-changes.ts';
 import { Failure, UsageError } from '../../base/errors.ts';

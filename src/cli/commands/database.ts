@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { signalOf } from '../../../packages/client/src/deadline.ts';
+import { signalOf } from '../../../packages/client/src/internal.ts';
 import type { ListedDatabase } from '../../admin/database-list.ts';
 import type { Settings } from '../../admin/database-settings.ts';
 import { type CopyProgress, Databases } from '../../admin/databases.ts';

@@ -2,7 +2,7 @@ import { delimiter, dirname, relative } from 'node:path';
 import process from 'node:process';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import { ClientError } from '../../../packages/client/src/internal.ts';
 import { Failure } from '../../base/errors.ts';
 import { time } from '../../settings/setting-kinds.ts';
 import { DemoCluster } from '../demo/cluster.ts';

@@ -1,6 +1,5 @@
 import { type Command, Option } from 'commander';
-import { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
-import { signalOf } from '../../../packages/client/src/deadline.ts';
+import { DatabaseConnection, signalOf } from '../../../packages/client/src/internal.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { type LoadedFile, loadFile } from '../../admin/load.ts';
 import { UsageError } from '../../base/errors.ts';

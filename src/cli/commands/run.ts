@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { ServerList } from '../../../packages/client/src/leader.ts';
+import { ServerList } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { maxLeaseMs, minLeaseMs } from '../../protocol/leases.ts';
 import { findSqliteExtension } from '../../runtime/native/sqlite-extension.ts';

@@ -1,8 +1,7 @@
 import { fstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { Option } from 'commander';
-import { signalOf } from '../../../packages/client/src/deadline.ts';
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import { ClientError, signalOf } from '../../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import { type RowFormat, rowFormats } from '../../formats/row-printers.ts';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import { ClientError } from '../../../packages/client/src/internal.ts';
 import { Failure } from '../../base/errors.ts';
 import type { Load } from '../../observe/load.ts';
 import type { Status } from '../../observe/status.ts';

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { signalOf } from '../../../packages/client/src/deadline.ts';
+import { signalOf } from '../../../packages/client/src/internal.ts';
 import { checkExists } from '../../admin/check-exists.ts';
 import { Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';

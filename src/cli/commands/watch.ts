@@ -1,9 +1,14 @@
 import { type Command, Option } from 'commander';
-import { feedLines } from '../../../packages/client/src/feed.ts';
-import { connectToLeader, refusedForMs, ServerList } from '../../../packages/client/src/leader.ts';
-import { resultLines, resultTables } from '../../../packages/client/src/live-results.ts';
-import type { ChangesOptions } from '../../../packages/client/src/options.ts';
-import type { Source } from '../../../packages/client/src/subscription.ts';
+import {
+  type ChangesOptions,
+  connectToLeader,
+  feedLines,
+  refusedForMs,
+  resultLines,
+  resultTables,
+  ServerList,
+  type Source,
+} from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { onlyReads } from '../../base/sql-kinds.ts';
 import { HeldOutput } from '../output/held-output.ts';

@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import { ClientError } from '../../../packages/client/src/internal.ts';
 import { Cluster } from '../../admin/cluster.ts';
 import { Failure } from '../../base/errors.ts';
 import { anySignal } from '../../base/signals.ts';

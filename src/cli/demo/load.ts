@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Database } from '../../../packages/client/src/database.ts';
-import { ClientError, type ClientErrorCode } from '../../../packages/client/src/errors.ts';
+import { Database } from '../../../packages/client/src/index.ts';
+import { ClientError, type ClientErrorCode } from '../../../packages/client/src/internal.ts';
 import { Failure } from '../../base/errors.ts';
 
 /** The database that the demo's workload writes to. */

@@ -1,5 +1,9 @@
-import type { FeedLine, FeedValue, JsonChange } from '../../../packages/client/src/feed.ts';
-import type { LiveTable } from '../../../packages/client/src/live-results.ts';
+import type {
+  FeedLine,
+  FeedValue,
+  JsonChange,
+  LiveTable,
+} from '../../../packages/client/src/internal.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { counted } from '../../base/trace.ts';
 import { TablePrinter } from '../../formats/table-printer.ts';

@@ -1,6 +1,5 @@
 import { Command, CommanderError } from 'commander';
-import { effectsOf } from '../../../packages/client/src/effects.ts';
-import { notExecuted } from '../../../packages/client/src/retry.ts';
+import { effectsOf, notExecuted } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { announcingRetries, importTimeoutMs } from '../commands/import.ts';
 import { importTable } from '../table-import/import-table.ts';

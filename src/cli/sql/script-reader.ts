@@ -1,4 +1,4 @@
-import { type Effects, effectsOf } from '../../../packages/client/src/effects.ts';
+import { type Effects, effectsOf } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { type StatementSpan, StatementSplitter } from '../../base/sql-statements.ts';
 

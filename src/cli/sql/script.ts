@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import { ClientError } from '../../../packages/client/src/internal.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
 import { say } from '../output/terminal.ts';
 import { type Chunks, scriptBytes } from './script-encoding.ts';

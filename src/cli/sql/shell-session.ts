@@ -1,6 +1,6 @@
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { signalOf } from '../../../packages/client/src/deadline.ts';
+import { signalOf } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import type { ServersOptions } from '../shared-options.ts';

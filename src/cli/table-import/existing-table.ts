@@ -1,4 +1,4 @@
-import type { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
+import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { shown } from './table.ts';
 

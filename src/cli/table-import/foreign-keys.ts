@@ -1,4 +1,4 @@
-import type { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
+import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
 import { badLine, type FileTable, type Row, shown, shownValue } from './table.ts';

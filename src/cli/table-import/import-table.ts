@@ -1,6 +1,8 @@
-import type { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
-import { errorOfSignal } from '../../../packages/client/src/deadline.ts';
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import {
+  ClientError,
+  type DatabaseConnection,
+  errorOfSignal,
+} from '../../../packages/client/src/internal.ts';
 import { isUncertain } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { counted } from '../../base/trace.ts';

@@ -1,5 +1,4 @@
-import type { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import { ClientError, type DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
 import { type Chunk, type Row, shown, shownValue } from './table.ts';

@@ -1,5 +1,4 @@
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
 import { isUnknownRequest, leaderKnownBy, reportOf } from '../../admin/cluster.ts';
 import { listedServers } from '../../admin/listed-servers.ts';
 import type { ServerId } from '../../base/ids.ts';

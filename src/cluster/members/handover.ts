@@ -1,5 +1,4 @@
-import { untilAborted } from '../../../packages/client/src/deadline.ts';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import { type Dial, untilAborted } from '../../../packages/client/src/internal.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';

@@ -1,4 +1,4 @@
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import type { Dial } from '../../../packages/client/src/internal.ts';
 import { describeServer } from '../../admin/cluster.ts';
 import { presentsExpiredCertificate, reportIfSupported } from '../../admin/member-reports.ts';
 import type { ServerId } from '../../base/ids.ts';

@@ -1,5 +1,4 @@
-import { pause } from '../../../packages/client/src/deadline.ts';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import { type Dial, pause } from '../../../packages/client/src/internal.ts';
 import { leaderKnownBy } from '../../admin/cluster.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';

@@ -1,6 +1,4 @@
-import { Connection } from '../../../packages/client/src/connection.ts';
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import { ClientError, Connection, type Dial } from '../../../packages/client/src/internal.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
 import { anySignal } from '../../base/signals.ts';

@@ -1,5 +1,4 @@
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
 import { Cluster, describeServer } from '../../admin/cluster.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';

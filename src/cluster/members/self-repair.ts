@@ -1,6 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
 import { Cluster, type Member } from '../../admin/cluster.ts';
 import type { Logger } from '../../base/logger.ts';
 import { majority } from '../../raft/quorum.ts';

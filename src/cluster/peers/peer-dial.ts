@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import type { Dial as ClientDial } from '../../../packages/client/src/socket.ts';
+import type { Dial as ClientDial } from '../../../packages/client/src/internal.ts';
 import { parseAddress } from '../../base/address.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { peerAbilities, requests } from '../../protocol/requests.ts';

@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { readyEventOf } from '../../../packages/client/src/socket.ts';
+import { readyEventOf } from '../../../packages/client/src/internal.ts';
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { canWriteDirectly, SocketWriter } from '../../runtime/sockets/direct-writes.ts';

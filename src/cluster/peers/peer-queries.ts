@@ -1,4 +1,4 @@
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import type { Dial } from '../../../packages/client/src/internal.ts';
 import { leaderKnownBy, membersKnownBy, reportOf } from '../../admin/cluster.ts';
 import { isListening } from '../../admin/listening.ts';
 import type { Clock } from '../../base/clock.ts';

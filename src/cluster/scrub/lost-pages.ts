@@ -1,4 +1,4 @@
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import type { Dial } from '../../../packages/client/src/internal.ts';
 import { pageOf } from '../../admin/cluster.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { anySignal } from '../../base/signals.ts';

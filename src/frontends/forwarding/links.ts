@@ -1,4 +1,4 @@
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import type { Dial } from '../../../packages/client/src/internal.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import type { LinkUser, OpenLink } from './link.ts';

@@ -1,4 +1,4 @@
-import { ClientError } from '../../../packages/client/src/errors.ts';
+import { ClientError } from '../../../packages/client/src/internal.ts';
 import { conflictCode } from '../../base/error-table.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import { SessionEnded } from './wire-session.ts';

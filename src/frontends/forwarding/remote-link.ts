@@ -1,6 +1,5 @@
 import type { Socket } from 'node:net';
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import { type Dial, openSocket } from '../../../packages/client/src/socket.ts';
+import { ClientError, type Dial, openSocket } from '../../../packages/client/src/internal.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import { anybody, type Identity } from '../../gateway/ports/access.ts';
 import { type Frame, Framer } from '../../protocol/framer.ts';

@@ -1,6 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import { type Dial, dialWithLogin, type Login } from '../../../packages/client/src/socket.ts';
+import {
+  ClientError,
+  type Dial,
+  dialWithLogin,
+  type Login,
+} from '../../../packages/client/src/internal.ts';
 import { DatabaseExists, Databases, NoSuchDatabase } from '../../admin/databases.ts';
 import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
 import { parseAddress } from '../../base/address.ts';

@@ -1,4 +1,4 @@
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import type { Dial } from '../../../packages/client/src/internal.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Feeds } from '../../changes/feed/feeds.ts';
 import { LiveQueries } from '../../changes/live/live-queries.ts';

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import type { Dial } from '../../../packages/client/src/socket.ts';
+import type { Dial } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';

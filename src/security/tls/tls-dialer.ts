@@ -1,6 +1,9 @@
-import type { Dial } from '../../../packages/client/src/socket.ts';
-import { dialWithTls, type TlsDialSettings } from '../../../packages/client/src/tls.ts';
-import { refusesTls } from '../../../packages/client/src/tls-errors.ts';
+import {
+  type Dial,
+  dialWithTls,
+  refusesTls,
+  type TlsDialSettings,
+} from '../../../packages/client/src/internal.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
 import type { TlsCredentials } from './credentials.ts';
 

@@ -1,4 +1,4 @@
-import type { Dial } from '../../../../packages/client/src/socket.ts';
+import type { Dial } from '../../../../packages/client/src/internal.ts';
 import { onlyReads } from '../../../base/sql-kinds.ts';
 import { enclosed, joined } from '../../../formats/long-text.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { type IncomingMessage, request as sendRequest } from 'node:http';
-import { type Dial, openSocket } from '../../../../packages/client/src/socket.ts';
+import { type Dial, openSocket } from '../../../../packages/client/src/internal.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
 import type { Exchange } from '../exchange.ts';
 import { headersFor } from '../forwarded-client.ts';

@@ -1,0 +1,37 @@
+/**
+ * The part of the client that dqlited's own server and command line use, mostly the connections
+ * below the public API of index.ts. It is not published, and src/ imports no other internal file.
+ */
+export { Connection, handshakeWord } from './connection.ts';
+export { refuseNul } from './conversions.ts';
+export { DatabaseConnection } from './database-connection.ts';
+export {
+  Deadline,
+  eitherOf,
+  errorOfSignal,
+  type Limit,
+  pause,
+  signalOf,
+  untilAborted,
+} from './deadline.ts';
+export { type Effects, effectsOf, effectsOfText } from './effects.ts';
+export { ClientError, type ClientErrorCode } from './errors.ts';
+export { type FeedLine, type FeedValue, feedLines, type JsonChange } from './feed.ts';
+export { connectToLeader, NoServerError, refusedForMs, ServerList } from './leader.ts';
+export { type LiveTable, resultLines, resultTables } from './live-results.ts';
+export type { ChangesOptions } from './options.ts';
+export { notExecuted, partlyExecuted, shouldRetry } from './retry.ts';
+export { SessionState } from './session-state.ts';
+export {
+  connectionError,
+  type Dial,
+  dialWithLogin,
+  type Login,
+  openSocket,
+  readyEventOf,
+  useAbstractDial,
+} from './socket.ts';
+export { basicAuthorization, type Source } from './subscription.ts';
+export { dialWithTls, type TlsDialSettings } from './tls.ts';
+export { refusesTls } from './tls-errors.ts';
+export { rollBack } from './transaction-probe.ts';
