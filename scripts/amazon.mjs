@@ -1,5 +1,5 @@
 /**
- * Bundles src/archive/amazon.ts and the AWS SDK packages into amazon.cjs, which a server loads only
+ * Bundles src/archive/store/amazon.ts and the AWS SDK packages into amazon.cjs, which a server loads only
  * when it uses an S3 bucket. The packages have a thousand files and rarely change, so the bundle is
  * cached between builds.
  */
@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 
-const entry = 'src/archive/amazon.ts';
+const entry = 'src/archive/store/amazon.ts';
 
 /**
  * Writes amazon.cjs to the directory `out`, and returns the paths of the files that were bundled

@@ -36,7 +36,12 @@ const imports = {
   gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
   client: 'protocol',
   admin: 'protocol vfs runtime/native client',
-  archive: 'protocol raft runtime/native vfs/checkpoint storage vfs replica',
+  'archive/store': '',
+  'archive/format': 'archive/store protocol storage',
+  'archive/restore': 'archive/format protocol replica runtime/native storage vfs',
+  'archive/lease': 'archive/format archive/store',
+  'archive/writer':
+    'archive/format archive/lease archive/restore archive/store protocol raft vfs/checkpoint',
   formats: 'protocol',
   'cluster/catch-up': 'protocol raft',
   'runtime/sockets': 'runtime/native runtime/process',
@@ -52,7 +57,7 @@ const imports = {
     'protocol raft storage gateway/ports security/certificates settings runtime/process security/tls cluster/peers cluster/consensus',
   'changes/feed': 'protocol storage vfs replica changes/diff formats client runtime/slices observe',
   'admin/offline':
-    'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive runtime/process cluster/consensus',
+    'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore runtime/process cluster/consensus',
   'runtime/sql-threads': 'runtime/native storage vfs sql gateway/ports runtime/process',
   'frontends/dqlite':
     'protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
@@ -61,8 +66,8 @@ const imports = {
   'sqlite-file': 'protocol client admin formats runtime/sql-threads',
   'observe/explain': 'protocol runtime/native sql runtime/sql-threads',
   'sqlite-bridge': 'protocol runtime/native client admin',
-  undo: 'protocol vfs storage archive changes/diff formats client admin runtime/process',
-  cli: 'undo changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
+  undo: 'protocol vfs storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',
+  cli: 'undo changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
   'cluster/forming': 'protocol storage client admin settings runtime/process',
   'cluster/scrub':
     'protocol runtime/rpc runtime/process runtime/native storage vfs replica client admin observe',
@@ -81,7 +86,7 @@ const imports = {
     'observe/explain sqlite-file changes/diff changes/feed sql changes/live frontends/forwarding runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates settings observe frontends/dqlite security/access security/tls observe/metrics',
   kysely: '',
   'archive/thread':
-    'protocol runtime/rpc runtime/native vfs replica archive runtime/process observe cluster/raft-thread',
+    'protocol runtime/rpc runtime/native vfs replica archive/format archive/restore archive/lease archive/writer runtime/process observe cluster/raft-thread',
   testing: 'runtime/native client embedded',
 };
 

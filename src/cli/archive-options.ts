@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { ArchiveAccess } from '../admin/offline/own-archive.ts';
-import type { ArchiveLocation } from '../archive/archive-location.ts';
-import { howToArchive } from '../archive/find-archive.ts';
+import type { ArchiveLocation } from '../archive/format/archive-location.ts';
+import { howToArchive } from '../archive/format/find-archive.ts';
 import { UsageError } from '../base/errors.ts';
 import { backupSettings } from '../settings/backup-settings.ts';
 import { variableOf } from '../settings/options.ts';

@@ -370,7 +370,7 @@ export const requestTable = {
   archiveHeartbeat: {
     type: 18,
     schemas: [backupSchema + 1],
-    doc: "Sent by the archive's writer to the other members: see `src/archive/heartbeat.ts`. The format is 0, as in INQUIRE. The response is a `report`, whose `accepted` says that the member does not poll the archive's lease.",
+    doc: "Sent by the archive's writer to the other members: see `src/archive/lease/heartbeat.ts`. The format is 0, as in INQUIRE. The response is a `report`, whose `accepted` says that the member does not poll the archive's lease.",
     fields: { format: uint64, heartbeat: text },
   },
   weight: {

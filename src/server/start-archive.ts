@@ -1,13 +1,13 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/internal.ts';
 import { reportOf } from '../admin/cluster.ts';
-import type { Archive } from '../archive/archive.ts';
-import { type ArchiveLocation, openLocation, readKey } from '../archive/archive-location.ts';
-import { bufferSizes } from '../archive/buffer-sizes.ts';
-import { encodeHeartbeat, type Heartbeat } from '../archive/heartbeat.ts';
+import type { Archive } from '../archive/format/archive.ts';
+import { type ArchiveLocation, openLocation, readKey } from '../archive/format/archive-location.ts';
+import { encodeHeartbeat, type Heartbeat } from '../archive/lease/heartbeat.ts';
 import type { ArchiveThreadData } from '../archive/thread/archive-messages.ts';
 import { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { DatabaseDigests } from '../archive/thread/database-digests.ts';
+import { bufferSizes } from '../archive/writer/buffer-sizes.ts';
 import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
 import { NewestEntryQueries } from '../cluster/members/newest-entry.ts';
@@ -117,7 +117,7 @@ export async function openArchive(
   const location = archiveLocationOf(config);
   if (location === undefined) return undefined;
   // Loaded lazily, because a normal start does not need it.
-  const { Archive } = await import('../archive/archive.ts');
+  const { Archive } = await import('../archive/format/archive.ts');
   const name = archiveNameOf(await directory.founding());
   return new Archive(await openLocation(location), name, readKey(location.keyFile));
 }

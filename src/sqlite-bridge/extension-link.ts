@@ -28,7 +28,7 @@ const operations = {
   commit: 7,
   end: 8,
   keepAlive: 9,
-  trust: 10,
+  delegation: 10,
 } as const;
 
 const writeOperations: ReadonlySet<number> = new Set([
@@ -41,8 +41,8 @@ const sqliteReadonly = 8;
 /** The bits in the second argument of `commit`. */
 const partFlags = { first: 1, last: 2 } as const;
 
-/** Set in the second argument of the reply to `begin` or `commit` if `trust` would succeed. */
-const offersTrust = 1 << 8;
+/** Set in the second argument of the reply to `begin` or `commit` if `delegation` would succeed. */
+const offersDelegation = 1 << 8;
 
 const warnings = {
   overdue:
@@ -88,7 +88,7 @@ export class ExtensionLink {
   tidyUp(): void {
     const { client } = this;
     if (this.#pendingJobs > 0 || client === undefined) return;
-    client.observeTrust();
+    client.observeDelegation();
     if (!client.needsTidying) return;
     void this.#run(async () => {
       if ((await client.tidyUp()) === 'overdue') this.#deps.warn(this.#file, warnings.overdue);
@@ -182,11 +182,19 @@ export class ExtensionLink {
         return client.end();
       case operations.keepAlive:
         return client.keepAlive();
-      case operations.trust: {
-        const trust = client.lease.grantTrust();
-        if (trust === undefined) return this.close();
-        const stamp = [trust.stamp & 0xffff_ffffn, trust.stamp >> 32n].map(Number);
-        return this.#reply(0, trust.slot, trust.durationMs, stamp, Buffer.from(trust.path));
+      case operations.delegation: {
+        const delegation = client.lease.grantDelegation();
+        if (delegation === undefined) return this.close();
+        const generation = [delegation.generation & 0xffff_ffffn, delegation.generation >> 32n].map(
+          Number,
+        );
+        return this.#reply(
+          0,
+          delegation.slot,
+          delegation.durationMs,
+          generation,
+          Buffer.from(delegation.path),
+        );
       }
       default:
         return this.close();
@@ -215,5 +223,5 @@ export class ExtensionLink {
 }
 
 function offerOf({ lease }: PageClient): number {
-  return lease.offersTrust ? offersTrust : 0;
+  return lease.offersDelegation ? offersDelegation : 0;
 }

@@ -13,7 +13,7 @@ import type { VersionName } from '../protocol/page-access.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
 import type { WatchedProcess } from '../runtime/native/operating-system.ts';
 import { isDefiniteRefusal, isTransient, OutcomeUnknown, SnapshotLost } from './failures.ts';
-import type { LeaseBoard } from './lease-board.ts';
+import type { LeaseMemory } from './lease-memory.ts';
 import { LeaseShare } from './lease-share.ts';
 
 export interface PageClientOptions {
@@ -24,7 +24,7 @@ export interface PageClientOptions {
   /** How long a transaction is kept alive while its program neither reads nor writes pages. */
   readonly maxTransactionMs: number;
   /** Set for the program of a lease's holder. */
-  readonly board?: LeaseBoard | undefined;
+  readonly memory?: LeaseMemory | undefined;
   /** Returns true if the leader has responded recently on another connection. */
   readonly isReachable: () => boolean;
 }
@@ -86,7 +86,7 @@ export class PageClient {
 
   constructor(options: PageClientOptions) {
     this.#options = options;
-    this.lease = new LeaseShare(options.database, options.board);
+    this.lease = new LeaseShare(options.database, options.memory);
   }
 
   /** How long the open transaction, or else the pending request, has relied on the same leader. */
@@ -171,7 +171,7 @@ export class PageClient {
   }
 
   /** Catches up with the transactions that the extension starts and ends without saying so. */
-  observeTrust(): void {
+  observeDelegation(): void {
     const activity = this.lease.activity();
     if (activity === 'abandoned') this.end();
     else if (activity === 'moved on' && this.#snapshot !== undefined)

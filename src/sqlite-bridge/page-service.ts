@@ -8,7 +8,7 @@ import { ExtensionLink } from './extension-link.ts';
 import { verdictOn } from './failures.ts';
 import { type Guest, readGuest } from './guest.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
-import type { LeaseBoard } from './lease-board.ts';
+import type { LeaseMemory } from './lease-memory.ts';
 import type { MappedFile } from './mapped-file.ts';
 import { PageClient } from './page-client.ts';
 
@@ -30,8 +30,8 @@ const warnAfterMs = 3000;
 
 /** Accepts the extension's connections, and serves them from the cluster. */
 export class PageService {
-  /** The board of each database, once this process has held a lease. */
-  boards: ReadonlyMap<string, LeaseBoard> | undefined;
+  /** The shared memory of each database, once this process has held a lease. */
+  leaseMemories: ReadonlyMap<string, LeaseMemory> | undefined;
   readonly #options: PageServiceOptions;
   readonly #monitor: LeaderMonitor;
   readonly #links = new Set<ExtensionLink>();
@@ -129,7 +129,7 @@ export class PageService {
       database,
       timeoutMs,
       maxTransactionMs,
-      board: this.boards?.get(database),
+      memory: this.leaseMemories?.get(database),
       isReachable: () => this.#monitor.hasLeader,
     });
   }

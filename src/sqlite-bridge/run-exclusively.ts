@@ -3,7 +3,7 @@ import { constants, hostname } from 'node:os';
 import { nameOfText } from '../protocol/kinds.ts';
 import { maxClaimNameLength } from '../protocol/leases.ts';
 import { Lease } from './lease.ts';
-import { LeaseBoard } from './lease-board.ts';
+import { LeaseMemory } from './lease-memory.ts';
 import { Launcher, type RunOptions } from './run-program.ts';
 import { bootTimeMs, type Ending, type Supervisor } from './supervisor.ts';
 
@@ -44,7 +44,7 @@ class Candidacy {
   readonly #id = randomBytes(16).toString('hex');
   /** Maps each database to a file that it is mapped to. */
   readonly #databases: ReadonlyMap<string, string>;
-  readonly #boards = new Map<string, LeaseBoard>();
+  readonly #leaseMemories = new Map<string, LeaseMemory>();
   readonly #lease: Lease;
   /** When this process has told the program to stop. */
   #stoppedAtMs = Number.POSITIVE_INFINITY;
@@ -70,10 +70,10 @@ class Candidacy {
     try {
       return (await this.#wait()) ? await this.#hold() : undefined;
     } finally {
-      for (const [database, board] of this.#boards) {
-        board.setValidUntil(0);
-        board.close();
-        LeaseBoard.remove(this.#id, database);
+      for (const [database, memory] of this.#leaseMemories) {
+        memory.setValidUntil(0);
+        memory.close();
+        LeaseMemory.remove(this.#id, database);
       }
       if (this.#mayBeRunning) {
         this.#options.warn('the lease is left to expire, because the program may still be running');
@@ -99,9 +99,9 @@ class Candidacy {
       this.#options.warn(`waiting as a standby: ${reason}`);
       this.#launcher.notifier?.standBy(reason);
     });
-    // A holder that was killed on this machine has left its boards behind.
+    // A holder that was killed on this machine has left its shared memory behind.
     if (isHeld && former)
-      for (const database of this.#databases.keys()) LeaseBoard.remove(former, database);
+      for (const database of this.#databases.keys()) LeaseMemory.remove(former, database);
     return isHeld;
   }
 
@@ -110,7 +110,7 @@ class Candidacy {
     const { notifier, relay } = this.#launcher;
     const lease = this.#lease;
     for (const [database, path] of this.#databases)
-      this.#boards.set(database, LeaseBoard.create(this.#id, database, path));
+      this.#leaseMemories.set(database, LeaseMemory.create(this.#id, database, path));
     this.#publish(lease.validUntilMs);
     warn('this instance holds the lease, so the program is starting');
     notifier?.handOver(startTimeoutMs, (isReady) => {
@@ -118,7 +118,7 @@ class Candidacy {
         warn('the program has not told systemd that it is ready within --start-timeout');
       relay.sendDeferred();
     });
-    this.#launcher.useLease(this.#boards);
+    this.#launcher.useLease(this.#leaseMemories);
     const program = this.#launcher.start(lease.validUntilMs);
     this.#mayBeRunning = true;
     const ended = new AbortController();
@@ -134,7 +134,7 @@ class Candidacy {
       });
     const timer = setInterval(() => {
       for (const [database, path] of this.#databases)
-        this.#boards.get(database)?.restore(database, path);
+        this.#leaseMemories.get(database)?.restore(database, path);
       if (lease.validUntilMs - bootTimeMs() > graceFraction * leaseMs) return;
       this.#end(program, `the lease cannot be renewed (${lease.problem ?? 'no response in time'})`);
     }, checkMs);
@@ -155,7 +155,7 @@ class Candidacy {
   }
 
   #publish(validUntilMs: number, program?: Supervisor): void {
-    for (const board of this.#boards.values()) board.setValidUntil(validUntilMs);
+    for (const memory of this.#leaseMemories.values()) memory.setValidUntil(validUntilMs);
     program?.killAt(validUntilMs);
   }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { loadLauncherAddon } from '../runtime/native/sqlite-extension.ts';
 import { type Environment, type EnvironmentOptions, environmentOf } from './environment.ts';
 import type { Inheritance } from './inheritance.ts';
-import type { LeaseBoard } from './lease-board.ts';
+import type { LeaseMemory } from './lease-memory.ts';
 import { whyExtensionIsMissing } from './missing-extension.ts';
 import { MistakeMonitor } from './mistake-monitor.ts';
 import { PageService, type PageServiceOptions } from './page-service.ts';
@@ -103,9 +103,9 @@ export class Launcher {
     return supervisor;
   }
 
-  /** Makes connections that are opened from now on write under the lease of these boards only. */
-  useLease(boards: ReadonlyMap<string, LeaseBoard>): void {
-    this.#service.boards = boards;
+  /** Makes connections that are opened from now on write only under the lease that this memory belongs to. */
+  useLease(leaseMemories: ReadonlyMap<string, LeaseMemory>): void {
+    this.#service.leaseMemories = leaseMemories;
   }
 
   async #prepare(): Promise<void> {

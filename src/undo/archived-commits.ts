@@ -1,18 +1,22 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Archive } from '../archive/archive.ts';
-import type { ArchiveLocation } from '../archive/archive-location.ts';
-import { DatabaseFile, type DatabaseFiles, withDatabaseFiles } from '../archive/database-files.ts';
-import { findArchive, findArchives, howToArchive } from '../archive/find-archive.ts';
-import { holderOf } from '../archive/holder.ts';
-import { numberOf, textOf } from '../archive/names.ts';
-import type { Databases, ReplayedCommit } from '../archive/replay.ts';
-import { GapError, restoreFromIntact } from '../archive/restore.ts';
-import { planRestore, type RestorePlan } from '../archive/restore-plan.ts';
-import { RestoreSpace } from '../archive/restore-space.ts';
-import type { Timeline } from '../archive/timeline.ts';
-import { renewalMs } from '../archive/writer-lease.ts';
+import type { Archive } from '../archive/format/archive.ts';
+import type { ArchiveLocation } from '../archive/format/archive-location.ts';
+import { findArchive, findArchives, howToArchive } from '../archive/format/find-archive.ts';
+import { holderOf } from '../archive/format/holder.ts';
+import { numberOf, textOf } from '../archive/format/names.ts';
+import type { Timeline } from '../archive/format/timeline.ts';
+import { renewalMs } from '../archive/lease/writer-lease.ts';
+import {
+  DatabaseFile,
+  type DatabaseFiles,
+  withDatabaseFiles,
+} from '../archive/restore/database-files.ts';
+import type { Databases, ReplayedCommit } from '../archive/restore/replay.ts';
+import { GapError, restoreFromIntact } from '../archive/restore/restore.ts';
+import { planRestore, type RestorePlan } from '../archive/restore/restore-plan.ts';
+import { RestoreSpace } from '../archive/restore/restore-space.ts';
 import { assert } from '../base/assert.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
@@ -226,8 +230,8 @@ export class ArchivedCommits {
           commit.name === only ? observe({ ...commit, timeline }, apply, openJournal) : apply(),
       };
       try {
-        const stretch = { first: plan.stretch.first, last };
-        await restoreFromIntact({ ...plan, stretch, replaysAfter: after }, databases, nodeClock);
+        const epoch = { first: plan.epoch.first, last };
+        await restoreFromIntact({ ...plan, epoch, replaysAfter: after }, databases, nodeClock);
         // A piece that was read ahead can still arrive, when the command has moved on.
         plan.timeline.onRead = undefined;
         file?.keepOpen();

@@ -1,6 +1,6 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import type { DatabaseFile } from '../archive/database-files.ts';
-import { writeAll } from '../archive/write-all.ts';
+import type { DatabaseFile } from '../archive/restore/database-files.ts';
+import { writeAll } from '../archive/restore/write-all.ts';
 import type { Pages, Wait } from '../changes/diff/pages.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';

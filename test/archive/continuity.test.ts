@@ -1,7 +1,7 @@
 // Plan: always 1s
 
 import t from 'tap';
-import { continuityOf } from '../../src/archive/continuity.ts';
+import { continuityOf } from '../../src/archive/writer/continuity.ts';
 
 /** Returns a log whose entries all have the same term, as after a restore from copies. */
 const logOf = (...contents) =>

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { openLocation } from '../../src/archive/archive-location.ts';
+import { openLocation } from '../../src/archive/format/archive-location.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';

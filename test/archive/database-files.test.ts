@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { DatabaseFiles } from '../../src/archive/database-files.ts';
+import { DatabaseFiles } from '../../src/archive/restore/database-files.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { type Page, pageBytes } from '../../src/protocol/commands.ts';
 import { deltaArenaBytes } from '../../src/protocol/delta-arena.ts';

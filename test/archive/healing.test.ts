@@ -1,7 +1,7 @@
 // Plan: long 15s, nightly 400s
 
 import t from 'tap';
-import { removeExpired } from '../../src/archive/expiry.ts';
+import { removeExpired } from '../../src/archive/writer/expiry.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { numberSetting } from '../support/settings.ts';
 import { damaged, pickObject } from './random-damage.ts';

@@ -1,9 +1,9 @@
 // Plan: long 10s, nightly 250s
 
 import t from 'tap';
-import { decodeHolder } from '../../src/archive/holder.ts';
-import { maxRestMs } from '../../src/archive/lease-rest.ts';
-import { restore } from '../../src/archive/restore.ts';
+import { decodeHolder } from '../../src/archive/format/holder.ts';
+import { maxRestMs } from '../../src/archive/lease/lease-rest.ts';
+import { restore } from '../../src/archive/restore/restore.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { numberSetting } from '../support/settings.ts';

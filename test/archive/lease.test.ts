@@ -1,11 +1,11 @@
 // Plan: always 3s
 
 import t from 'tap';
-import { Archive } from '../../src/archive/archive.ts';
-import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
-import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
-import { canCompare } from '../../src/archive/continuity.ts';
-import { restore } from '../../src/archive/restore.ts';
+import { Archive } from '../../src/archive/format/archive.ts';
+import { restore } from '../../src/archive/restore/restore.ts';
+import { ArchiveWriter } from '../../src/archive/writer/archive-writer.ts';
+import { bufferSizes } from '../../src/archive/writer/buffer-sizes.ts';
+import { canCompare } from '../../src/archive/writer/continuity.ts';
 import type { Index, ServerId } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { takeTurns } from '../sim/turns.ts';

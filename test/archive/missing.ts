@@ -1,5 +1,5 @@
 import type { Test } from 'tap';
-import type { ArchiveLocation } from '../../src/archive/archive-location.ts';
+import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
 import { nodeClock } from '../../src/runtime/process/node-clock.ts';
 import type { Load } from '../multi-server/load.ts';
 import type { Node, TestCluster } from '../support/test-cluster.ts';

@@ -1,10 +1,10 @@
 import { Readable } from 'node:stream';
 import t from 'tap';
-import { Archive } from '../../src/archive/archive.ts';
-import { firstTimeline, newTimelineName } from '../../src/archive/names.ts';
-import { periodsOf, restorableRanges } from '../../src/archive/periods.ts';
-import { restore } from '../../src/archive/restore.ts';
-import { unfinishedAfter } from '../../src/archive/unfinished-timeline.ts';
+import { Archive } from '../../src/archive/format/archive.ts';
+import { firstTimeline, newTimelineName } from '../../src/archive/format/names.ts';
+import { unfinishedAfter } from '../../src/archive/format/unfinished-timeline.ts';
+import { periodsOf, restorableRanges } from '../../src/archive/restore/periods.ts';
+import { restore } from '../../src/archive/restore/restore.ts';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { addTime, encodeFrames } from '../../src/protocol/commands.ts';

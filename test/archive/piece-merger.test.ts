@@ -1,9 +1,9 @@
 // Plan: always 1s
 
 import t from 'tap';
-import { Archive } from '../../src/archive/archive.ts';
-import { DirectoryStore } from '../../src/archive/directory-store.ts';
-import { PieceMerger } from '../../src/archive/piece-merger.ts';
+import { Archive } from '../../src/archive/format/archive.ts';
+import { DirectoryStore } from '../../src/archive/store/directory-store.ts';
+import { PieceMerger } from '../../src/archive/writer/piece-merger.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
 const mib = 1024 ** 2;

@@ -19,7 +19,7 @@ const removeSmall =
 /** Bugs that the tests with the simulated bucket find. */
 export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
   'small pieces are removed before the large one is stored': {
-    file: 'src/archive/piece-merger.ts',
+    file: 'src/archive/writer/piece-merger.ts',
     patches: [
       { find: storeMerged, replace: '' },
       { find: removeSmall, replace: removeSmall + storeMerged },
@@ -30,7 +30,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     fails: /the archive is missing the writes/,
   },
   'a piece counts as stored before the bucket has it': {
-    file: 'src/archive/writing-tenure.ts',
+    file: 'src/archive/writer/timeline-writer.ts',
     patches: [
       {
         find: '      await timeline.writeLog(piece, piece.bytes);\n',
@@ -44,7 +44,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     fails: /is in the archive, but entry \d+ is not/,
   },
   'the time of the newest entry is taken when the leader has answered': {
-    file: 'src/archive/writing-tenure.ts',
+    file: 'src/archive/writer/timeline-writer.ts',
     patches: [
       {
         find: '      this.#addLeaderIndex({ index, beforeMs, before });\n',
@@ -58,7 +58,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     fails: /is in the archive, but entry \d+ is not/,
   },
   'the log is removed up to the newest snapshot': {
-    file: 'src/archive/expiry.ts',
+    file: 'src/archive/writer/expiry.ts',
     patches: [
       {
         find: 'if (piece.last > oldest.index) break;',
@@ -71,7 +71,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     fails: /the archive begins later/,
   },
   'a server continues a timeline whose end it has not compared': {
-    file: 'src/archive/continuity.ts',
+    file: 'src/archive/writer/continuity.ts',
     patches: [
       { find: "    if (!areEqual(own, theirs)) return 'diverged';\n", replace: '' },
       { find: "return 'behind';", replace: "return 'continues';" },
@@ -81,7 +81,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     fails: /another history/,
   },
   'jumps of the clock are not stored': {
-    file: 'src/archive/writing-tenure.ts',
+    file: 'src/archive/writer/timeline-writer.ts',
     patches: [
       {
         find: '      for (const jump of piece.jumps) await timeline.writeJump(jump);\n',

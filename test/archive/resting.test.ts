@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { decodeHolder } from '../../src/archive/holder.ts';
+import { decodeHolder } from '../../src/archive/format/holder.ts';
 import { ArchiveHeartbeats } from '../../src/server/archive-heartbeats.ts';
 import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';

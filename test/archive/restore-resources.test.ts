@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { DatabaseFiles } from '../../src/archive/database-files.ts';
+import { DatabaseFiles } from '../../src/archive/restore/database-files.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';

@@ -3,10 +3,10 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { ArchiveLocation } from '../../src/archive/archive-location.ts';
-import { DatabaseFiles } from '../../src/archive/database-files.ts';
-import { findArchive } from '../../src/archive/find-archive.ts';
-import { restore } from '../../src/archive/restore.ts';
+import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
+import { findArchive } from '../../src/archive/format/find-archive.ts';
+import { DatabaseFiles } from '../../src/archive/restore/database-files.ts';
+import { restore } from '../../src/archive/restore/restore.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 

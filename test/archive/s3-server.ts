@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { ArchiveLocation } from '../../src/archive/archive-location.ts';
+import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
 import { publishedGoProgram } from '../interop/tools.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';

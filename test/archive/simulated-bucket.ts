@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { fenceIndex } from '../../src/archive/names.ts';
-import type { ObjectStore, StoredObject } from '../../src/archive/object-store.ts';
+import { fenceIndex } from '../../src/archive/format/names.ts';
+import type { ObjectStore, StoredObject } from '../../src/archive/store/object-store.ts';
 import type { Clock } from '../../src/base/clock.ts';
 import { Failure } from '../../src/base/errors.ts';
 import type { Random } from '../../src/base/random.ts';

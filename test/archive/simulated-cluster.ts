@@ -1,5 +1,5 @@
-import type { LogSource } from '../../src/archive/log-source.ts';
-import { digestOf } from '../../src/archive/page-digests.ts';
+import { digestOf } from '../../src/archive/format/page-digests.ts';
+import type { LogSource } from '../../src/archive/writer/log-source.ts';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Index, Instant, ServerId, Term } from '../../src/base/ids.ts';
 import type { Random } from '../../src/base/random.ts';

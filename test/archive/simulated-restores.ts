@@ -1,7 +1,7 @@
-import { Archive } from '../../src/archive/archive.ts';
-import { holderOf } from '../../src/archive/holder.ts';
-import { textOf } from '../../src/archive/names.ts';
-import { restore } from '../../src/archive/restore.ts';
+import { Archive } from '../../src/archive/format/archive.ts';
+import { holderOf } from '../../src/archive/format/holder.ts';
+import { textOf } from '../../src/archive/format/names.ts';
+import { restore } from '../../src/archive/restore/restore.ts';
 import { Failure } from '../../src/base/errors.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { Archive } from '../../src/archive/archive.ts';
-import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
-import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
-import { decodeHeartbeat, encodeHeartbeat } from '../../src/archive/heartbeat.ts';
-import { restorableRanges } from '../../src/archive/periods.ts';
-import { restore } from '../../src/archive/restore.ts';
+import { Archive } from '../../src/archive/format/archive.ts';
+import { decodeHeartbeat, encodeHeartbeat } from '../../src/archive/lease/heartbeat.ts';
+import { restorableRanges } from '../../src/archive/restore/periods.ts';
+import { restore } from '../../src/archive/restore/restore.ts';
+import { ArchiveWriter } from '../../src/archive/writer/archive-writer.ts';
+import { bufferSizes } from '../../src/archive/writer/buffer-sizes.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { takeTurns } from '../sim/turns.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';

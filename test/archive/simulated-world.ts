@@ -1,8 +1,8 @@
-import { Archive } from '../../src/archive/archive.ts';
-import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
-import { bufferSizes } from '../../src/archive/buffer-sizes.ts';
-import type { Heartbeat } from '../../src/archive/heartbeat.ts';
-import { decodeHolder } from '../../src/archive/holder.ts';
+import { Archive } from '../../src/archive/format/archive.ts';
+import { decodeHolder } from '../../src/archive/format/holder.ts';
+import type { Heartbeat } from '../../src/archive/lease/heartbeat.ts';
+import { ArchiveWriter } from '../../src/archive/writer/archive-writer.ts';
+import { bufferSizes } from '../../src/archive/writer/buffer-sizes.ts';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Index } from '../../src/base/ids.ts';
 import { type Random, seededRandom } from '../../src/base/random.ts';

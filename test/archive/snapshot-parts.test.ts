@@ -3,8 +3,8 @@
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import t from 'tap';
-import { unpack } from '../../src/archive/packing.ts';
-import { packedParts } from '../../src/archive/snapshot-parts.ts';
+import { unpack } from '../../src/archive/format/packing.ts';
+import { packedParts } from '../../src/archive/format/snapshot-parts.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
 
 const partBytes = 16 * 1024 ** 2;

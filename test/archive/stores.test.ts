@@ -1,8 +1,8 @@
 // Plan: always 1s, nightly 120s
 
 import t, { type Test } from 'tap';
-import { openLocation } from '../../src/archive/archive-location.ts';
-import type { ObjectStore } from '../../src/archive/object-store.ts';
+import { openLocation } from '../../src/archive/format/archive-location.ts';
+import type { ObjectStore } from '../../src/archive/store/object-store.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { directoryPlace } from './restored.ts';
 import { S3Server, versitygw } from './s3-server.ts';

@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { readKey } from '../../src/archive/archive-location.ts';
+import { readKey } from '../../src/archive/format/archive-location.ts';
 import { UsageError } from '../../src/base/errors.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { markedEncoding, textOfFile } from '../../src/base/text-file.ts';

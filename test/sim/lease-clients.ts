@@ -5,7 +5,7 @@ import type { Random } from '../../src/base/random.ts';
 import { minLeaseMs } from '../../src/protocol/leases.ts';
 import { OutcomeUnknown, SnapshotLost } from '../../src/sqlite-bridge/failures.ts';
 import { Lease } from '../../src/sqlite-bridge/lease.ts';
-import type { LeaseBoard } from '../../src/sqlite-bridge/lease-board.ts';
+import type { LeaseMemory } from '../../src/sqlite-bridge/lease-memory.ts';
 import { PageClient } from '../../src/sqlite-bridge/page-client.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import type { Host } from './host.ts';
@@ -95,8 +95,8 @@ export class LeaseClients implements Clients {
 
   /** Runs until well after the end of the lease. */
   async #runProgram(tenure: Tenure): Promise<void> {
-    const board = { id: tenure.id, takeSlot() {}, beginCommit() {} } as unknown as LeaseBoard;
-    const client = this.#pageClient(board);
+    const memory = { id: tenure.id, takeSlot() {}, beginCommit() {} } as unknown as LeaseMemory;
+    const client = this.#pageClient(memory);
     let cached: number | undefined;
     while (this.#tenures.indexOf(tenure) >= this.#tenures.length - 2) {
       if (cached !== undefined && tenure.isValid()) this.#checkRead(cached, this.#newest);
@@ -154,12 +154,12 @@ export class LeaseClients implements Clients {
       throw new Violation(`the counter is read as ${value}, after it was ${floor}`);
   }
 
-  #pageClient(board: LeaseBoard | undefined): PageClient {
+  #pageClient(memory: LeaseMemory | undefined): PageClient {
     const limits = { timeoutMs: 1000, maxTransactionMs: 1000 };
     return new PageClient({
       servers: this.#servers(),
       database,
-      board,
+      memory,
       isReachable: () => true,
       ...limits,
     });

@@ -156,17 +156,17 @@ t.test(
     const holder = await Application.start(t, [address], { flags: exclusive });
     const early = await Application.start(t, [address]);
     const descriptors = `/proc/${holder.runner.pid}/fd`;
-    const board = readdirSync(descriptors)
+    const sharedMemory = readdirSync(descriptors)
       .map((name) => readlinkSync(join(descriptors, name)))
       .find((path) => path.includes('dqlited-lease-'));
     let value = 0;
     for (let logouts = 0; logouts < 2; logouts++) {
       await early.run(`UPDATE t SET v = ${++value}`);
       t.equal(await holder.value('SELECT v FROM t'), value);
-      rmSync(board);
+      rmSync(sharedMemory);
       await until(
-        () => existsSync(board),
-        () => 'a new board',
+        () => existsSync(sharedMemory),
+        () => 'a new file',
       );
       const late = await Application.start(t, [address]);
       for (const job of [late, late, early, late]) {

@@ -15,7 +15,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { shopFile, shopSize } from '../../bench/shop/database.ts';
 import { connect } from '../../packages/client/src/database.ts';
-import { findArchives } from '../../src/archive/find-archive.ts';
+import { findArchives } from '../../src/archive/format/find-archive.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { Databases } from '../../src/admin/databases.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
-import { findArchives } from '../../src/archive/find-archive.ts';
+import { findArchives } from '../../src/archive/format/find-archive.ts';
 import { SqlRunner } from '../../src/cli/sql-runner.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Archive } from '../../archive/archive.ts';
+import type { Archive } from '../../archive/format/archive.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import { readLogNotes } from '../../storage/directory/log-notes.ts';
 import type { Disk } from '../../storage/disk/disk.ts';

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import type { Archive } from '../../archive/archive.ts';
+import type { Archive } from '../../archive/format/archive.ts';
 import { UsageError } from '../../base/errors.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { type FeedReport, inspectFeeds } from '../../changes/feed/inspect.ts';

@@ -1,4 +1,4 @@
-import type { DatabaseFiles } from '../../archive/database-files.ts';
+import type { DatabaseFiles } from '../../archive/restore/database-files.ts';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { nullLogger } from '../../base/logger.ts';

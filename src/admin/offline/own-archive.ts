@@ -1,5 +1,9 @@
-import { Archive } from '../../archive/archive.ts';
-import { type ArchiveLocation, openLocation, readKey } from '../../archive/archive-location.ts';
+import { Archive } from '../../archive/format/archive.ts';
+import {
+  type ArchiveLocation,
+  openLocation,
+  readKey,
+} from '../../archive/format/archive-location.ts';
 import { archiveNameOf } from '../../protocol/report.ts';
 import { readFoundingFile } from '../../storage/directory/app-files.ts';
 import { knownArchivePath } from '../../storage/directory/known-archive.ts';

@@ -1,7 +1,7 @@
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Archive } from '../../archive/archive.ts';
+import type { Archive } from '../../archive/format/archive.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { type Logger, nullLogger } from '../../base/logger.ts';
 import type { EntryName } from '../../protocol/log.ts';

@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
-import type { Archive } from '../../archive/archive.ts';
+import type { Archive } from '../../archive/format/archive.ts';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { nullLogger } from '../../base/logger.ts';

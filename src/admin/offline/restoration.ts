@@ -1,16 +1,16 @@
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import type { ArchiveLocation } from '../../archive/archive-location.ts';
+import type { ArchiveLocation } from '../../archive/format/archive-location.ts';
+import { findArchive } from '../../archive/format/find-archive.ts';
+import { textOf } from '../../archive/format/names.ts';
 import {
   cacheBytesWithin,
   type DatabaseFiles,
   withDatabaseFiles,
-} from '../../archive/database-files.ts';
-import { findArchive } from '../../archive/find-archive.ts';
-import { textOf } from '../../archive/names.ts';
-import { beginsLater, type Restored, restore } from '../../archive/restore.ts';
-import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore-plan.ts';
-import { RestoreSpace } from '../../archive/restore-space.ts';
+} from '../../archive/restore/database-files.ts';
+import { beginsLater, type Restored, restore } from '../../archive/restore/restore.ts';
+import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore/restore-plan.ts';
+import { RestoreSpace } from '../../archive/restore/restore-space.ts';
 import { UsageError } from '../../base/errors.ts';
 import { isInternalName } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';

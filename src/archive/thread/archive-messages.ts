@@ -1,13 +1,13 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { ArchiveLocation } from '../../archive/archive-location.ts';
-import type { ArchiveProgress } from '../../archive/archive-writer.ts';
-import type { BufferSizes } from '../../archive/buffer-sizes.ts';
-import type { Heartbeat } from '../../archive/heartbeat.ts';
-import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
 import type { Instant } from '../../base/ids.ts';
 import type { ArchiveContents } from '../../observe/status.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import { service } from '../../runtime/rpc/remote.ts';
+import type { ArchiveLocation } from '../format/archive-location.ts';
+import type { Heartbeat } from '../lease/heartbeat.ts';
+import type { ArchiveProgress } from '../writer/archive-writer.ts';
+import type { BufferSizes } from '../writer/buffer-sizes.ts';
+import type { ArchiveWriterDependencies } from '../writer/writer-dependencies.ts';
 
 /** The startup data of the archive thread. */
 export interface ArchiveThreadData {

@@ -1,12 +1,12 @@
 import { Worker } from 'node:worker_threads';
-import type { ArchiveProgress } from '../../archive/archive-writer.ts';
-import { decodeHeartbeat } from '../../archive/heartbeat.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { lossConditions } from '../../observe/archive-conditions.ts';
 import type { ArchiveContents, ArchiveStatus } from '../../observe/status.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
+import { decodeHeartbeat } from '../lease/heartbeat.ts';
+import type { ArchiveProgress } from '../writer/archive-writer.ts';
 import { type ArchiveThreadData, type MainThreadQueries, services } from './archive-messages.ts';
 
 /**

@@ -1,9 +1,4 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { Archive } from '../../archive/archive.ts';
-import { openLocation, readKey } from '../../archive/archive-location.ts';
-import { ArchiveWriter } from '../../archive/archive-writer.ts';
-import { restorableRanges } from '../../archive/periods.ts';
-import { reasonFor } from '../../archive/timeline.ts';
 import { assert } from '../../base/assert.ts';
 import { RemoteLog } from '../../cluster/raft-thread/remote-log.ts';
 import { system } from '../../runtime/native/system.ts';
@@ -11,6 +6,11 @@ import { collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
+import { Archive } from '../format/archive.ts';
+import { openLocation, readKey } from '../format/archive-location.ts';
+import { reasonFor } from '../format/timeline.ts';
+import { restorableRanges } from '../restore/periods.ts';
+import { ArchiveWriter } from '../writer/archive-writer.ts';
 import { type ArchiveThreadData, services } from './archive-messages.ts';
 
 /**

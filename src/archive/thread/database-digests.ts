@@ -1,10 +1,10 @@
-import { type DatabaseDigest, digestOf, type ServerDigests } from '../../archive/page-digests.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 import { nextTurn } from '../../base/next-turn.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Image } from '../../vfs/versions/image.ts';
+import { type DatabaseDigest, digestOf, type ServerDigests } from '../format/page-digests.ts';
 
 /**
  * Limits the average rate at which databases are read to compute their digests. 500 bytes per

@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import type { Verification } from '../../admin/offline/verification.ts';
-import { findArchives } from '../../archive/find-archive.ts';
-import { holderOf } from '../../archive/holder.ts';
-import { numberOf, textOf } from '../../archive/names.ts';
-import { restorableRanges } from '../../archive/periods.ts';
-import { reasonFor } from '../../archive/timeline.ts';
-import { unfinishedWarning } from '../../archive/unfinished-timeline.ts';
+import { findArchives } from '../../archive/format/find-archive.ts';
+import { holderOf } from '../../archive/format/holder.ts';
+import { numberOf, textOf } from '../../archive/format/names.ts';
+import { reasonFor } from '../../archive/format/timeline.ts';
+import { unfinishedWarning } from '../../archive/format/unfinished-timeline.ts';
+import { restorableRanges } from '../../archive/restore/periods.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import {

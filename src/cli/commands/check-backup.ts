@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { openLocation, readKey } from '../../archive/archive-location.ts';
-import { checkStore } from '../../archive/store-check.ts';
+import { openLocation, readKey } from '../../archive/format/archive-location.ts';
+import { checkStore } from '../../archive/store/store-check.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { backupSettings } from '../../settings/backup-settings.ts';

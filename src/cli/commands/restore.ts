@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { RestoreRequest } from '../../admin/offline/restoration.ts';
-import type { Restored } from '../../archive/restore.ts';
-import { unfinishedWarning } from '../../archive/unfinished-timeline.ts';
+import { unfinishedWarning } from '../../archive/format/unfinished-timeline.ts';
+import type { Restored } from '../../archive/restore/restore.ts';
 import { isLocal } from '../../base/address.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
 import { settings, variableOf } from '../../settings/options.ts';

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { archivedEndAfterCrash } from '../../../src/admin/offline/archived-end.ts';
 import { rebuild } from '../../../src/admin/offline/rebuild.ts';
-import type { Archive } from '../../../src/archive/archive.ts';
+import type { Archive } from '../../../src/archive/format/archive.ts';
 import { needsRestart } from '../../../src/base/errors.ts';
 import { ownPage } from '../../../src/cluster/scrub/lost-pages.ts';
 import { loadInto } from '../../../src/raft/load.ts';

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path';
 import t from 'tap';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
 import { salvage } from '../../../src/admin/offline/salvage.ts';
-import { DirectoryStore } from '../../../src/archive/directory-store.ts';
+import { DirectoryStore } from '../../../src/archive/store/directory-store.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { readLosses } from '../../../src/storage/directory/losses.ts';
 import { numberSetting, textSetting } from '../../support/settings.ts';

@@ -1,5 +1,5 @@
-import type { Archive } from '../../../archive/archive.ts';
-import type { Timeline } from '../../../archive/timeline.ts';
+import type { Archive } from '../../../archive/format/archive.ts';
+import type { Timeline } from '../../../archive/format/timeline.ts';
 import type { Index } from '../../../base/ids.ts';
 import type { Entry } from '../../../protocol/log.ts';
 import { type Base, loadSnapshot } from './bases.ts';

@@ -1,6 +1,6 @@
 import { closeSync, fsyncSync, openSync, readSync, truncateSync } from 'node:fs';
-import { PartsFile } from '../../../archive/parts-file.ts';
-import { writeAll } from '../../../archive/write-all.ts';
+import { PartsFile } from '../../../archive/restore/parts-file.ts';
+import { writeAll } from '../../../archive/restore/write-all.ts';
 import { WireError } from '../../../base/errors.ts';
 import type { Index } from '../../../base/ids.ts';
 import { type DeltaGroup, type Page, pageBytes } from '../../../protocol/commands.ts';

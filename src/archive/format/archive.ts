@@ -1,0 +1,89 @@
+import type { ObjectStore } from '../store/object-store.ts';
+import { firstTimeline, parseTimelineName, type TimelineName } from './names.ts';
+import type { ArchiveKey } from './packing.ts';
+import { Timeline } from './timeline.ts';
+
+/**
+ * The archive of one cluster, which consists of one or more timelines. See names.ts for the object
+ * layout.
+ */
+export class Archive {
+  /** The name that the cluster was given when it was founded. */
+  readonly cluster: string;
+  readonly store: ObjectStore;
+  readonly #key: ArchiveKey;
+
+  constructor(store: ObjectStore, cluster: string, key: ArchiveKey) {
+    this.store = store;
+    this.cluster = cluster;
+    this.#key = key;
+  }
+
+  /** Whether new objects are encrypted. */
+  get hasKey(): boolean {
+    return this.#key !== undefined;
+  }
+
+  /** Returns the same archive, accessed through another view of its store. */
+  through(store: ObjectStore): Archive {
+    return new Archive(store, this.cluster, this.#key);
+  }
+
+  /** Returns true if there is nothing that a restore could start from. */
+  async isEmpty(): Promise<boolean> {
+    for (const timeline of [this.timeline(firstTimeline), ...(await this.laterTimelines())]) {
+      if ((await timeline.snapshots()).length > 0 || (await timeline.hasFirstEntry())) return false;
+    }
+    return true;
+  }
+
+  /** Returns the timeline with this name, which may have no objects yet. */
+  timeline(name: TimelineName): Timeline {
+    return new Timeline(this.store, this.cluster, name, this.#key);
+  }
+
+  /**
+   * Returns the restorable timelines, oldest first. An empty archive has just the first timeline.
+   */
+  async timelines(): Promise<Timeline[]> {
+    const later = (await this.#directories()).filter(({ isPublished }) => isPublished);
+    const first = this.timeline(firstTimeline);
+    const hasFirst = later.length === 0 || (await first.beginsMs()) !== undefined;
+    return [...(hasFirst ? [first] : []), ...later.map(({ timeline }) => timeline)];
+  }
+
+  /** Returns the timeline that writers continue and that restores use by default. */
+  async newestTimeline(): Promise<Timeline> {
+    for (const timeline of (await this.laterTimelines()).reverse()) {
+      if (await timeline.isPublished()) return timeline;
+    }
+    return this.timeline(firstTimeline);
+  }
+
+  /**
+   * Returns the timelines that a server has started to write, but has not yet published for use by
+   * restores.
+   */
+  async unpublishedTimelines(): Promise<Timeline[]> {
+    const directories = await this.#directories();
+    return directories.filter(({ isPublished }) => !isPublished).map(({ timeline }) => timeline);
+  }
+
+  /** Returns the timelines that have a directory of their own, published or not, oldest first. */
+  async laterTimelines(): Promise<Timeline[]> {
+    const found = [];
+    for await (const directory of this.store.list(`${this.cluster}/timelines`)) {
+      const name = parseTimelineName(directory);
+      if (name !== undefined) found.push(this.timeline(name));
+    }
+    return found;
+  }
+
+  async #directories(): Promise<{ timeline: Timeline; isPublished: boolean }[]> {
+    const found = [];
+    for (const timeline of await this.laterTimelines()) {
+      found.push({ timeline, isPublished: await timeline.isPublished() });
+    }
+    return found;
+  }
+}

@@ -1,0 +1,43 @@
+import { UsageError } from '../../base/errors.ts';
+import { Archive } from './archive.ts';
+import { type ArchiveLocation, openLocation, readKey } from './archive-location.ts';
+
+/** Advice for a user who needs an archive and may have none. */
+export const howToArchive =
+  'To turn one on, start every server with --backup-to DIR|URL; it covers the writes from then on';
+
+/** Lists the archives at a location, one per cluster. */
+export async function findArchives(location: ArchiveLocation): Promise<Archive[]> {
+  const store = await openLocation(location);
+  const key = readKey(location.keyFile);
+  const found: Archive[] = [];
+  for await (const directory of store.list('')) {
+    if (directory.endsWith('/')) found.push(new Archive(store, directory.slice(0, -1), key));
+  }
+  return found;
+}
+
+/**
+ * Finds the archive that a command refers to.
+ * @param cluster the cluster name. If undefined, the location must hold exactly one archive
+ * @throws UsageError if there is no matching archive, or more than one
+ */
+export async function findArchive(
+  location: ArchiveLocation,
+  cluster: string | undefined,
+): Promise<Archive> {
+  const all = await findArchives(location);
+  const found = all.filter((one) => cluster === undefined || one.cluster === cluster);
+  const [archive] = found;
+  if (archive !== undefined && found.length === 1) return archive;
+  const names = all.map((one) => one.cluster).join(', ');
+  if (all.length === 0) throw new UsageError(`there is no archive in ${location.to}`);
+  if (cluster !== undefined) {
+    throw new UsageError(
+      `${location.to} has no archive of the cluster ${cluster}; it has: ${names}`,
+    );
+  }
+  throw new UsageError(
+    `${location.to} has archives of several clusters: choose one with --cluster (${names}); \`dqlited backup list\` shows their times`,
+  );
+}

@@ -1,0 +1,543 @@
+import { randomBytes } from 'node:crypto';
+import { Failure } from '../../base/errors.ts';
+import { loadHashing } from '../../base/hashing.ts';
+import type { Index } from '../../base/ids.ts';
+import type { ObjectStore, StoredObject } from '../store/object-store.ts';
+import { type Chain, chainAfter } from './chain.ts';
+import { getObject } from './get-object.ts';
+import { decodeRun, encodeRun, type Run } from './log-run.ts';
+import * as names from './names.ts';
+import {
+  type ArchiveKey,
+  Damage,
+  isEncrypted,
+  MissingObject,
+  pack,
+  Undecryptable,
+  Unreadable,
+  unlessUnreadable,
+  unpack,
+} from './packing.ts';
+import type { ServerDigests } from './page-digests.ts';
+import { readAhead } from './read-ahead.ts';
+import { packedParts } from './snapshot-parts.ts';
+
+/**
+ * The maximum number of entries in one archived log object (a piece). Pieces are listed by their
+ * first index, so this bounds how far before a given entry a listing must start in order to find
+ * the piece that holds the entry.
+ */
+export const maxEntriesOfPiece = 65_536;
+
+/**
+ * A listing can miss pieces while they are being merged, so an entry counts as missing only if this
+ * many listings in a row lack it.
+ */
+export const listingsToConfirm = 3;
+
+/** The number of parts to download concurrently. Each is held in memory. */
+const partsAtOnce = 3;
+
+/** How many objects of each kind are tried in order to tell a wrong key from corruption. */
+const keySamples = 4;
+
+/** Identifies the last transaction in a snapshot, and thereby the history that led to it. */
+export interface Anchor {
+  readonly index: Index;
+  /** The SHA-256 of the entry's payload, in hexadecimal. */
+  readonly digest: string;
+}
+
+/** The JSON manifest of a snapshot. `index`, `chain` and `digests` exist only in format 2. */
+interface SnapshotManifest {
+  readonly format: 1 | 2;
+  readonly parts: number;
+  readonly sizeBytes: number;
+  readonly index?: Index;
+  /** The running hash of the entries up to `index` (see chain.ts), in hexadecimal. */
+  readonly chain?: string;
+  /** XXH64 of each part, in hexadecimal. */
+  readonly digests?: readonly string[];
+  /** Absent if the writer did not have that entry, or ran a release before 0.4.0. */
+  readonly anchor?: Anchor | undefined;
+}
+
+/** The reasons for starting a timeline. */
+const timelineCauses = {
+  first: 'the archive was empty',
+  upgrade: 'all members support the format with digests',
+  gap: 'the previous timeline is missing entries that the archiving server could not supply',
+  diverged:
+    "the cluster's history has diverged, for example because it was recovered, or its directories were restored from a copy",
+} as const;
+
+export type TimelineCause = keyof typeof timelineCauses;
+
+/** The JSON contents of the `timeline` object. */
+export interface TimelineStart {
+  readonly cause: TimelineCause;
+  /** What was wrong with the previous timeline, if this one replaces it because of damage. */
+  readonly damage?: string | undefined;
+  readonly beganMs: number;
+  /** A restore to this time or earlier uses the previous timeline. */
+  readonly currentFromMs: number;
+  /** The previous timeline, and how far it is known to reach. */
+  readonly previous: {
+    readonly timeline: names.TimelineName;
+    readonly index: Index;
+    readonly completeMs: number;
+    /** See `Holder`. */
+    readonly idleUntilMs?: number | undefined;
+  };
+}
+
+/** Explains why a timeline was started. */
+export function reasonFor({ cause, damage }: TimelineStart): string {
+  return damage === undefined ? timelineCauses[cause] : `the previous one is damaged (${damage})`;
+}
+
+/** The last restorable entry of a timeline. */
+export interface TimelineEnd {
+  /** 0 if the timeline is empty. */
+  readonly index: Index;
+  /**
+   * The timestamp of the latest transaction at or before `index`, or 0 if no log piece records it.
+   */
+  readonly timeMs: number;
+  /** Whether there are more entries after a gap. */
+  readonly hasMore: boolean;
+}
+
+/**
+ * One history of a cluster in its archive, consisting of log pieces and snapshots. See names.ts for
+ * the object layout.
+ */
+export class Timeline {
+  readonly name: names.TimelineName;
+  /** Called with the stored bytes of each object that is read. */
+  onRead: ((bytes: Buffer) => void) | undefined;
+  readonly #store: ObjectStore;
+  readonly #cluster: string;
+  readonly #directory: string;
+  readonly #key: ArchiveKey;
+
+  constructor(store: ObjectStore, cluster: string, name: names.TimelineName, key: ArchiveKey) {
+    this.name = name;
+    this.#store = store;
+    this.#cluster = cluster;
+    this.#directory = names.directoryOf(cluster, name);
+    this.#key = key;
+  }
+
+  /** Returns true if restores may use this timeline. Does not apply to the first timeline. */
+  async isPublished(): Promise<boolean> {
+    try {
+      return (await this.#get(`${this.#directory}/timeline`)) !== undefined;
+    } catch (error) {
+      if (error instanceof Unreadable) return true;
+      throw error;
+    }
+  }
+
+  /** Reads the record of how this timeline started. Returns undefined for the first timeline. */
+  async start(): Promise<TimelineStart | undefined> {
+    if (this.name === names.firstTimeline) return undefined;
+    return this.#readJson<TimelineStart>(`${this.#directory}/timeline`);
+  }
+
+  /**
+   * Makes this timeline visible to restores. Also writes a dummy log object in an unknown format to
+   * the first timeline. Older releases read only the first timeline, and the dummy object makes
+   * them reject the archive rather than restore outdated data.
+   */
+  async publish(start: TimelineStart): Promise<void> {
+    const fence = { first: names.fenceIndex, last: names.fenceIndex, timeMs: 0 };
+    const unknownFormat = await pack([Buffer.alloc(24, 0xff)], this.#key);
+    await this.#store.put(names.logName(this.#cluster, fence), unknownFormat);
+    await this.#writeJson(`${this.#directory}/timeline`, { format: 2, ...start });
+    await this.#writeJson(`${this.#directory}/timeline-copy`, { format: 2, ...start });
+  }
+
+  /**
+   * Repairs the record of how this timeline started from its copy, or the reverse. The whole
+   * timeline depends on this one small object. If both are lost, the timeline becomes unpublished.
+   * Returns the record, or undefined if neither can be read.
+   */
+  async repairStart(nowMs: number): Promise<TimelineStart | undefined> {
+    const name = `${this.#directory}/timeline`;
+    const read = (one: string): Promise<TimelineStart | undefined> =>
+      this.#readJson<TimelineStart>(one).catch(async (error) => {
+        if (!(await this.isDamage(error))) throw error;
+        const hasBytes = !(error instanceof MissingObject || error instanceof Unreadable);
+        if (hasBytes) await this.#setAside(one, nowMs);
+        return undefined;
+      });
+    const [original, copy] = [await read(name), await read(`${name}-copy`)];
+    const start = original ?? copy;
+    if (start !== undefined && !(original && copy)) await this.publish(start);
+    return start;
+  }
+
+  /**
+   * Returns true if an error from a read means that the object is lost, corrupt or unreadable. An
+   * object that cannot be decrypted counts only if the key fits another object of this timeline.
+   */
+  async isDamage(error: unknown): Promise<boolean> {
+    if (!(error instanceof Undecryptable)) {
+      return (
+        error instanceof Damage || error instanceof MissingObject || error instanceof Unreadable
+      );
+    }
+    const samples = ['timeline', 'timeline-copy'];
+    for (const kind of ['snapshots', 'digests', 'log']) {
+      // The dummy piece is shared by all timelines, so it says nothing about this one's key.
+      const all = await this.#named(kind, (name) =>
+        Number.parseInt(name, 10) < names.fenceIndex ? `${kind}/${name}` : undefined,
+      );
+      samples.push(...all.slice(-keySamples));
+    }
+    for (const name of samples) {
+      const bytes = (await this.#get(`${this.#directory}/${name}`).catch(unlessUnreadable))?.bytes;
+      if (bytes === undefined || !isEncrypted(bytes)) continue;
+      if (await unpack(name, bytes, this.#key).catch(() => undefined)) return true;
+    }
+    return false;
+  }
+
+  /**
+   * Moves a damaged piece, snapshot manifest or digests object to where restores do not look.
+   * Returns false if it has expired or been merged in the meantime.
+   */
+  setAside(
+    object: names.LogName | names.SnapshotName | names.MarkName,
+    nowMs: number,
+  ): Promise<boolean> {
+    if ('first' in object) return this.#setAside(names.logName(this.#directory, object), nowMs);
+    if ('id' in object) return this.#setAside(names.snapshotName(this.#directory, object), nowMs);
+    return this.#setAside(names.digestsName(this.#directory, object), nowMs);
+  }
+
+  /** Removes the objects that were set aside before `timeMs`. */
+  removeDamaged(timeMs: number): Promise<void> {
+    return this.#removeBelow('damaged', (name) => Number.parseInt(name, 10) < timeMs);
+  }
+
+  /** Returns true if the log goes back to the cluster's very first entry. */
+  async hasFirstEntry(): Promise<boolean> {
+    for await (const piece of this.log(0 as Index)) return piece.first === 1;
+    return false;
+  }
+
+  /** Lists, in order, the log pieces that hold entries at or after `from`. */
+  async *log(from: Index): AsyncGenerator<names.LogName> {
+    const after = names.logNamesFrom(Math.max(0, from - maxEntriesOfPiece) as Index);
+    for await (const name of this.#store.list(`${this.#directory}/log`, after)) {
+      const piece = names.parseLogName(name);
+      if (piece !== undefined && piece.last >= from && piece.first < names.fenceIndex) yield piece;
+    }
+  }
+
+  /** Returns the time of the first piece or snapshot, or undefined if there is none. */
+  async beginsMs(): Promise<number | undefined> {
+    const [snapshot] = await this.snapshots();
+    for await (const piece of this.log(0 as Index)) {
+      return snapshot && snapshot.index < piece.last ? snapshot.timeMs : piece.timeMs;
+    }
+    return snapshot?.timeMs;
+  }
+
+  /**
+   * Finds how far a restore can get, by following the log from the latest snapshot to its end or
+   * its first gap.
+   */
+  async end(): Promise<TimelineEnd> {
+    let index = (await this.snapshots()).at(-1)?.index ?? (0 as Index);
+    let timeMs = 0;
+    for await (const piece of this.log(index)) {
+      if (piece.first > index + 1) return { index, timeMs, hasMore: true };
+      if (piece.last >= index) ({ last: index, timeMs } = piece);
+    }
+    return { index, timeMs, hasMore: false };
+  }
+
+  /** Encodes and compresses a log piece for `writeLog`. */
+  packLog(run: Run): Promise<Buffer> {
+    return pack(encodeRun(run), this.#key);
+  }
+
+  /**
+   * The inverse of `packLog`.
+   * @throws Damage if the entries do not match the piece's name or its recorded hash
+   */
+  async unpackLog(piece: names.LogName, bytes: Buffer): Promise<Run> {
+    const name = names.logName(this.#directory, piece);
+    const run = decodeRun(name, await unpack(name, bytes, this.#key));
+    const { chain, entries } = run;
+    if (entries[0]?.index !== piece.first || entries.at(-1)?.index !== piece.last) {
+      throw new Damage(name, 'its entries do not match its name');
+    }
+    if (chain !== undefined && (await chainAfter(chain.before, entries)) !== chain.after) {
+      throw new Damage(name, 'its entries do not match their digest');
+    }
+    return run;
+  }
+
+  writeLog(piece: names.LogName, bytes: Buffer): Promise<void> {
+    return this.#store.put(names.logName(this.#directory, piece), bytes);
+  }
+
+  /** Reads a piece. Returns undefined if it has since been merged into a larger one. */
+  async readLog(piece: names.LogName): Promise<Run | undefined> {
+    const object = await this.#get(names.logName(this.#directory, piece));
+    if (object !== undefined) this.onRead?.(object.bytes);
+    return object && this.unpackLog(piece, object.bytes);
+  }
+
+  removeLog(piece: names.LogName): Promise<void> {
+    return this.#store.remove(names.logName(this.#directory, piece));
+  }
+
+  /** Returns the contents of a piece that holds entry `index`, or undefined if there is none. */
+  async runWith(index: Index): Promise<Run | undefined> {
+    // A piece may be merged into another between the listing and the read.
+    for (let listing = 0; listing < listingsToConfirm; listing++) {
+      for await (const piece of this.log(index)) {
+        if (piece.first > index) break;
+        const run = await this.readLog(piece);
+        if (run !== undefined) return run;
+      }
+    }
+    return undefined;
+  }
+
+  /**
+   * Returns the running hash of the entries up to `index` (see chain.ts). Returns undefined if the
+   * timeline uses format 1 or does not contain that entry.
+   */
+  async chainAt(index: Index): Promise<Chain | undefined> {
+    const run = await this.runWith(index);
+    if (run !== undefined) {
+      const entries = run.entries.filter((entry) => entry.index <= index);
+      return run.chain && chainAfter(run.chain.before, entries);
+    }
+    const snapshot = (await this.snapshots()).findLast((one) => one.index === index);
+    return snapshot && (await this.describeSnapshot(snapshot)).chain;
+  }
+
+  /** Lists the complete snapshots, oldest first. */
+  snapshots(): Promise<names.SnapshotName[]> {
+    return this.#named('snapshots', names.parseSnapshotName);
+  }
+
+  /**
+   * Uploads a snapshot, which becomes visible only once the upload is complete.
+   * @param at the snapshot's index and time, plus the running hash of the entries up to it
+   * (undefined in format 1)
+   * @param persist runs one upload, with retries
+   * @param readsBack whether an upload counts only if the store returns the same bytes
+   * @returns the snapshot's name, and its size in the archive
+   */
+  async writeSnapshot(
+    at: names.MarkName & {
+      readonly chain: Chain | undefined;
+      readonly anchor?: Anchor | undefined;
+    },
+    chunks: AsyncIterable<Uint8Array>,
+    nowMs: number,
+    persist: (upload: () => Promise<void>) => Promise<void>,
+    readsBack = false,
+  ): Promise<{ readonly name: names.SnapshotName; readonly storedBytes: number }> {
+    const put = (name: string, bytes: Buffer): Promise<void> =>
+      persist(async () => {
+        await this.#store.put(name, bytes);
+        if (readsBack && !(await this.#store.get(name))?.bytes.equals(bytes)) {
+          throw new Failure(`${name} does not read back as it was written: check the storage`);
+        }
+      });
+    // Include a timestamp in the id, so that the age of orphaned parts can be determined later.
+    const id = `${nowMs}_${randomBytes(4).toString('hex')}`;
+    const digests: string[] = [];
+    let sizeBytes = 0;
+    let storedBytes = 0;
+    for await (const { bytes, contentBytes, digest } of packedParts(chunks, this.#key)) {
+      digests.push(digest);
+      sizeBytes += contentBytes;
+      storedBytes += bytes.length;
+      await put(names.partName(this.#directory, id, digests.length), bytes);
+    }
+    const { anchor, chain, index } = at;
+    const sizes = { parts: digests.length, sizeBytes, anchor };
+    const list: SnapshotManifest =
+      chain === undefined
+        ? { format: 1, ...sizes }
+        : { format: 2, ...sizes, index, chain: chain.toString(16), digests };
+    const name = { index, timeMs: at.timeMs, id };
+    await put(names.snapshotName(this.#directory, name), await this.#packJson(list));
+    return { name, storedBytes };
+  }
+
+  /** Reads a snapshot's manifest. */
+  async describeSnapshot(
+    snapshot: names.SnapshotName,
+  ): Promise<Omit<SnapshotManifest, 'chain'> & { readonly chain: Chain | undefined }> {
+    const name = names.snapshotName(this.#directory, snapshot);
+    const list = await this.#readJson<SnapshotManifest>(name);
+    if ((list.index ?? snapshot.index) !== snapshot.index) {
+      throw new Damage(name, 'its log index does not match its name');
+    }
+    return { ...list, chain: list.chain === undefined ? undefined : BigInt(`0x${list.chain}`) };
+  }
+
+  /** Yields the contents of a snapshot, in the format of src/replica/snapshot-writer.ts. */
+  async *readSnapshot(snapshot: names.SnapshotName): AsyncGenerator<Buffer> {
+    const { digests, parts } = await this.describeSnapshot(snapshot);
+    const numbers = Array.from({ length: parts }, (_, i) => i + 1);
+    const read = (number: number): Promise<Buffer> => this.readPart(snapshot, number, digests);
+    for await (const [, part] of readAhead(numbers, partsAtOnce, read)) yield part;
+  }
+
+  /** Reads one part of a snapshot, and checks it against the digests in the manifest. */
+  async readPart(
+    { id }: names.SnapshotName,
+    number: number,
+    digests: SnapshotManifest['digests'],
+  ): Promise<Buffer> {
+    const { h64Raw } = await loadHashing();
+    const name = names.partName(this.#directory, id, number);
+    const part = await this.#read(name);
+    if (digests === undefined || h64Raw(part).toString(16) === digests[number - 1]) return part;
+    throw new Damage(name, 'it is not the part that its snapshot lists');
+  }
+
+  /** Returns false if a snapshot's manifest is damaged, or one of its parts is missing. */
+  async hasAllParts(snapshot: names.SnapshotName): Promise<boolean> {
+    const found = await this.#named(`parts/${snapshot.id}`, (name) => /^\d+$/.exec(name)?.[0]);
+    try {
+      return found.length >= (await this.describeSnapshot(snapshot)).parts;
+    } catch (error) {
+      // Old snapshots must keep replacing older ones in cold storage, or nothing would expire.
+      if (error instanceof Unreadable) return found.length > 0;
+      if (await this.isDamage(error)) return false;
+      // Listing an archive must work without its key.
+      if (error instanceof Undecryptable) return found.length > 0;
+      throw error;
+    }
+  }
+
+  /**
+   * Removes a snapshot. The manifest is deleted first, so that a visible snapshot is always
+   * complete.
+   */
+  async removeSnapshot(snapshot: names.SnapshotName): Promise<void> {
+    await this.#store.remove(names.snapshotName(this.#directory, snapshot));
+    await this.removeParts(snapshot.id);
+  }
+
+  /** Lists the ids of all snapshots that have parts, including unfinished ones. */
+  idsOfParts(): Promise<string[]> {
+    return this.#named('parts', (directory) => /^(\w+)\/$/.exec(directory)?.[1]);
+  }
+
+  removeParts(id: string): Promise<void> {
+    return this.#removeBelow(`parts/${id}`);
+  }
+
+  /** Lists the clock jumps in log order. */
+  async jumps(): Promise<names.ClockJump[]> {
+    const all = await this.#named('jumps', names.parseJumpName);
+    // Two writers may have recorded the same jump.
+    return all.filter(({ index }, at) => index !== all[at - 1]?.index);
+  }
+
+  writeJump(jump: names.ClockJump): Promise<void> {
+    return this.#store.put(names.jumpName(this.#directory, jump), Buffer.alloc(0));
+  }
+
+  /** Lists the log indexes for which database digests have been archived, oldest first. */
+  digestMarks(): Promise<names.MarkName[]> {
+    return this.#named('digests', names.parseDigestsName);
+  }
+
+  writeDigests(digests: ServerDigests, timeMs: number): Promise<void> {
+    const name = names.digestsName(this.#directory, { index: digests.index, timeMs });
+    return this.#writeJson(name, { format: 2, ...digests });
+  }
+
+  readDigests(mark: names.MarkName): Promise<ServerDigests> {
+    return this.#readJson(names.digestsName(this.#directory, mark));
+  }
+
+  removeDigests(mark: names.MarkName): Promise<void> {
+    return this.#store.remove(names.digestsName(this.#directory, mark));
+  }
+
+  /** Removes the database digests and clock jump records whose log index is below `index`. */
+  async removeMarksBefore(index: Index): Promise<void> {
+    for (const directory of ['digests', 'jumps']) {
+      await this.#removeBelow(directory, (name) => Number.parseInt(name, 10) < index);
+    }
+  }
+
+  /**
+   * Removes the timeline. If the server crashes partway through, the leftover objects cannot cause
+   * an incorrect restore, and are removed later.
+   */
+  async removeAll(): Promise<void> {
+    await this.#store.remove(`${this.#directory}/timeline-copy`);
+    await this.#store.remove(`${this.#directory}/timeline`);
+    await this.#removeBelow('damaged');
+    await this.#removeBelow('snapshots');
+    for (const id of await this.idsOfParts()) await this.removeParts(id);
+    for await (const piece of this.log(0 as Index)) await this.removeLog(piece);
+    await this.removeMarksBefore(names.fenceIndex);
+  }
+
+  async #setAside(name: string, nowMs: number): Promise<boolean> {
+    const object = await this.#store.get(name);
+    if (object === undefined) return false;
+    const flatName = name.slice(this.#directory.length + 1).replaceAll('/', '-');
+    await this.#store.put(`${this.#directory}/damaged/${nowMs}-${flatName}`, object.bytes);
+    await this.#store.remove(name);
+    return true;
+  }
+
+  async #named<T>(directory: string, parse: (name: string) => T | undefined): Promise<T[]> {
+    const found: T[] = [];
+    for await (const name of this.#store.list(`${this.#directory}/${directory}`)) {
+      const parsed = parse(name);
+      if (parsed !== undefined) found.push(parsed);
+    }
+    return found;
+  }
+
+  async #removeBelow(directory: string, isMeant = (_name: string) => true): Promise<void> {
+    for await (const name of this.#store.list(`${this.#directory}/${directory}`)) {
+      if (isMeant(name)) await this.#store.remove(`${this.#directory}/${directory}/${name}`);
+    }
+  }
+
+  async #writeJson(name: string, value: object): Promise<void> {
+    await this.#store.put(name, await this.#packJson(value));
+  }
+
+  #packJson(value: object): Promise<Buffer> {
+    return pack([Buffer.from(JSON.stringify(value))], this.#key);
+  }
+
+  async #readJson<T>(name: string): Promise<T> {
+    const value = JSON.parse(String(await this.#read(name))) as T & { readonly format: number };
+    if (value.format === 1 || value.format === 2) return value;
+    throw new Failure(`${name} in the archive has an unknown format: use a newer dqlited`);
+  }
+
+  #get(name: string): Promise<StoredObject | undefined> {
+    return getObject(this.#store, this.#cluster, name);
+  }
+
+  async #read(name: string): Promise<Buffer> {
+    const object = await this.#get(name);
+    if (object === undefined) throw new MissingObject(`${name} is missing from the archive`);
+    this.onRead?.(object.bytes);
+    return unpack(name, object.bytes, this.#key);
+  }
+}

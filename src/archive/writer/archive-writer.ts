@@ -1,0 +1,399 @@
+import type { Index, Instant } from '../../base/ids.ts';
+import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import type { ArchiveHealth } from '../format/holder.ts';
+import { numberOf, type TimelineName } from '../format/names.ts';
+import type { Heartbeat } from '../lease/heartbeat.ts';
+import { type Candidate, renewalMs, type Watermark, WriterLease } from '../lease/writer-lease.ts';
+import { guardedStore } from '../store/guarded-store.ts';
+import type { CollectorPace } from './log-collector.ts';
+import { Maintenance } from './maintenance.ts';
+import { PeriodicTask } from './periodic-task.ts';
+import { SnapshotRequests } from './snapshot-requests.ts';
+import { TimelinePlanner } from './timeline-planner.ts';
+import { TimelineWriter } from './timeline-writer.ts';
+import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
+
+/** The status of the archive, as seen by this server. */
+export interface ArchiveProgress {
+  /** The address of the current writer, or undefined if there is none. */
+  readonly writer: string | undefined;
+  /**
+   * Every write acknowledged before this instant is confirmed to be in the store. Undefined if not
+   * yet known.
+   */
+  readonly completeAt: Instant | undefined;
+  /** The number of the timeline to which `completeAt` refers. */
+  readonly timeline: number | undefined;
+  /** The reason why this server cannot read or write the archive, if any. */
+  readonly problem: string | undefined;
+  readonly health: Readonly<ArchiveHealth>;
+  /** Whether the archive that this server has seen at this location before is gone. */
+  readonly hasVanished: boolean;
+  /** Whether this server is certain that it is the only writer of the archive that it sees. */
+  readonly isSoleWriter: boolean;
+}
+
+/**
+ * How often the log is polled for new entries, unless the archive interval (`intervalMs`) requires
+ * more frequent polling. Polling must be frequent because the server retains old entries only
+ * briefly.
+ */
+const readingMs = 1000;
+/**
+ * The fraction of the archive interval (`intervalMs`) that is reserved for uploading entries rather
+ * than collecting them. The reserved time is capped at `maxStoringMs`.
+ */
+const partForStoring = 1 / 5;
+const maxStoringMs = 200;
+/** A server that has not heard from the leader for this long gives up the writer lease. */
+const staleMs = 10_000;
+/** The minimum interval between requests for the leader's latest index. */
+const minConfirmMs = 500;
+/** Servers retain this many archived entries, so that the next writer can compare its log. */
+const overlapEntries = 32;
+/**
+ * How often the members are asked whether they support the newer archive format, while some still
+ * run an old release.
+ */
+const formatCheckMs = 5000;
+
+const cloneProblem =
+  'a copy of this server is writing to the archive: give the copy a different --backup-to, or stop it';
+
+const copyProblem =
+  'another cluster is writing to the archive, and one of the two was recovered from the other: give the copy a different --backup-to, or stop it';
+
+function outsiderProblem(address: string): string {
+  return `${address} is writing to the archive but is not a member of this cluster: stop it, along with any other server that was left out of a recovery`;
+}
+
+function restingProblem(address: string, remainingMs: number): string {
+  return `${address} wrote the archive for another cluster, or before a recovery, and may only be idle: if it has stopped, archiving resumes in ${Math.ceil(remainingMs / 1000)} s`;
+}
+
+/**
+ * Keeps a cluster's archive up to date. Every server runs this class, but only the holder of the
+ * lease writes (see writer-lease.ts). timeline-planner.ts chooses the timeline, and timeline-writer.ts
+ * does the writing.
+ */
+export class ArchiveWriter {
+  readonly #deps: ArchiveWriterDependencies;
+  readonly #lease: WriterLease;
+  readonly #planner: TimelinePlanner;
+  readonly #pace: CollectorPace;
+  readonly #renewing: PeriodicTask;
+  readonly #collecting: PeriodicTask;
+  readonly #storing: PeriodicTask;
+  readonly #works: readonly PeriodicTask[];
+  /** The offset from the monotonic clock to the wall clock, as measured at startup. */
+  readonly #firstOffsetMs: number;
+  /**
+   * The timeline that this server is writing under its current lease. Undefined if another server
+   * is the writer, or if this server has not located the end of the archive yet.
+   */
+  #current: { readonly timelineWriter: TimelineWriter; readonly leaseNumber: number } | undefined;
+  #currentMaintenance: Maintenance | undefined;
+  readonly #requests: SnapshotRequests;
+  #knownCreatedMs: number | undefined;
+  /** Set when this server lacks the next entries, and should let one that has them take over. */
+  #mustYield = false;
+  /** The renewal that is under way. */
+  #renewal: Promise<void> | undefined;
+
+  /** Starts the background tasks, which run until `stop` is called. */
+  constructor(deps: ArchiveWriterDependencies) {
+    const { clock, intervalMs, wallClockMs } = deps;
+    this.#requests = new SnapshotRequests(clock);
+    this.#knownCreatedMs = deps.knownCreatedMs;
+    this.#lease = new WriterLease(deps);
+    const store = guardedStore(deps.archive.store, () => this.#endRest());
+    this.#deps = { ...deps, archive: deps.archive.through(store) };
+    this.#planner = new TimelinePlanner(this.#deps);
+    this.#firstOffsetMs = wallClockMs() - clock.now();
+    const waitMs = intervalMs - Math.min(partForStoring * intervalMs, maxStoringMs);
+    const pauseMs = Math.min(readingMs, waitMs);
+    this.#pace = { pauseMs, waitMs };
+    const repeat = (everyMs: number, work: () => Promise<void>): PeriodicTask =>
+      new PeriodicTask(clock, everyMs, work);
+    // These are separate tasks, because each may block on the store for a long time and must not
+    // delay the others.
+    this.#storing = repeat(readingMs, () => this.#store());
+    this.#renewing = repeat(renewalMs, () => this.#renewOnce());
+    this.#collecting = repeat(pauseMs, () => this.#collect());
+    this.#works = [
+      this.#storing,
+      this.#renewing,
+      this.#collecting,
+      repeat(readingMs, () => this.#keepSnapshots()),
+      repeat(readingMs, async () => this.#timelineWriter()?.keepDigests()),
+      repeat(readingMs, async () => this.#timelineWriter()?.merge()),
+      repeat(Math.max(pauseMs, minConfirmMs), async () => this.#timelineWriter()?.confirm()),
+      repeat(formatCheckMs, () => this.#upgrade()),
+      repeat(readingMs, async () => this.#maintenance()?.check()),
+      repeat(readingMs, async () => this.#maintenance()?.verify()),
+    ];
+  }
+
+  get progress(): ArchiveProgress {
+    const {
+      hasClone,
+      health,
+      held,
+      holder,
+      isCopy,
+      outsider,
+      restingRival: resting,
+      assumedReachableUntil: reachableUntil,
+    } = this.#lease;
+    const watermark = this.#ownWatermark();
+    const rival = hasClone
+      ? cloneProblem
+      : ((outsider && outsiderProblem(outsider.address)) ??
+        (resting && restingProblem(resting.address, resting.remainingMs)));
+    const failed = this.#works.find(({ problem }) => problem !== undefined);
+    return {
+      writer: holder?.released === false ? holder.address : undefined,
+      // `watermark.completeAt` is the instant up to which all acknowledged writes are archived. On an
+      // idle cluster it keeps advancing even if the store is down, which would hide the outage. Cap
+      // it at `reachableUntil`, the time until which the store is assumed to be reachable.
+      completeAt:
+        watermark && held && reachableUntil < watermark.completeAt
+          ? reachableUntil
+          : watermark?.completeAt,
+      timeline: watermark && numberOf(watermark.timeline),
+      problem: isCopy
+        ? copyProblem
+        : (rival ?? (failed ?? this.#timelineWriter())?.problem ?? this.#maintenance()?.problem),
+      health: isCopy ? {} : { ...health },
+      hasVanished: this.#hasVanished(),
+      isSoleWriter: this.#lease.isUndisputed,
+    };
+  }
+
+  /** Receives the writer's heartbeat. Returns true if that writer may rest, as far as this server goes. */
+  hear(heartbeat: Heartbeat): boolean {
+    return this.#lease.hear(heartbeat);
+  }
+
+  /** Starts or polls a request for a snapshot. Returns undefined if this server is not the writer. */
+  snapshot({ acknowledges, id }: SnapshotRequest): SnapshotProgress | undefined {
+    const { health, held, holder } = this.#lease;
+    if (!held) return undefined;
+    if (acknowledges) health.createdMs = undefined;
+    const isDone = this.#requests.poll(id);
+    this.#advanceRequests();
+    const timelineWriter = this.#timelineWriter();
+    // Restores and `backup list` learn from the lease object how far the archive reaches.
+    if (isDone && holder?.end?.timeline === timelineWriter?.plan.timeline.name) {
+      this.#lease.wake();
+      this.#renewing.runSoon();
+      return { state: 'done' };
+    }
+    return {
+      state: timelineWriter?.upload ? 'uploading' : 'waiting',
+      ...timelineWriter?.upload,
+      problem: this.progress.problem,
+    };
+  }
+
+  /** Flushes the rest of the log to the archive and releases the lease. */
+  async stop(): Promise<void> {
+    for (const work of this.#works) void work.stop();
+    this.#timelineWriter()?.endSnapshots();
+    // Do not wait for snapshots and digests, which may be slow and must not delay the final flush.
+    await Promise.all([this.#collecting, this.#storing, this.#renewing].map((work) => work.stop()));
+    await this.#endRest();
+    await this.#timelineWriter()?.confirm();
+    await this.#timelineWriter()?.collect(true);
+    await this.#store();
+    await this.#lease.release(await this.#candidate());
+    await this.#remember();
+  }
+
+  /** Returns how far this cluster's own writes are known to be archived. */
+  #ownWatermark(): Watermark | undefined {
+    const { isCopy, outsider, watermark } = this.#lease;
+    if (isCopy) return undefined;
+    return outsider ? outsider.ownWatermark : (this.#timelineWriter()?.watermark ?? watermark);
+  }
+
+  /**
+   * Precedes every request to the store, other than those for the lease. During a rest, another
+   * cluster may have taken over, or the archive may have been replaced.
+   */
+  async #endRest(): Promise<void> {
+    const { leaseNumber } = this.#lease;
+    while (this.#lease.isResting) {
+      this.#lease.wake();
+      await this.#renewOnce();
+      if (leaseNumber !== this.#lease.leaseNumber) throw new Error('the lease has ended');
+    }
+  }
+
+  #renewOnce(): Promise<void> {
+    this.#renewal ??= this.#renew().finally(() => {
+      this.#renewal = undefined;
+    });
+    return this.#renewal;
+  }
+
+  async #renew(): Promise<void> {
+    const candidate = await this.#candidate();
+    if (this.#mustYield && !candidate.alone) await this.#lease.release(candidate);
+    this.#mustYield = false;
+    await this.#lease.renew(candidate);
+    const watermark = this.#ownWatermark();
+    // A vanished archive may come back, and will then need the log from where it left off.
+    if (watermark !== undefined && !this.#hasVanished()) {
+      this.#deps.source.retainFrom(Math.max(0, watermark.index - overlapEntries) as Index);
+    }
+    await this.#remember();
+  }
+
+  #hasVanished(): boolean {
+    const { createdMs } = this.#lease.health;
+    return createdMs !== undefined && createdMs !== (this.#knownCreatedMs ?? createdMs);
+  }
+
+  /** Records that the archive exists, once it holds something. */
+  async #remember(): Promise<void> {
+    const { health, holder } = this.#lease;
+    const { createdMs = 0 } = holder?.health ?? {};
+    const isSettled = holder?.completeMs !== undefined && createdMs === (health.createdMs ?? 0);
+    if (!isSettled || this.#hasVanished() || createdMs === this.#knownCreatedMs) return;
+    await this.#deps.rememberArchive(createdMs);
+    this.#knownCreatedMs = createdMs;
+  }
+
+  /** Returns undefined unless this server holds the lease. */
+  #maintenance(): Maintenance | undefined {
+    const { clock, wallClockMs } = this.#deps;
+    if (!this.#lease.held) return undefined;
+    if (this.#currentMaintenance?.leaseNumber !== this.#lease.leaseNumber) {
+      this.#currentMaintenance = new Maintenance(this.#deps, {
+        lease: this.#lease,
+        timelineWriter: () => this.#timelineWriter(),
+        abandon: (timelineWriter, damage) => this.#abandon(timelineWriter, damage),
+        // A forward jump of the wall clock must not make the whole archive look expired.
+        cautiousNowMs: () => Math.min(wallClockMs(), this.#firstOffsetMs + clock.now()),
+      });
+    }
+    return this.#currentMaintenance;
+  }
+
+  #abandon(timelineWriter: TimelineWriter, damage: string | undefined): void {
+    if (timelineWriter !== this.#timelineWriter()) return;
+    this.#endWriting();
+    if (damage !== undefined) this.#noteDamage(timelineWriter.plan.timeline.name, damage);
+    this.#renewing.runSoon();
+  }
+
+  #noteDamage(timeline: TimelineName, what: string): void {
+    const { health } = this.#lease;
+    if (health.damage?.timeline !== timeline) this.#deps.onDamage(what);
+    health.damage = { timeline, what };
+    health.damagedMs = this.#deps.wallClockMs();
+    this.#maintenance()?.ensureChecked(this.#deps.clock.now());
+  }
+
+  #advanceRequests(): void {
+    const [timelineWriter, maintenance] = [this.#timelineWriter(), this.#maintenance()];
+    if (timelineWriter && maintenance) this.#requests.advance(timelineWriter, maintenance);
+  }
+
+  async #keepSnapshots(): Promise<void> {
+    this.#advanceRequests();
+    const timelineWriter = this.#timelineWriter();
+    await timelineWriter?.keepSnapshots().catch(async (error) => {
+      if (!(await timelineWriter.plan.timeline.isDamage(error))) throw error;
+      this.#abandon(timelineWriter, (error as Error).message);
+    });
+  }
+
+  /**
+   * Returns the object that writes the archive while this server holds the lease. If the lease has
+   * been lost, stops that writing and returns undefined.
+   */
+  #timelineWriter(): TimelineWriter | undefined {
+    if (this.#current?.leaseNumber !== this.#lease.leaseNumber) this.#endWriting();
+    return this.#current?.timelineWriter;
+  }
+
+  async #collect(): Promise<void> {
+    if (this.#timelineWriter()?.isExhausted) {
+      this.#endWriting();
+      this.#mustYield = true;
+      this.#renewing.runSoon();
+    }
+    if (this.#timelineWriter() === undefined && !this.#mustYield) await this.#beginWriting();
+    await this.#timelineWriter()?.collect(this.#requests.isWaitingForLog);
+    this.#storing.runSoon();
+    // Restores rely on an idle lease, so withdraw it even if the new entries are not yet due for upload.
+    const { end, idleUntilMs } = this.#lease.holder ?? {};
+    const hasNewEntries = (this.#timelineWriter()?.commitIndex ?? 0) > (end?.index ?? 0);
+    if (idleUntilMs !== undefined && hasNewEntries) this.#renewing.runSoon();
+  }
+
+  async #beginWriting(): Promise<void> {
+    const { leaseNumber } = this.#lease;
+    if (leaseNumber === undefined) return;
+    const plan = await this.#planner.plan(this.#lease);
+    if (plan === undefined) return;
+    if (plan.start?.damage !== undefined)
+      this.#noteDamage(plan.start.previous.timeline, plan.start.damage);
+    const timelineWriter = await TimelineWriter.begin(this.#deps, this.#pace, plan);
+    // Another server may have taken over the lease in the meantime.
+    if (leaseNumber !== this.#lease.leaseNumber) return;
+    this.#current = { timelineWriter, leaseNumber };
+    if (plan.start === undefined) return;
+    this.#lease.begun = plan.timeline.name;
+    this.#renewing.runSoon();
+    const { cause } = plan.start;
+    if (cause !== 'first') this.#deps.onTimeline(numberOf(plan.timeline.name), plan.start);
+  }
+
+  async #store(): Promise<void> {
+    const timelineWriter = this.#timelineWriter();
+    if (timelineWriter === undefined) return;
+    await timelineWriter.store();
+    // Publishing makes the timeline visible to restores. Do so only after the timeline is recorded
+    // in the lease object, so that a later writer cannot continue an older timeline.
+    if (
+      timelineWriter.isPublished ||
+      this.#lease.holder?.begun !== timelineWriter.plan.timeline.name
+    )
+      return;
+    await timelineWriter.publish();
+    if (timelineWriter.isPublished) this.#renewing.runSoon();
+  }
+
+  #endWriting(): void {
+    const current = this.#current;
+    if (current === undefined) return;
+    if (current.leaseNumber === this.#lease.leaseNumber)
+      this.#lease.watermark = current.timelineWriter.watermark ?? this.#lease.watermark;
+    current.timelineWriter.end();
+    this.#current = undefined;
+  }
+
+  /** Stops writing in archive format 1 once it has caught up and all members support format 2. */
+  async #upgrade(): Promise<void> {
+    const timelineWriter = this.#timelineWriter();
+    if (timelineWriter?.watermark === undefined || timelineWriter.plan.chain !== undefined) return;
+    if ((await this.#deps.membersKnowFormat()) && timelineWriter === this.#timelineWriter())
+      this.#endWriting();
+  }
+
+  async #candidate(): Promise<Candidate> {
+    const { clock, source } = this.#deps;
+    const log = await source.read(0 as Index, 0);
+    const { commitIndex, knownAt, lacksSpace, leads, others, role } = log;
+    const hasData = role !== undefined && role !== 'spare';
+    const keepsUp = leads || !lacksSpace;
+    const canWrite = hasData && keepsUp && clock.now() - knownAt < staleMs;
+    this.#lease.watermark = this.#timelineWriter()?.watermark ?? this.#lease.watermark;
+    const mayLeaveGap = () => this.#planner.mayLeaveGap();
+    const members = log.members.map(String);
+    return { canWrite, leads, alone: others === 0, members, commitIndex, mayLeaveGap };
+  }
+}

@@ -1,0 +1,128 @@
+import type { Index } from '../../base/ids.ts';
+import type { Chain } from '../format/chain.ts';
+import type { LogName, MarkName, SnapshotName } from '../format/names.ts';
+import { Damage, isEncrypted, Unreadable } from '../format/packing.ts';
+import type { Timeline } from '../format/timeline.ts';
+import { sleep } from './periodic-task.ts';
+import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
+
+/** A smaller object counts as this size, so that the rate limit also bounds the request rate. */
+const minObjectBytes = 64 * 1024;
+/** A read is repeated before its failure is believed, because data can be garbled in transit. */
+const readAttempts = 3;
+const retryMs = 200;
+
+export interface ReadBackListener {
+  /** Throws to end the reading. */
+  throwIfCancelled(): void;
+  /** Called after a damaged object has been set aside. */
+  setAside(what: string): void;
+  /** Called for an object that the store does not hand out. It stays where it is. */
+  unreadable(object: LogName | SnapshotName | MarkName, what: string): void;
+  /** Called for each intact object that is not encrypted. */
+  unencrypted(): void;
+}
+
+/**
+ * Reads every object of a timeline, one at a time and at a limited rate, and sets the damaged ones
+ * aside. Corruption thereby turns into absence, which a listing reveals to every reader.
+ */
+export class ReadBack {
+  readonly #deps: ArchiveWriterDependencies;
+  readonly #timeline: Timeline;
+  readonly #listener: ReadBackListener;
+  #lastRead: { readonly bytes: number; readonly isEncrypted: boolean } | undefined;
+
+  /** @param timeline must not be used for anything else in the meantime */
+  constructor(deps: ArchiveWriterDependencies, timeline: Timeline, listener: ReadBackListener) {
+    this.#deps = deps;
+    this.#timeline = timeline;
+    this.#listener = listener;
+    timeline.onRead = (bytes) => {
+      this.#lastRead = { bytes: bytes.length, isEncrypted: isEncrypted(bytes) };
+    };
+  }
+
+  /** Starts with what the newest state needs. Objects that are added meanwhile are left out. */
+  async run(): Promise<void> {
+    const timeline = this.#timeline;
+    const snapshots = await timeline.snapshots();
+    const marks = await timeline.digestMarks();
+    let last = 0;
+    for await (const piece of timeline.log(snapshots.at(-1)?.index ?? (0 as Index))) {
+      last = Math.max(last, piece.last);
+    }
+    for (const snapshot of [...snapshots.reverse(), undefined]) {
+      const after = snapshot?.index ?? (0 as Index);
+      const chain = snapshot && (await this.#readSnapshot(snapshot));
+      if (after < last) await this.#readLog(after, chain, last);
+      for (const mark of marks.splice(marks.findLastIndex(({ index }) => index < after) + 1)) {
+        await this.#read(mark, () => timeline.readDigests(mark));
+      }
+      last = after;
+    }
+  }
+
+  /** Returns the snapshot's running hash. */
+  async #readSnapshot(snapshot: SnapshotName): Promise<Chain | undefined> {
+    const timeline = this.#timeline;
+    const manifest = await this.#read(snapshot, () => timeline.describeSnapshot(snapshot));
+    for (let number = 1; number <= (manifest?.parts ?? 0); number++) {
+      const read = async (): Promise<number> =>
+        (await timeline.readPart(snapshot, number, manifest?.digests)).length;
+      if ((await this.#read(snapshot, read)) === undefined) break;
+    }
+    return manifest?.chain;
+  }
+
+  async #readLog(after: Index, chain: Chain | undefined, last: number): Promise<void> {
+    let previous = { last: after, chain };
+    for await (const piece of this.#timeline.log((after + 1) as Index)) {
+      if (piece.first > last) break;
+      const expected = piece.first === previous.last + 1 ? previous.chain : undefined;
+      const found = await this.#read(piece, async () => {
+        const hashes = (await this.#timeline.readLog(piece))?.chain;
+        if (hashes === undefined || hashes.before === (expected ?? hashes.before)) return hashes;
+        throw new Damage(`log entry ${piece.first}`, 'it belongs to another history');
+      });
+      previous = { last: piece.last, chain: found?.after };
+    }
+  }
+
+  /** Returns undefined if the object is damaged, unreadable or gone. */
+  async #read<T>(
+    object: LogName | SnapshotName | MarkName,
+    read: () => Promise<T>,
+  ): Promise<T | undefined> {
+    const { clock, wallClockMs } = this.#deps;
+    let failure: unknown;
+    for (let attempt = 0; attempt < readAttempts; attempt++) {
+      await this.#pace();
+      this.#listener.throwIfCancelled();
+      try {
+        const result = await read();
+        if (this.#lastRead?.isEncrypted === false) this.#listener.unencrypted();
+        return result;
+      } catch (error) {
+        failure = error;
+        if (error instanceof Unreadable) break;
+      }
+      await sleep(clock, retryMs);
+    }
+    if (failure instanceof Unreadable) {
+      this.#listener.unreadable(object, failure.message);
+      return undefined;
+    }
+    if (!(await this.#timeline.isDamage(failure))) throw failure;
+    if (await this.#timeline.setAside(object, wallClockMs())) {
+      this.#listener.setAside((failure as Error).message);
+    }
+    return undefined;
+  }
+
+  #pace(): Promise<void> {
+    const bytes = Math.max(minObjectBytes, this.#lastRead?.bytes ?? 0);
+    this.#lastRead = undefined;
+    return sleep(this.#deps.clock, (1000 * bytes) / this.#deps.verifyBytesPerSecond);
+  }
+}

@@ -1,0 +1,45 @@
+import type { Index, Instant } from '../../base/ids.ts';
+import type { TimelineStart } from '../format/timeline.ts';
+import type { LeaseDependencies } from '../lease/writer-lease.ts';
+import type { BufferSizes } from './buffer-sizes.ts';
+import type { DigestUploadDependencies } from './digest-upload.ts';
+import type { LogSource } from './log-source.ts';
+
+export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUploadDependencies {
+  readonly source: LogSource;
+  readonly sizes: BufferSizes;
+  /**
+   * Asks the leader for its latest index, which covers every write acknowledged before the request.
+   * Rejects if the leader does not respond or does not support the request.
+   */
+  readonly newestEntry: () => Promise<Index>;
+  /** Returns the addresses of the other members. */
+  readonly otherAddresses: () => Promise<readonly string[]>;
+  /** Checks whether all members support archive format 2. */
+  readonly membersKnowFormat: () => Promise<boolean>;
+  /** Called when this server starts a timeline other than the first. */
+  readonly onTimeline: (number: number, start: TimelineStart) => void;
+  /** Called when an object turns out to be missing or corrupt. */
+  readonly onDamage: (what: string) => void;
+  /**
+   * The `createdMs` of the archive that this server has last seen at this location, or 0 if that
+   * archive had none. Undefined if the server has never seen one there.
+   */
+  readonly knownCreatedMs: number | undefined;
+  /** Stores `knownCreatedMs` for the server's next start. */
+  readonly rememberArchive: (createdMs: number) => Promise<void>;
+  /** The longest interval between two verifications, each of which reads every object. */
+  readonly verifyIntervalMs: number;
+  readonly verifyBytesPerSecond: number;
+  /** When this server started. */
+  readonly startedAt: Instant;
+  /** The target delay until a new entry is archived, assuming a responsive store. */
+  readonly intervalMs: number;
+  /** The retention period for point-in-time restores. */
+  readonly keepMs: number;
+  /**
+   * The typical latency of a message between servers. Used only when the leader runs the C
+   * implementation of dqlite.
+   */
+  readonly latencyMs: number;
+}
