@@ -7,9 +7,10 @@ import {
   type ServerProcess,
   startServer,
 } from '../support/server-process.ts';
+import { toolCache } from '../support/tool-cache.ts';
 
 const source = join(import.meta.dirname, 'c-node/node.c');
-const binary = join(import.meta.dirname, 'bin/c-node');
+const binary = join(toolCache, 'c-node');
 
 export interface CNodeOptions {
   readonly directory: string;

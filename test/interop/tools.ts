@@ -12,6 +12,7 @@ import {
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
 import { nightlyOnly } from '../support/settings.ts';
+import { toolCache } from '../support/tool-cache.ts';
 
 /**
  * A program that a test runs. If it is unavailable, `missing` holds the command that failed and its
@@ -20,9 +21,6 @@ import { nightlyOnly } from '../support/settings.ts';
 export type Tool =
   | { readonly command: string; readonly args: readonly string[]; readonly missing?: undefined }
   | { readonly missing: string };
-
-/** A git-ignored directory for the programs that tests build or install. */
-const cache = join(import.meta.dirname, 'bin');
 
 const { lock } = (await import(join(import.meta.dirname, '../../scripts/lock.mjs'))) as {
   lock: (path: string) => { release: () => void };
@@ -34,8 +32,8 @@ const { shippedNodeVersion } = await import(
 
 /** Runs `install` under a lock, since several test processes may need the same program at once. */
 function installAlone(name: string, install: () => Tool): Tool {
-  mkdirSync(cache, { recursive: true });
-  const { release } = lock(join(cache, `${name}.lock`));
+  mkdirSync(toolCache, { recursive: true });
+  const { release } = lock(join(toolCache, `${name}.lock`));
   try {
     return install();
   } finally {
@@ -47,7 +45,7 @@ function installAlone(name: string, install: () => Tool): Tool {
  * Builds the Go program in `source` without cgo. Go downloads the modules.
  * @param directory the directory in which to put the executable
  */
-export function goProgram(source: string, directory = cache): Tool {
+export function goProgram(source: string, directory = toolCache): Tool {
   const output = join(directory, basename(source));
   const args = ['build', '-tags', 'nosqlite3', '-o', output, '.'];
   const failure = run('go', args, { cwd: source, environment: { CGO_ENABLED: '0' } });
@@ -60,7 +58,7 @@ export function goProgram(source: string, directory = cache): Tool {
  */
 export function publishedGoProgram(module: string): Tool {
   const [path = '', version = ''] = module.split('@');
-  const directory = join(cache, `${basename(path)}-${version}`);
+  const directory = join(toolCache, `${basename(path)}-${version}`);
   const tool = { command: join(directory, basename(path)), args: [] };
   if (existsSync(tool.command)) return tool;
   if (nightlyOnly.skip !== false) return { missing: String(nightlyOnly.skip) };
@@ -80,7 +78,7 @@ export function publishedGoProgram(module: string): Tool {
  * libraft-dev.
  */
 export function goProgramWithC(source: string, tags: readonly string[] = []): Tool {
-  const output = join(cache, basename(source));
+  const output = join(toolCache, basename(source));
   const environment = { CGO_LDFLAGS_ALLOW: '-Wl,-z,now' };
   const args = ['build', '-tags', tags.join(), '-o', output, '.'];
   const failure = run('go', args, { cwd: source, environment });
@@ -97,7 +95,7 @@ export function pythonProgram(name = 'python'): Tool {
 
 function installPython(name: string): Tool {
   const directory = join(import.meta.dirname, name);
-  const environment = join(cache, name);
+  const environment = join(toolCache, name);
   const command = join(environment, 'bin/python');
   const requirements = join(directory, 'requirements.txt');
   const stamp = join(environment, 'installed.txt');
@@ -144,7 +142,7 @@ export function shippedNode(): Tool {
 
 function installNode(version: string): Tool {
   const name = `node-${process.platform}-${process.arch}`;
-  const directory = join(cache, `node-${version}`);
+  const directory = join(toolCache, `node-${version}`);
   const command = join(directory, 'node_modules', name, 'bin/node');
   if (run(command, ['--version']) === undefined) return { command, args: [] };
   const failure = run(
@@ -173,12 +171,12 @@ export function condaPrograms(...names: readonly string[]): Tool {
 }
 
 function installFromConda(names: readonly string[]): Tool {
-  const directory = join(cache, `conda-${names.join('-')}`);
+  const directory = join(toolCache, `conda-${names.join('-')}`);
   const tool = { command: join(directory, 'bin'), args: [] };
   const stamp = join(directory, 'installed.txt');
   if (existsSync(stamp)) return tool;
   const failure = run('micromamba', [
-    ...['create', '--yes', '--quiet', '--root-prefix', join(cache, 'conda')],
+    ...['create', '--yes', '--quiet', '--root-prefix', join(toolCache, 'conda')],
     ...['--prefix', directory, '--channel', 'conda-forge', ...names],
   ]);
   if (failure !== undefined) return { missing: failure };
@@ -195,7 +193,7 @@ export function nodePackages(source: string): Tool {
 }
 
 function installPackages(source: string): Tool {
-  const directory = join(cache, basename(source));
+  const directory = join(toolCache, basename(source));
   const wanted = readFileSync(join(source, 'package.json'), 'utf8');
   const stamp = join(directory, 'installed.txt');
   const tool = { command: directory, args: [] };
@@ -216,7 +214,7 @@ function installPackages(source: string): Tool {
  */
 export function javaWithLibraries(source: string): Tool {
   return installAlone(basename(source), () => {
-    const directory = join(cache, basename(source));
+    const directory = join(toolCache, basename(source));
     const project = join(source, 'pom.xml');
     const stamp = join(directory, 'installed.txt');
     const tool = { command: 'java', args: ['-cp', join(directory, '*')] };

@@ -2,13 +2,12 @@ import { createHash } from 'node:crypto';
 import { copyFile, mkdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { shippedNode } from '../interop/tools.ts';
+import { toolCache } from '../support/tool-cache.ts';
 import { command } from './machine.ts';
 
 /** The oldest Debian release that still receives updates. */
 const release = 'bookworm';
 const root = join(import.meta.dirname, '../..');
-/** Git ignores this directory. */
-const cache = join(import.meta.dirname, '../interop/bin');
 
 /** A fresh Debian installation with systemd, or the reason why none is available. */
 export type DebianTree =
@@ -59,12 +58,12 @@ async function cachedTree(
   build: (tree: string) => Promise<void>,
 ): Promise<DebianTree> {
   if (process.getuid?.() !== 0) return { missing: 'containers need root' };
-  const path = join(cache, name);
+  const path = join(toolCache, name);
   if (await stat(path).catch(() => undefined)) return { path };
   const unfinished = `${path}.${process.pid}`;
   try {
     await command('systemd-nspawn', '--version');
-    await mkdir(cache, { recursive: true });
+    await mkdir(toolCache, { recursive: true });
     await build(unfinished);
     await rename(unfinished, path);
     return { path };

@@ -4,18 +4,13 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } 
 import { join } from 'node:path';
 import { outside } from './outside.ts';
 import { removeTestTools } from './test-tools.ts';
+import { toolCache } from './tool-cache.ts';
 
 const root = join(import.meta.dirname, '../..');
 
 const { lock } = (await import(join(root, 'scripts/lock.mjs'))) as {
   lock: (path: string) => { release: () => void };
 };
-
-/**
- * The cache for built releases: a git-ignored directory that also holds the other programs that
- * tests build.
- */
-const cache = join(root, 'test/interop/bin');
 
 /**
  * Builds an earlier release from the git history, by default without its addon, and returns the path
@@ -28,10 +23,10 @@ export function builtRelease(commit: string, { withAddon = false } = {}): string
     .update([...packagesIn(root)].join())
     .digest('hex');
   const checkout = join(
-    cache,
+    toolCache,
     `release-${commit}-${packages.slice(0, 8)}${withAddon ? '-addon' : ''}`,
   );
-  mkdirSync(cache, { recursive: true });
+  mkdirSync(toolCache, { recursive: true });
   const { release } = lock(`${checkout}.lock`);
   try {
     if (!existsSync(join(checkout, 'compiled-src'))) build(commit, checkout, withAddon);

@@ -14,6 +14,7 @@ import { compiledPath, compileFile } from '../../../scripts/compile-tests.mjs';
 import { program } from '../../support/daemon.ts';
 import { freePort } from '../../support/ports.ts';
 import { releases } from '../../support/releases.ts';
+import { toolCache } from '../../support/tool-cache.ts';
 import { differences } from './differences.ts';
 import { repairs } from './repairs.ts';
 
@@ -46,8 +47,8 @@ const moved = { 'src/native/endpoints.ts': 'src/runtime/native/endpoints.ts' };
  * points one of its test files at today's build, and returns the script to run.
  */
 export function checkOutTests(t, { commit, version }) {
-  mkdirSync(join(root, 'test/interop/bin'), { recursive: true });
-  const directory = mkdtempSync(join(root, `test/interop/bin/tests-of-${version}-`));
+  mkdirSync(toolCache, { recursive: true });
+  const directory = mkdtempSync(join(toolCache, `tests-of-${version}-`));
   const compiled = (path) => compiledPath(relative(root, join(directory, path)));
   t.teardown(() => {
     for (const path of [directory, dirname(compiled('any.ts'))]) {
