@@ -211,12 +211,13 @@ function printList() {
  * each such directory is one task. Every other job has tasks of its own.
  */
 function tasksFor(jobs) {
-  // A file that is named explicitly, or that is in the nightly share, gets its own process.
-  const namedFiles = named.map((path) => relative(root, resolve(path)));
-  const directoryOf = (job) =>
-    namedFiles.includes(job.name) || job.isNightly !== isNightly || job.part
-      ? undefined
-      : sharedDirectory(job.plan);
+  // The files of a CI run's nightly share need another environment than their neighbors.
+  const groupOf = (job) => job.isNightly === isNightly && !job.part && sharedDirectory(job.plan);
+  const groups = jobs.map(groupOf);
+  const directoryOf = (job) => {
+    const group = groupOf(job);
+    return groups.indexOf(group) !== groups.lastIndexOf(group) && group;
+  };
   const directories = new Set(jobs.map(directoryOf).filter(Boolean));
   const shared = [...directories].map((name) => {
     const members = jobs.filter((job) => directoryOf(job) === name);
