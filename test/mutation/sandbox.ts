@@ -17,6 +17,11 @@ import type { Mutant } from './mutants.ts';
 
 const root = join(import.meta.dirname, '../..');
 
+/** Does all the work that the test runner would do before its first test. */
+const buildScript = `
+  await (await import('./scripts/setup.mjs')).setUpOrExit();
+  await (await import('./scripts/compile-tests.mjs')).compileTests();`;
+
 /** The time that a runner gets to stop its tests, before it is killed itself. */
 const stopTimeoutMs = 5000;
 
@@ -36,8 +41,7 @@ export class Sandbox {
       .filter((name) => /\.(node|so|bin|addon-stamp)$/.test(name))
       .map((name) => `native-aio/${name}`);
     // The links in @dqlited are relative, so their copies lead to the sandbox's own packages.
-    const others = ['node_modules/@dqlited', 'node_modules/.cache/amazon.json'];
-    for (const path of [...sources, ...addon, ...others]) {
+    for (const path of [...sources, ...addon, 'node_modules/@dqlited']) {
       if (path === '' || !existsSync(join(root, path))) continue;
       const options = { recursive: true, verbatimSymlinks: true };
       cpSync(join(root, path), join(this.#directory, path), options);
@@ -76,7 +80,7 @@ export class Sandbox {
    * @throws Error if the build fails, which says nothing about the tests
    */
   async failureOf(files: readonly string[], timeoutMs: number): Promise<string | undefined> {
-    const build = await this.#run(['scripts/setup.mjs']);
+    const build = await this.#run(['--input-type=module', '--eval', buildScript]);
     if (build.code !== 0) throw new Error(`the build failed:\n${build.output}`);
     const { code, output, isLate } = await this.#run(['scripts/test.mjs', ...files], timeoutMs);
     if (isLate) return `no result in ${timeoutMs / 1000} s`;
