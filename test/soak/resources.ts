@@ -55,9 +55,12 @@ export function trendsOf(samples: readonly Sample[], durationMs: number): Trend[
   const dataGrowth = Math.max(0, dataAfter - dataBefore) || 0;
   return Object.entries(resources).flatMap(([resource, rule]) => {
     if (!('tolerance' in rule)) return [];
-    return linesOf(samples, resource).map((line) => {
+    const lines = linesOf(samples, resource);
+    // The leader uses most, and any server may have become the leader.
+    const highest = Math.max(...lines.map((line) => levels(resource, line)[0]));
+    const limit = highest * rule.tolerance + rule.slack + rule.perData * dataGrowth;
+    return lines.map((line) => {
       const [before, after] = levels(resource, line);
-      const limit = before * rule.tolerance + rule.slack + rule.perData * dataGrowth;
       // A line without samples does not pass.
       return { resource, line, before, after, limit, grows: !(after <= limit) };
     });

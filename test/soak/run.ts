@@ -56,7 +56,7 @@ const growing = trends.filter(({ grows }) => grows);
 const isJudged = durationMs >= minJudgedMs;
 const failedCalls = [...workload.failures].map(([code, count]) => `${count} ${code}`).join(', ');
 const summary = [
-  `${minutes(durationMs)} minutes, seed ${seed}, ${databases} small databases, ${marks.length} faults.`,
+  `A run of ${minutes(durationMs)} minutes, seed ${seed}, ${databases} small databases, ${marks.length} faults.`,
   `${ledger.acknowledgedCount} acknowledged writes, ${restoreCount} restores. Failed calls: ${failedCalls || 'none'}.`,
   ...growing.map((trend) => `Grows: ${trend.resource} of ${trend.line}, ${describeTrend(trend)}.`),
   verdict(),
