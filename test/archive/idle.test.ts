@@ -1,4 +1,4 @@
-// Plan: long 10s, nightly 250s
+// Plan: long 10s, nightly 350s
 
 import t from 'tap';
 import { decodeHolder } from '../../src/archive/format/holder.ts';
@@ -87,6 +87,22 @@ t.test('an idle cluster makes at most 1000 requests a day', async (t) => {
       t.ok(ageOf(site, server) < 8000, 'each member knows that the archive is current');
     }
   }
+});
+
+t.test('and no more in the day after a member has gone down', async (t) => {
+  const hours = numberSetting('IDLE_HOURS', { short: 1, full: 1, nightly: 24 });
+  const site = await idleCluster();
+  await age(site, hours < 24 ? 25 * hour : hour);
+  const { run } = leaseOf(site);
+  const down = site.servers.find((one) => !one.leads && one !== writerOf(site));
+  down.isAlive = false;
+  const silentFrom = site.clock.now() + 10_000;
+  site.isSilent = (server) => server === down && site.clock.now() > silentFrom;
+  const atFirst = await requestsIn(site, hour / 4);
+  const later = await requestsIn(site, (hours - 1 / 4) * hour);
+  const perDay = atFirst + (later * (24 - 1 / 4)) / (hours - 1 / 4);
+  t.ok(perDay <= 1000, `${perDay} a day`);
+  t.equal(leaseOf(site).run, run, 'the writer has not changed');
 });
 
 t.test('the writer also rests while entries wait for a long --backup-interval', async (t) => {

@@ -43,6 +43,8 @@ export class SimulatedSite {
 
   /** Decides whether one server's heartbeat reaches another. */
   isConnected = (_from, _to) => true;
+  /** Decides whether the leader reports a server as silent (see `ArchiveHeartbeats.send`). */
+  isSilent = (_server) => false;
 
   /**
    * Starts a server, or kills and restarts it. Servers with the same `log` form a cluster, in which
@@ -120,7 +122,7 @@ export class SimulatedSite {
   #deliver(sender, heartbeat) {
     const accepts = (id) => {
       const to = this.servers.find((one) => one?.log === sender.log && one.id === Number(id));
-      if (to === undefined) return true;
+      if (to === undefined || this.isSilent(to)) return true;
       if (to === sender || !to.isAlive || !this.isConnected(sender, to)) return false;
       return to.writer.hear(decodeHeartbeat(encodeHeartbeat(heartbeat)));
     };

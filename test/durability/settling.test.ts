@@ -1,4 +1,4 @@
-// Plan: long 80s, nightly 200s, covers src/storage src/cluster
+// Plan: long 110s, nightly 300s, covers src/storage src/cluster
 
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

@@ -90,17 +90,18 @@ export function applyDamages(
   for (const [i, { older, path }] of located.entries()) {
     if (!existsSync(path)) continue;
     const bytes = readFileSync(path);
-    const at = random.int(
-      0,
-      Math.max(
-        0,
-        bytes.findLastIndex((byte) => byte !== 0),
-      ),
-    );
+    const at = random.int(0, Math.max(0, usedLength(bytes) - 1));
     // The lowest bit turns a digit into another one.
     const mask = [1, 0x55][random.int(0, 1)];
     if (bytes.length > 0) harms[damages[i].harm]({ path, bytes, at, mask, older, makeUnreadable });
   }
+}
+
+/** Returns the length of a file without the zeros at its end. */
+export function usedLength(bytes: Buffer): number {
+  let length = bytes.length;
+  while (length > 0 && bytes[length - 1] === 0) length--;
+  return length;
 }
 
 function openSegmentIn(directory: string): string {

@@ -92,8 +92,8 @@ export class History {
     return this.entries.length;
   }
 
-  archive(store = new DirectoryStore(this.archivePath)): Archive {
-    return new Archive(store, archiveNameOf(this.founding), undefined);
+  archive(store = new DirectoryStore(this.archivePath), { founding } = this): Archive {
+    return new Archive(store, archiveNameOf(founding), undefined);
   }
 
   /** Returns the rows that native SQLite has after the statements up to entry `index`. */

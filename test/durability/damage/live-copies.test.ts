@@ -1,4 +1,4 @@
-// Plan: long 15s, nightly 800s, covers src/storage src/cluster/scrub src/admin src/server
+// Plan: long 15s, nightly 3x270s, covers src/storage src/cluster/scrub src/admin src/server
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand, startDaemon } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
 import { freePort, lastingPort, launchServer } from '../../support/server-process.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { isInThisPart, numberSetting } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { Tally } from './damages.ts';
 import { scratchDirectory } from './history.ts';
@@ -47,6 +47,7 @@ t.test(
     const tally = new Tally();
     for (let number = 1; number <= copies; number++) {
       await commit();
+      if (!isInThisPart(number)) continue;
       const before = committed;
       const pace = [1, 3, 12][number % 3];
       mkdirSync(copy);
@@ -105,7 +106,7 @@ async function queryProgram(directory: string, query: string, port: number) {
 async function queryInProcess(directory: string, query: string) {
   const disk = new LocalDisk();
   try {
-    const server = await LocalServer.start({ disk, directory, isMember: false });
+    const server = await LocalServer.start({ disk, directory });
     if (server instanceof Error) return undefined;
     const path = join(directory, 'app.db');
     writeFileSync(path, server.read().get('app'));

@@ -4,12 +4,23 @@ import { archivedEndAfterCrash } from '../../../src/admin/offline/archived-end.t
 import { rebuild } from '../../../src/admin/offline/rebuild.ts';
 import type { Archive } from '../../../src/archive/format/archive.ts';
 import { needsRestart } from '../../../src/base/errors.ts';
+import { nullLogger } from '../../../src/base/logger.ts';
+import { establishIdentity } from '../../../src/cluster/members/identity.ts';
+import { hasOtherVoters } from '../../../src/cluster/members/lost-state.ts';
+import { prepareSelfRepair } from '../../../src/cluster/members/self-repair.ts';
 import { ownPage } from '../../../src/cluster/scrub/lost-pages.ts';
 import { loadInto } from '../../../src/raft/load.ts';
 import type { Entry, SnapshotMeta } from '../../../src/raft/types.ts';
 import { SqlStateMachine } from '../../../src/replica/state-machine.ts';
+import { StartFailure } from '../../../src/runtime/process/start-failure.ts';
+import { isDamage } from '../../../src/server/repair-files.ts';
 import { openPageFile } from '../../../src/storage/checkpoint/open-page-file.ts';
-import { encodeCommitNote, writeCommitNote } from '../../../src/storage/directory/commit-note.ts';
+import {
+  encodeCommitNote,
+  readCommitNote,
+  writeCommitNote,
+} from '../../../src/storage/directory/commit-note.ts';
+import { DataDirectory } from '../../../src/storage/directory/directory.ts';
 import { crc } from '../../../src/storage/disk/crc.ts';
 import type { Disk } from '../../../src/storage/disk/disk.ts';
 import { garblingUnreadable } from '../../../src/storage/disk/read-errors.ts';
@@ -21,15 +32,25 @@ import { LostPageError } from '../../../src/vfs/backing/page-source.ts';
 import { sqlStateFormat } from '../../../src/vfs/checkpoint/sql-state-format.ts';
 import { PageStore } from '../../../src/vfs/page-store.ts';
 import { append, steppingClock, storeOn, vote } from '../../storage/store-support.ts';
+import type { LocalCluster } from './local-cluster.ts';
 
 export interface Place {
   readonly disk: Disk;
   readonly directory: string;
-  readonly isMember: boolean;
+  /** Connects to the leader of the other members, if there are any. */
+  readonly dial?;
   readonly archive?: Archive;
 }
 
-/** A store and a state machine, wired as in a server, but without Raft, threads or clients. */
+/** The settings of a server that is started with neither --id nor --address. */
+const config = { address: '127.0.0.1:1', origins: { address: 'default' } };
+
+/** Taking the lock would cost more than a whole run. */
+function unlocked(path: string): DataDirectory {
+  return new DataDirectory(path, undefined);
+}
+
+/** A store and a state machine, wired as in a server, but without threads or clients. */
 export class LocalServer {
   readonly store: DiskRaftStore;
   readonly machine: SqlStateMachine;
@@ -41,32 +62,75 @@ export class LocalServer {
   damage: unknown;
   #term = 0;
 
-  /**
-   * Goes through the same steps as `Daemon.start`. Resolves to `fetch` where a member would set its
-   * files aside and fetch the data from the leader, and to the error if the server refuses to start.
-   */
-  static async start(place: Place, verifiesAll = false): Promise<LocalServer | 'fetch' | Error> {
-    const attempt = async (onLoss) => {
-      const { archive, directory, disk, isMember } = place;
-      const end = !isMember && (await archivedEndAfterCrash(disk, directory, async () => archive));
-      if (end) await writeCommitNote(directory, end);
-      const server = new LocalServer(place, { onLoss, verifiesAll });
-      try {
-        return await server.#load();
-      } catch (error) {
-        await server.stop().catch(() => {});
-        if (isStorageError(error)) return error;
-        throw error;
-      }
+  /** Starts on a directory that has no log yet. */
+  static create(place: Place): Promise<LocalServer> {
+    return new LocalServer(place, {}).#load();
+  }
+
+  /** Goes through the same steps as `Daemon.start`. Resolves to the error if the server refuses. */
+  static async start(place: Place, verifiesAll = false): Promise<LocalServer | Error> {
+    const first = await LocalServer.#attempt(place, { onLoss: 'refuse', verifiesAll });
+    if (!isStorageError(first)) return first;
+    const { dial, disk } = place;
+    const directory = unlocked(place.directory);
+    const isRebuilt = await rebuild(place, first.message).catch((error) => {
+      if (!isDamage(error)) throw error;
+    });
+    const identity = await directory.identity();
+    if (!isRebuilt && dial && identity) {
+      const deps = { config, dial, directory, disk, identity, logger: nullLogger };
+      await prepareSelfRepair(deps, first.message);
+    }
+    return LocalServer.#attempt(place, { onLoss: 'record', verifiesAll });
+  }
+
+  static async #attempt(place: Place, options): Promise<LocalServer | Error> {
+    const { archive, disk } = place;
+    const directory = unlocked(place.directory);
+    let server: LocalServer | undefined;
+    try {
+      const identity = await establishIdentity(config, directory, disk, async () => {});
+      const isMember = await hasOtherVoters(directory, identity);
+      await directory.founding();
+      const open = async () => archive;
+      const end = !isMember && (await archivedEndAfterCrash(disk, directory.path, open));
+      if (end) await writeCommitNote(directory.path, end);
+      server = new LocalServer(place, { ...options, hasOtherVoters: isMember });
+      return await server.#load();
+    } catch (error) {
+      await server?.stop().catch(() => {});
+      if (isDamage(error) || error instanceof StartFailure) return error;
+      throw error;
+    }
+  }
+
+  /** Starts a member again on files that `start` has accepted, and has it follow the leader. */
+  static async join(place: Place, cluster: LocalCluster): Promise<LocalServer> {
+    const server = new LocalServer(place, { hasOtherVoters: true, verifiesAll: true });
+    const { machine, store } = server;
+    let restored: Promise<void> | undefined;
+    const member = {
+      store,
+      machine: {
+        apply: (entries) => machine.apply(entries),
+        transition: (transition) => machine.transition(transition),
+        restore: (snapshot) => {
+          restored = machine.restore(snapshot, store.holdCheckpoint(snapshot.data));
+          return restored;
+        },
+      },
+      options: { committedBefore: readCommitNote(place.directory) },
+      onApplied: ({ index, term }) => {
+        server.meta = { index, term };
+      },
     };
-    const first = await attempt('refuse');
-    if (first instanceof LocalServer) return first;
-    const isRebuilt = await rebuild(place, first.message);
-    return place.isMember && !isRebuilt ? 'fetch' : attempt('record');
+    await cluster.catchUp(member, () => server.damage !== undefined);
+    await restored;
+    return server;
   }
 
   private constructor(place: Place, options) {
-    const { directory, disk, isMember } = place;
+    const { directory, disk } = place;
     this.#place = place;
     const onDamage = (error: unknown) => {
       if (!needsRestart(error)) throw error;
@@ -78,7 +142,6 @@ export class LocalServer {
       spareSegments: 1,
       checkpointFromBytes: 0,
       keepsAppendNote: true,
-      hasOtherVoters: isMember,
       onDamagedMemory: onDamage,
       ...options,
     });

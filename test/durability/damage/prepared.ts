@@ -58,8 +58,8 @@ export async function prepare(history: History, addresses: readonly string[]): P
   await writeFoundingFile(directory, history.founding);
   const early = imageOf(directory);
   await writeCluster(directory, servers);
-  const place = { disk: new LocalDisk(), directory, isMember: servers.length > 1 };
-  const server = await LocalServer.start(place);
+  const place = { disk: new LocalDisk(), directory };
+  const server = await LocalServer.create(place);
   const images: Image[] = [];
   for (const entry of history.entries) {
     const { index } = entry;

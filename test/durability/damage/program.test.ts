@@ -1,4 +1,4 @@
-// Plan: long 150s, covers src/storage src/cluster/scrub src/admin src/server
+// Plan: long 150s, nightly 2x280s, covers src/storage src/cluster/scrub src/admin src/server
 
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand } from '../../support/daemon.ts';
 import { noStrace } from '../../support/injected-daemon.ts';
 import { lastingPort, launchServer, type ServerProcess } from '../../support/server-process.ts';
-import { numberSetting, textSetting } from '../../support/settings.ts';
+import { isInThisPart, numberSetting, textSetting } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import {
   applyDamages,
@@ -31,7 +31,7 @@ import { prepare, writeImage } from './prepared.ts';
 
 const seed = numberSetting('DAMAGE_SEED', 1);
 /** The percentage of the single damages that run in each mode, and the number of pairs. */
-const singleShare = numberSetting('DAMAGE_SINGLES', 2);
+const singleShare = numberSetting('DAMAGE_SINGLES', { short: 2, full: 2, nightly: 15 });
 const pairCount = numberSetting('DAMAGE_PROGRAM_PAIRS', 1);
 const only = new RegExp(textSetting('DAMAGE_ONLY', ''));
 t.setTimeout(4 * 3_600_000);
@@ -73,7 +73,8 @@ class Run {
     const others = isAlone ? [] : [this.#start(1), this.#start(2)];
     if (isRunning) await this.#damageWhileRunning();
     else this.#damage();
-    const doctor = await dqlited(['doctor', this.#directory]);
+    const archive = isAlone ? ['--backup-to', this.#archivePath] : [];
+    const doctor = await dqlited(['doctor', this.#directory, ...archive]);
     const isReady = await this.#start(0);
     await Promise.all(others);
     if (!isReady) {
@@ -86,6 +87,8 @@ class Run {
       await this.#checkSalvage();
       return 'refused';
     }
+    if (isAlone && this.#unreadable.length === 0)
+      assert.equal(doctor.code, 0, 'the doctor disagrees');
     let outcome: string | undefined;
     await until(
       async () => {
@@ -229,7 +232,7 @@ for (const [title, { isRunning, prepared }] of Object.entries(modes)) {
     const chosen = [
       ...singles(files).filter((one) => isPossible(one) && random.int(0, 99) < singleShare),
       ...Array.from({ length: pairCount }, () => allPairs[random.int(0, allPairs.length - 1)]),
-    ].filter((damages) => only.test(`${title}: ${describe(damages)}`));
+    ].filter((damages, at) => isInThisPart(at) && only.test(`${title}: ${describe(damages)}`));
     const tally = new Tally();
     const failures: string[] = [];
     for (const damages of chosen) {

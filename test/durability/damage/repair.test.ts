@@ -1,4 +1,4 @@
-// Plan: long 95s, covers src/storage src/cluster/scrub src/admin src/server
+// Plan: long 110s, covers src/storage src/cluster/scrub src/admin src/server
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
