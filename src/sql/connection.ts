@@ -38,7 +38,7 @@ import type {
 import { briefAllocations, maxAllocations } from './engines/compile-budget.ts';
 import type { CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
-import { enforceForeignKeys } from './foreign-keys.ts';
+import { enforceForeignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
@@ -279,6 +279,8 @@ export class SqliteConnection implements CoreConnection {
     if (compiled.pointer < 0 && this.#hasOldSchema()) compiled = this.#compile(sql, offset);
     if (compiled.pointer < 0 && this.#replacesModule(sql, offset))
       compiled = this.#compile(sql, offset);
+    if (compiled.pointer < 0 && this.#mayKeepChildRows(sql, offset))
+      compiled = withoutForeignKeys(this, () => this.#compile(sql, offset));
     const prepared =
       compiled.pointer < 0
         ? this.#prepareExtension(sql, offset)
@@ -381,6 +383,15 @@ export class SqliteConnection implements CoreConnection {
     if (name === undefined) return false;
     const isDrop = leadingTokens(sql, 2, offset).join() === 'DROP,TABLE';
     return isDrop && this.core.placeholder.register(this.pointer, name);
+  }
+
+  /**
+   * SQLite cannot compile a drop's actions while a child table's other parent is missing, but a
+   * rebuild does not run them. If they are needed, the statement fails when it is run.
+   */
+  #mayKeepChildRows(sql: Uint8Array, offset: number): boolean {
+    const isDrop = leadingTokens(sql, 2, offset).join() === 'DROP,TABLE';
+    return isDrop && this.#foreignKeyMode === 'auto' && this.holds('PRAGMA foreign_keys');
   }
 
   catchUp(): void {

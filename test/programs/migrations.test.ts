@@ -108,6 +108,14 @@ const migrations = {
     'BEGIN; CREATE TABLE keep AS SELECT * FROM teams; DROP TABLE teams; DROP TABLE users; COMMIT',
     0,
   ],
+  'both parents of a table are dropped before either comes back': [
+    `${users('users')}; ${users('teams')}; INSERT INTO users VALUES (1, 'Ann'); INSERT INTO teams VALUES (1, 'Sales');
+      CREATE TABLE posts (user REFERENCES users ON DELETE SET NULL, team REFERENCES teams ON DELETE CASCADE);
+      INSERT INTO posts VALUES (1, 1)`,
+    `BEGIN; ${users('a')}; ${users('b')}; INSERT INTO a SELECT * FROM users; INSERT INTO b SELECT * FROM teams;
+      DROP TABLE users; DROP TABLE teams; ALTER TABLE a RENAME TO users; ALTER TABLE b RENAME TO teams; COMMIT`,
+    1,
+  ],
   'a copy without a key is copied back': [
     blog(),
     `BEGIN; CREATE TABLE keep AS SELECT * FROM users; ${refill}; COMMIT`,

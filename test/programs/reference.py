@@ -167,7 +167,6 @@ class Model(Native):
         return {child}.union(*(self.restorers(one, (*seen, child)) for one in self.children(child, "CASCADE")))
 
     def drop(self, table, sql):
-        self.db.execute(f"EXPLAIN {sql}").close()
         tables = dict(self.rows(TABLES))
         enforces = self.rows("PRAGMA foreign_keys")[0][0] and table in tables
         is_exempt = self.without != "prefixes" and any(prefix + table in tables for prefix in ("__new_", "_alembic_tmp_"))
