@@ -128,28 +128,6 @@ t.test('a savepoint rolls back only its own work', async (t) => {
   ]);
 });
 
-t.test('a savepoint cannot silently undo a write that ran in parallel', async (t) => {
-  const beside = (statement) =>
-    database.transaction(async (tx) => {
-      await tx.exec("INSERT INTO notes (text) VALUES ('first')");
-      let resume = () => {};
-      const parallel = new Promise<void>((resolve) => {
-        resume = resolve;
-      }).then(() => tx.run(statement));
-      const failing = tx.savepoint(async () => {
-        await tx.query("INSERT INTO notes (text) VALUES ('inside') RETURNING id");
-        resume();
-        await parallel;
-        await tx.exec("INSERT INTO notes (text) VALUES ('first')");
-      });
-      await failing.catch(() => {});
-    });
-  await t.rejects(beside("INSERT INTO notes (text) VALUES ('parallel')"), /await each savepoint/);
-  t.strictSame(await database.query('SELECT text FROM notes'), []);
-  await beside('SELECT 1');
-  t.strictSame(await database.query('SELECT text FROM notes'), [{ text: 'first' }]);
-});
-
 /** Returns a function that passes an INSERT to a worker, which was started before any savepoint. */
 function queueOf(tx) {
   const jobs = new PassThrough({ objectMode: true });
@@ -173,6 +151,15 @@ t.test('a savepoint rolls back the writes that it has sent through a queue', asy
       await tx.exec('INSERT INTO notes (id) VALUES (4)');
       await put(2);
       await put(1);
+    },
+    'the callback writes both ways, and throws': async (put, tx) => {
+      await tx.exec('INSERT INTO notes (id) VALUES (4)');
+      await put(2);
+      throw mine;
+    },
+    'a direct write fails after a queued one': async (put, tx) => {
+      await put(2);
+      await tx.exec('INSERT INTO notes (id) VALUES (1)');
     },
     'savepoints are nested': async (put, tx) => {
       await tx.savepoint(() => put(2));

@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { checkLimit, Deadline, earlierOf } from './deadline.ts';
 import { ClientError } from './errors.ts';
@@ -9,18 +8,6 @@ import { notExecuted } from './retry.ts';
 import type { Loan } from './sharing.ts';
 import { fateOf, isAbort } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
-
-/** A savepoint whose callback is running. */
-interface OpenSavepoint {
-  /** Has a value in the callback, and in all asynchronous work that the callback starts. */
-  readonly scope: AsyncLocalStorage<true>;
-  /** Whether the callback has sent a write itself. */
-  hasOwnWrites: boolean;
-  /** Whether code outside the callback has written since the savepoint began. */
-  hasOutsideWrites: boolean;
-  /** The errors of the statements that code outside the callback has sent. */
-  readonly outsideFailures: Set<unknown>;
-}
 
 /**
  * Runs statements within one transaction. It is valid only until the transaction's callback
@@ -42,9 +29,6 @@ export class Transaction extends Queries {
    */
   #check: Promise<void> | undefined;
   #savepoints = 0;
-  readonly #open = new Set<OpenSavepoint>();
-  /** Set once a savepoint could not be rolled back by itself. The transaction must not commit. */
-  #doomed: ClientError | undefined;
   #ended = false;
 
   /** @internal */
@@ -55,33 +39,13 @@ export class Transaction extends Queries {
   }
 
   /**
-   * Calls `run` inside a savepoint. If it throws, only its changes are rolled back and the error is
-   * rethrown. Catch the error to continue the transaction. `run` may leave its writes to other
-   * code, such as a queue's worker. But if it wrote in parallel with other code, whose changes would
-   * be lost too, the whole transaction fails instead.
+   * Calls `run` inside a savepoint. If it throws, its changes are rolled back and the error is
+   * rethrown. Catch the error to continue the transaction. As in SQLite, the savepoint covers every
+   * write on the transaction while `run` is running, whichever code sends it: a queue's worker that
+   * writes for `run` cannot be told from unrelated code.
    */
   async savepoint<T>(run: () => Promise<T>): Promise<T> {
     const name = `dqlited_${++this.#savepoints}`;
-    const savepoint: OpenSavepoint = {
-      scope: new AsyncLocalStorage(),
-      hasOwnWrites: false,
-      hasOutsideWrites: false,
-      outsideFailures: new Set(),
-    };
-    this.#open.add(savepoint);
-    try {
-      return await savepoint.scope.run(true, () => this.#runSavepoint(name, savepoint, run));
-    } finally {
-      this.#open.delete(savepoint);
-      savepoint.scope.disable();
-    }
-  }
-
-  async #runSavepoint<T>(
-    name: string,
-    savepoint: OpenSavepoint,
-    run: () => Promise<T>,
-  ): Promise<T> {
     await this.exec(`SAVEPOINT ${name}`);
     try {
       const result = await run();
@@ -93,18 +57,7 @@ export class Transaction extends Queries {
         () => true,
         () => false,
       );
-      const cause = this.failureIn(error);
-      if (isOpen && !hasParallelWrites(savepoint, cause))
-        await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
-      // Check again, because another write may have been sent just ahead of the rollback.
-      if (isOpen && hasParallelWrites(savepoint, cause)) {
-        this.#doomed = new ClientError(
-          'misuse',
-          'a savepoint failed while other code was writing on its transaction, so the whole transaction is rolled back: await each savepoint before you run other statements',
-          { cause: error },
-        );
-        throw this.#doomed;
-      }
+      if (isOpen) await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
       throw error;
     }
   }
@@ -162,20 +115,10 @@ export class Transaction extends Queries {
     if (this.#unchecked !== undefined || this.#check !== undefined) await this.expectOpen();
     this.#expectNotEnded();
     refuseInTransaction(call.statements);
-    const bypassed: OpenSavepoint[] = [];
-    for (const savepoint of this.#open) {
-      if (savepoint.scope.getStore() === true) {
-        savepoint.hasOwnWrites ||= call.statements.some((one) => !(one.onlyReads || one.control));
-      } else {
-        savepoint.hasOutsideWrites ||= call.statements.some(({ onlyReads }) => !onlyReads);
-        bypassed.push(savepoint);
-      }
-    }
     const deadline = earlierOf(this.#deadline, Deadline.of(call.options));
     try {
       return await this.#loan.run(call.statements, deadline, () => send(deadline));
     } catch (error) {
-      for (const { outsideFailures } of bypassed) outsideFailures.add(error);
       this.#failed(error);
       throw error;
     }
@@ -183,7 +126,6 @@ export class Transaction extends Queries {
 
   #expectNotEnded(): void {
     if (this.#ended) throw new ClientError('misuse', 'the transaction has ended');
-    if (this.#doomed !== undefined) throw this.#doomed;
     checkLimit(this.#deadline);
   }
 
@@ -206,16 +148,6 @@ export class Transaction extends Queries {
     this.#failures.add(gone);
     throw gone;
   }
-}
-
-/**
- * Returns true if rolling back to the savepoint would undo writes that are not its own. Outside code
- * is taken to work for the callback if the callback writes nothing itself, or fails with that
- * code's error.
- */
-function hasParallelWrites(savepoint: OpenSavepoint, failure: unknown): boolean {
-  const { hasOutsideWrites, hasOwnWrites, outsideFailures } = savepoint;
-  return hasOutsideWrites && hasOwnWrites && !outsideFailures.has(failure);
 }
 
 function rolledBackBy(cause: unknown): ClientError {

@@ -209,6 +209,15 @@ export const differences = [
     '/not those that were sent/',
     '/differ from those that were sent/',
   ),
+  {
+    release: '0.4.0',
+    file: 'client/queries.test.ts',
+    reason: 'corrected wrong result',
+    why: 'A savepoint could not undo a write that it had asked other code for. 0.3.0 undid it.',
+    before: `await t.rejects(beside("INSERT INTO notes (text) VALUES ('parallel')"), /await each savepoint/);`,
+    after: `await beside("INSERT INTO notes (text) VALUES ('parallel')");
+  t.strictSame(await database.query('DELETE FROM notes RETURNING text'), [{ text: 'first' }]);`,
+  },
 ];
 
 /** Lists an unidiomatic message that was reworded, for the file of each release that expects it. */
