@@ -85,7 +85,7 @@ export function historyOf(seed: number): History {
       FOREIGN KEY (parent) ${refers('parent (id)')}) WITHOUT ROWID;
     CREATE TABLE named (name TEXT PRIMARY KEY, a ANY) STRICT;
     CREATE VIEW numbered AS SELECT rowid, name FROM named;
-    CREATE TABLE users (id TEXT NOT NULL PRIMARY KEY, code INT UNIQUE, a ANY) ${pick(['', 'STRICT'])};
+    CREATE TABLE users (id TEXT NOT NULL PRIMARY KEY, code INT UNIQUE, ${pick(['a)', 'a ANY) STRICT'])};
     CREATE TABLE tags (n INT, k TEXT ${pick(['', 'COLLATE NOCASE'])}, owner TEXT ${refers('users')}, a,
       PRIMARY KEY (k ${pick(['', 'COLLATE NOCASE', 'COLLATE BINARY'])}, n));
     CREATE TABLE loose (a);
