@@ -38,12 +38,11 @@ export function dropTable(
     const hasScratch = (prefix: string): boolean => !!findTable(connection, prefix + name);
     const isExempt =
       keys.length > 0 && (hasHint(sql, 0, keepChildRowsHint) || scratchPrefixes.some(hasScratch));
-    const isCopied = !(autocommit || isExempt) && history.copied.includes(name);
-    const kept = isCopied ? keys.filter(({ child }) => child !== table) : [];
-    if (table === undefined || !(isExempt || kept.length > 0)) {
-      const children = keys.filter(({ child }) => child !== table);
+    const isCopied = keys.length > 0 && !autocommit && history.copied.includes(name);
+    const children = keys.filter(({ child }) => child !== table);
+    if (table === undefined || !(isExempt || isCopied)) {
       const isOwed = ({ child }: PostponedActions): boolean => child === name;
-      if (children.length > 0 && history.postponed.some(isOwed)) {
+      if (keys.length > 0 && history.postponed.some(isOwed)) {
         // SQLite miscounts in a drop that deletes rows whose own parent is missing.
         settle(connection, 'orphans', isOwed);
         const checked = children.map((key) => ({ ...postpone(connection, key), isApplied: true }));
@@ -54,6 +53,7 @@ export function dropTable(
     if (isExempt) history.exempt = [...history.exempt, name];
     else if (history.postponed.length === 0 && canDefer(connection))
       history.oldOrphans = orphansOf(connection, foreignKeys(connection));
+    const kept = isExempt ? [] : children;
     const added = kept.map((key) => postpone(connection, key, restorers(connection, key.child)));
     withoutForeignKeys(connection, step);
     history.postponed = [...history.postponed, ...added];

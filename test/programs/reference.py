@@ -170,8 +170,9 @@ class Model(Native):
         tables = dict(self.rows(TABLES))
         enforces = self.rows("PRAGMA foreign_keys")[0][0] and table in tables
         is_exempt = self.without != "prefixes" and any(prefix + table in tables for prefix in ("__new_", "_alembic_tmp_"))
-        is_copied = table in self.copied and self.children(table) and self.without != "keeps"
-        if enforces and (is_exempt or is_copied) and any(key[1] == table for one in tables.values() for key in KEY.finditer(one)):
+        is_parent = any(key[1] == table for one in tables.values() for key in KEY.finditer(one))
+        is_copied = table in self.copied and self.without != "keeps"
+        if enforces and is_parent and (is_exempt or is_copied):
             self.is_covered = True
             ids = [id for id, in self.rows(f"SELECT id FROM main.{table}")]
             owed = [] if is_exempt else [(child, table, ids, self.restorers(child)) for child in self.children(table)]
@@ -181,7 +182,7 @@ class Model(Native):
             if self.without == "inserts":
                 for child in sorted(self.read):
                     self.restore(child)
-        elif enforces and self.children(table) and any(child == table for child, *_ in self.owed):
+        elif enforces and is_parent and any(child == table for child, *_ in self.owed):
             self.drop_owing(table, sql)
         else:
             self.write(sql)
@@ -189,7 +190,7 @@ class Model(Native):
         return []
 
     def drop_owing(self, table, sql):
-        """Drops a child table with children of its own, once its rows without a parent are dealt with."""
+        """Drops a child table that is also a parent, once its rows without a parent are dealt with."""
         self.rows("SAVEPOINT owing")
         try:
             for child, parent, ids, _ in self.owed:

@@ -38,7 +38,15 @@ function classOf(before, now, inSqlite): string | undefined {
   );
   const was = isRefused ? 'failed unlike SQLite' : 'skipped actions or checks';
   if (isSame(now, inSqlite)) return `${was}, and now runs as in SQLite`;
-  return `${was}, and now follows the rule${hasFailure(now) && !hasFailure(before) ? ', with a new failure' : ''}`;
+  if (hasFailure(before) || !hasFailure(now)) return `${was}, and now follows the rule`;
+  return `${was}, and now fails ${hasFailure(inSqlite) ? 'where SQLite fails too' : 'on the rows that are kept'}`;
+}
+
+function edited({ scripts, setup }, pattern: RegExp, replacement: string) {
+  return {
+    setup,
+    scripts: scripts.map((one) => one.map((sql) => sql.replace(pattern, replacement))),
+  };
 }
 
 for (const { commit, version } of releases().slice(-2)) {
@@ -65,12 +73,16 @@ for (const { commit, version } of releases().slice(-2)) {
         const before = await subject.run(program, frontEnd);
         const name = classOf(before, now.result, inSqlite.result);
         if (name !== failsOnKeptRows) return name;
-        // A program that has lost its child rows to a cascade has not run correctly.
-        const scripts = program.scripts.map((script) =>
-          script.map((sql) => sql.replace('foreign_keys = ON', 'foreign_keys = OFF')),
+        // A program whose cascade loses child rows has not run correctly, even if it rolled back.
+        const committed = edited(program, /^ROLLBACK$/, 'COMMIT');
+        const on = await reference.run(committed, frontEnd, 'on');
+        const off = await reference.run(
+          edited(committed, /keys = ON/, 'keys = OFF'),
+          frontEnd,
+          'off',
         );
-        const { result } = await reference.run({ ...program, scripts }, frontEnd, 'off');
-        const isIntact = !hasFailure(result) && `${before.contents}` === `${result.contents}`;
+        const isIntact =
+          !hasFailure(off.result) && `${on.result.contents}` === `${off.result.contents}`;
         return isIntact ? broken : name;
       };
       const name = (await classify(programOf(seed))) ?? 'is unchanged';
