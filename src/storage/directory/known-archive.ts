@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { replace } from './app-files.ts';
 
 /** Records that this server has seen an archive, so that it notices if the archive vanishes. */
@@ -20,8 +20,10 @@ export async function readKnownArchive(
 
 /** Returns the absolute form of the --backup-to at which the archive was seen, unless it is a bucket. */
 export async function knownArchivePath(directory: string): Promise<string | undefined> {
-  const path = (await readRecord(directory))?.path;
-  return typeof path === 'string' ? path : undefined;
+  const { location, path } = (await readRecord(directory)) ?? {};
+  if (typeof path === 'string') return path;
+  // Release 0.4.0 recorded only the location, as it was given.
+  return typeof location === 'string' && isAbsolute(location) ? dirname(location) : undefined;
 }
 
 async function readRecord(

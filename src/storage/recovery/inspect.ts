@@ -66,8 +66,10 @@ export async function inspectDirectory(
   const malformed: Finding[] = [];
   const identity = await parsedOrFinding(readIdentity, directory, malformed);
   const members = (await parsedOrFinding(readCluster, directory, [])) ?? [];
+  // The address still identifies this server if its ID is damaged.
   const hasOtherVoters = members.some(
-    ({ id, role }) => role === 'voter' && identity && id !== identity.id,
+    ({ address, id, role }) =>
+      role === 'voter' && identity && id !== identity.id && address !== identity.address,
   );
   // Read the notes first, so that those of a running server are not ahead of the scan.
   const notes = await readLogNotes(disk, directory, { archivedEnd, isAlone: !hasOtherVoters });

@@ -264,6 +264,10 @@ await t.test('the doctor knows when a start would use the archive', async (t) =>
   await server.stop();
   for (const path of named(directory, /^0/)) writeFileSync(path, '');
   t.match(await dqlited(['doctor', directory]), { code: 0, out: /The archive has what the files/ });
+  const record = join(directory, 'archive.json');
+  const asRelease040 = { ...JSON.parse(readFileSync(record, 'utf8')), path: undefined };
+  writeFileSync(record, JSON.stringify(asRelease040));
+  t.match(await dqlited(['doctor', directory]), { code: 0, out: /The archive has what the files/ });
   const without = await dqlited(['doctor', directory, '--backup-to', join(root, 'none')]);
   t.match(without, { code: 1, out: /may hold the only copy/ });
   t.notMatch(without.out + without.err, /leader|other (servers|members)/);
@@ -364,7 +368,9 @@ await t.test('a damaged ID in info.yaml is refused by doctor and start', async (
   await (await start()).stop();
   const info = join(directory, 'info.yaml');
   writeFileSync(info, readFileSync(info, 'utf8').replace('ID: 1', 'ID: 3'));
-  t.match(await dqlited(['doctor', directory]), { code: 1, out: /correct its ID to 1/ });
+  const doctor = await dqlited(['doctor', directory]);
+  t.match(doctor, { code: 1, out: /correct its ID to 1/ });
+  t.notMatch(doctor.err, /other members/);
   const command = daemonCommand({ directory, port });
   const at = command.args.indexOf('--id');
   const { ready, server } = launchServer({
