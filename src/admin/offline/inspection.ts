@@ -3,7 +3,7 @@ import type { Archive } from '../../archive/format/archive.ts';
 import { UsageError } from '../../base/errors.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { type FeedReport, inspectFeeds } from '../../changes/feed/inspect.ts';
-import { readCluster, readFoundingFile } from '../../storage/directory/app-files.ts';
+import { readCluster, readFoundingFile, readIdentity } from '../../storage/directory/app-files.ts';
 import { acceptLosses, readLosses } from '../../storage/directory/losses.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
@@ -49,8 +49,14 @@ export function inspectDataDirectory(
     const malformed: Finding[] = [];
     await parsedOrFinding(readCluster, path, malformed);
     await parsedOrFinding(readFoundingFile, path, malformed);
-    const mayRebuild = malformed.length === 0 && inspected.identity !== undefined;
-    const sources = { disk, directory: path, archive, archivedEnd };
+    // A start takes a missing identity from the log, and any voter's gives the same verdict.
+    const voter = inspected.configuration?.value.servers.find(({ role }) => role === 'voter');
+    const identity = await readIdentity(path).then(
+      (own) => own ?? voter,
+      () => undefined,
+    );
+    const mayRebuild = malformed.length === 0 && identity !== undefined;
+    const sources = { disk, directory: path, identity, archive, archivedEnd };
     const report = mayRebuild ? await afterRebuild(inspected, sources) : inspected;
     const advice = report.isAlone ? onlyCopyAdvice : rejoinAdvice;
     const advised = report.findings.map((finding) => ({

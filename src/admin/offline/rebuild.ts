@@ -6,7 +6,12 @@ import type { Index, Term } from '../../base/ids.ts';
 import { type Logger, nullLogger } from '../../base/logger.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Entry, SnapshotMeta, Vote } from '../../raft/types.ts';
-import { readCluster, readFoundingFile, readIdentity } from '../../storage/directory/app-files.ts';
+import {
+  type Identity,
+  readCluster,
+  readFoundingFile,
+  readIdentity,
+} from '../../storage/directory/app-files.ts';
 import { recordLoss } from '../../storage/directory/losses.ts';
 import { loadMetadata } from '../../storage/directory/metadata.ts';
 import { finishAside, markAside, rebuiltName } from '../../storage/directory/set-aside.ts';
@@ -31,6 +36,8 @@ export interface RebuildOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly archive?: Archive | undefined;
+  /** Stands in for a missing info.yaml. */
+  readonly identity?: Identity | undefined;
   /** See `LogContext`. */
   readonly archivedEnd?: EntryName | undefined;
   /** Set if the other members are given up, so that this server is rebuilt like an only voter. */
@@ -100,7 +107,7 @@ async function withReplacement(
   use: (replacement: Replacement) => Promise<void>,
 ): Promise<Rebuilt | undefined> {
   const { archive, archivedEnd, directory, disk, isRecovery, logger = nullLogger } = options;
-  const self = await readIdentity(directory);
+  const self = options.identity ?? (await readIdentity(directory));
   const servers = await readCluster(directory);
   if (self === undefined) return undefined;
   const isAlone =
