@@ -279,8 +279,8 @@ export class SqliteConnection implements CoreConnection {
     if (compiled.pointer < 0 && this.#hasOldSchema()) compiled = this.#compile(sql, offset);
     if (compiled.pointer < 0 && this.#replacesModule(sql, offset))
       compiled = this.#compile(sql, offset);
-    if (compiled.pointer < 0 && this.#mayKeepChildRows(sql, offset))
-      compiled = withoutForeignKeys(this, () => this.#compile(sql, offset));
+    if (compiled.pointer < 0 && this.#foreignKeyMode === 'auto' && isDropTable(sql, offset))
+      compiled = this.#compileWithoutActions(sql, offset);
     const prepared =
       compiled.pointer < 0
         ? this.#prepareExtension(sql, offset)
@@ -381,17 +381,16 @@ export class SqliteConnection implements CoreConnection {
   #replacesModule(sql: Uint8Array, offset: number): boolean {
     const name = /^no such module: (.+)$/s.exec(this.core.errorMessage(this.pointer))?.[1];
     if (name === undefined) return false;
-    const isDrop = leadingTokens(sql, 2, offset).join() === 'DROP,TABLE';
-    return isDrop && this.core.placeholder.register(this.pointer, name);
+    return isDropTable(sql, offset) && this.core.placeholder.register(this.pointer, name);
   }
 
   /**
    * SQLite cannot compile a drop's actions while a child table's other parent is missing, but a
    * rebuild does not run them. If they are needed, the statement fails when it is run.
    */
-  #mayKeepChildRows(sql: Uint8Array, offset: number): boolean {
-    const isDrop = leadingTokens(sql, 2, offset).join() === 'DROP,TABLE';
-    return isDrop && this.#foreignKeyMode === 'auto' && this.holds('PRAGMA foreign_keys');
+  #compileWithoutActions(sql: Uint8Array, offset: number): CompiledText {
+    const compile = (): CompiledText => this.#compile(sql, offset);
+    return this.holds('PRAGMA foreign_keys') ? withoutForeignKeys(this, compile) : compile();
   }
 
   catchUp(): void {
@@ -596,4 +595,8 @@ export class SqliteConnection implements CoreConnection {
       DqliteError.fromSqlite(code, message, position < 0 ? undefined : position)
     );
   }
+}
+
+function isDropTable(sql: Uint8Array, offset: number): boolean {
+  return leadingTokens(sql, 2, offset).join() === 'DROP,TABLE';
 }
