@@ -21,6 +21,8 @@ import { type Config, memoryBudget } from '../settings/config.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
 import type { DataDirectory } from '../storage/directory/directory.ts';
 import { readKnownArchive, writeKnownArchive } from '../storage/directory/known-archive.ts';
+import { recordLoss } from '../storage/directory/losses.ts';
+import { NodeDisk } from '../storage/disk/node-disk.ts';
 import { ArchiveHeartbeats } from './archive-heartbeats.ts';
 import { garbageBytes } from './daemon-options.ts';
 
@@ -75,6 +77,10 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
       heartbeats.send(otherMembers(deps), encodeHeartbeat(heartbeat)),
     newestEntry: async () => (await questions.ask()).index,
     rememberArchive: (createdMs: number) => writeKnownArchive(deps.directory, location, createdMs),
+    async recordLoss(what: string): Promise<void> {
+      deps.logger.error({ what }, 'acknowledged data is lost');
+      await recordLoss(new NodeDisk(), deps.directory, what);
+    },
     otherAddresses: async () => otherMembers(deps).map(({ address }) => address),
     membersKnowFormat: () => membersKnowFormat(deps),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),

@@ -18,6 +18,7 @@ export const writerDefaults = {
   sendHeartbeat: async () => [],
   knownCreatedMs: undefined,
   async rememberArchive() {},
+  async recordLoss() {},
   verifyIntervalMs: 7 * 24 * 3_600_000,
   verifyBytesPerSecond: 4 * 1024 ** 2,
 };

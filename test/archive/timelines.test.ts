@@ -136,7 +136,11 @@ for (const [kind, kept] of Object.entries({ shorter: ['k'], longer: [...'klmnopq
     await one.archived();
 
     t.match(server.log(), /history has diverged.*new timeline|new timeline.*another history/);
-    t.match((await dqlited(['status', '--data-dir', one.directory])).out, /, timeline 2/);
+    const status = async () => (await dqlited(['status', '--data-dir', one.directory])).out;
+    t.match(await status(), /, timeline 2/);
+    t.match(await status(), /lost acknowledged data: the archive has writes.*--timeline 1/s);
+    await dqlited(['doctor', one.directory, '--accept-loss']);
+    t.notMatch(await status(), /lost acknowledged data/);
     await server.stop();
     t.equal(await one.restored(), `a,${kept},!`);
     t.equal(await one.restored(...later), `a,${kept}`);

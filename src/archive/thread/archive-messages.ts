@@ -39,6 +39,7 @@ export type MainThreadQueries = Pick<
   | 'membersKnowFormat'
   | 'digestDatabases'
   | 'rememberArchive'
+  | 'recordLoss'
   | 'sendHeartbeat'
   | 'otherAddresses'
 >;

@@ -39,6 +39,7 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     digestDatabases: () => main.call('digestDatabases'),
     sendHeartbeat: (heartbeat) => main.call('sendHeartbeat', heartbeat),
     rememberArchive: (createdMs) => main.call('rememberArchive', createdMs),
+    recordLoss: (what) => main.call('recordLoss', what),
     onTimeline: (timeline, start) =>
       main.tell('timeline', timeline, reasonFor(start), start.cause !== 'upgrade'),
     onDamage: (what) => main.tell('damage', what),

@@ -65,6 +65,27 @@ export async function canCompare(end: TimelineEnd, source: LogSource): Promise<b
 }
 
 /**
+ * Returns true if this server's log is known to lack the timeline's last transaction. Histories can
+ * also diverge in entries that hold no data.
+ */
+export async function lacksLastTransaction(
+  timeline: Timeline,
+  end: TimelineEnd,
+  source: LogSource,
+): Promise<boolean> {
+  for (let index = end.index; index > 0; ) {
+    const archived = (await timeline.runWith(index))?.entries ?? [];
+    const theirs = archived.findLast(isTransaction);
+    if (theirs !== undefined) {
+      const { entries } = await source.read(theirs.index, 0);
+      return entries !== undefined && !entries.slice(0, 1).some((own) => areEqual(own, theirs));
+    }
+    index = ((archived[0]?.index ?? 1) - 1) as Index;
+  }
+  return false;
+}
+
+/**
  * Finds the last transaction at or before `last` in this server's log, or the first entry if there
  * has never been a transaction. Returns undefined if the log does not go back that far.
  */

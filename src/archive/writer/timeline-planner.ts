@@ -11,7 +11,7 @@ import {
 import { MissingObject } from '../format/packing.ts';
 import type { Timeline, TimelineCause, TimelineEnd, TimelineStart } from '../format/timeline.ts';
 import type { Watermark } from '../lease/writer-lease.ts';
-import { canCompare, continuityOf } from './continuity.ts';
+import { canCompare, continuityOf, lacksLastTransaction } from './continuity.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 
 /** The timeline and position at which a server starts writing. */
@@ -84,6 +84,7 @@ export class TimelinePlanner {
       return { timeline, after: end, chain: outcome.chain, lastJump, start: undefined };
     }
     const cause = causeOf(outcome, damage);
+    if (cause === 'diverged') await this.#reportLoss(timeline, end);
     const isFirst = cause === 'first' && begun === undefined;
     const number = isFirst ? 1 : numberOf(isOvertaken ? begun : timeline.name) + 1;
     const beganMs = wallClockMs();
@@ -124,6 +125,20 @@ export class TimelinePlanner {
     const { archive, source } = this.#deps;
     const timeline = await archive.newestTimeline();
     return !(await canCompare(await timeline.end(), source));
+  }
+
+  /** The archive holds only committed entries, so any that the cluster lacks have been lost. */
+  async #reportLoss(timeline: Timeline, end: TimelineEnd): Promise<void> {
+    const { recordLoss, source } = this.#deps;
+    const isLost = await lacksLastTransaction(timeline, end, source).catch(async (error) => {
+      if (!(await timeline.isDamage(error))) throw error;
+      return false;
+    });
+    if (!isLost) return;
+    const until = new Date(end.timeMs).toISOString();
+    await recordLoss(
+      `the archive has writes until ${until} that the cluster lacks (\`dqlited restore --timeline ${numberOf(timeline.name)}\` recovers them)`,
+    );
   }
 
   /**

@@ -19,6 +19,8 @@ export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUplo
   readonly membersKnowFormat: () => Promise<boolean>;
   /** Called when this server starts a timeline other than the first. */
   readonly onTimeline: (number: number, start: TimelineStart) => void;
+  /** Raises the condition that acknowledged data is lost. */
+  readonly recordLoss: (what: string) => Promise<void>;
   /** Called when an object turns out to be missing or corrupt. */
   readonly onDamage: (what: string) => void;
   /**
