@@ -187,6 +187,17 @@ t.test('a script may use names that another connection has just given up', async
   t.strictSame(await other.query('SELECT count(name) FROM old'), [[0n]]);
 });
 
+t.test('a pragma is not remembered if a failing statement has followed it', async (t) => {
+  await plain('failed', blog());
+  await plain('failed', 'PRAGMA foreign_keys=OFF; INSERT INTO missing VALUES (1)');
+  await plain(
+    'failed',
+    'PRAGMA foreign_keys=OFF; BEGIN; PRAGMA foreign_keys=OFF; DELETE FROM x; COMMIT',
+  );
+  await plain('failed', 'DROP TABLE users');
+  t.equal(await count('failed', 'posts'), 0);
+});
+
 t.test('`off` applies to new connections and to the next HTTP request', async (t) => {
   await plain('off', blog());
   const enforces = async (connection) => (await connection.query('PRAGMA foreign_keys'))[0][0];

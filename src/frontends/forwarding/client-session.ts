@@ -202,6 +202,9 @@ export class ClientSession {
       const ran = session.run(hints + sql, parameters, reader);
       return hints === '' ? ran : ran.catch((error) => rethrowWithout(hints, error));
     };
+    // A statement uses the connection's settings even if it fails.
+    if (this.#unusedForeignKeys !== undefined && !pragmaOf(sql))
+      this.#unusedForeignKeys = undefined;
     try {
       const ran = await this.#ask(sql, { ask, reader, commits });
       this.#trackForeignKeys(sql);
@@ -260,8 +263,7 @@ export class ClientSession {
   #trackForeignKeys(sql: string): void {
     if (this.#state.settings.length === 0) return;
     const pragma = pragmaOf(sql);
-    if (pragma === undefined) this.#unusedForeignKeys = undefined;
-    else if (pragma.name === 'foreign_keys' && pragma.argument !== undefined)
+    if (pragma?.name === 'foreign_keys' && pragma.argument !== undefined)
       this.#unusedForeignKeys = isOn(pragma.argument);
   }
 
