@@ -55,7 +55,7 @@ export function inspectDataDirectory(
       (own) => own ?? voter,
       () => undefined,
     );
-    const mayRebuild = malformed.length === 0 && identity !== undefined;
+    const mayRebuild = malformed.length === 0 && identity !== undefined && !inspected.hasWrongId;
     const sources = { disk, directory: path, identity, archive, archivedEnd };
     const report = mayRebuild ? await afterRebuild(inspected, sources) : inspected;
     const advice = report.isAlone ? onlyCopyAdvice : rejoinAdvice;

@@ -167,11 +167,11 @@ function contradictionOf(
 /** @throws StartFailure if the other files prove that the ID in info.yaml is damaged */
 async function checkOwnId(directory: DataDirectory, disk: Disk, self: Identity): Promise<void> {
   const { path } = directory;
-  if ((await directory.cluster())?.some(({ id }) => id === self.id)) return;
+  const members = (await directory.cluster()) ?? [];
+  if (members.some(({ id }) => id === self.id)) return;
   const { configuration, votedFor } = await inspectDirectory(disk, path);
-  const [found] = identityFindings(path, self, configuration?.value ?? { servers: [] }, {
-    votedFor,
-  });
+  const inLog = configuration?.value ?? { servers: members };
+  const [found] = identityFindings(path, self, inLog, { members, votedFor });
   if (found?.severity !== 'error') return;
   throw new StartFailure(`${found.what}. ${found.nextStep}. ${salvageAdvice(path)}`);
 }

@@ -1,6 +1,6 @@
 import { UsageError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
-import type { Configuration, EntryName } from '../../protocol/log.ts';
+import type { Configuration, EntryName, Server } from '../../protocol/log.ts';
 import type { Vote } from '../../raft/types.ts';
 import { checkCheckpoint } from '../checkpoint/check-checkpoint.ts';
 import { type Identity, readCluster, readIdentity } from '../directory/app-files.ts';
@@ -49,6 +49,8 @@ export interface DirectoryReport {
   readonly losses: readonly string[];
   /** Whether this server is the only voter. */
   readonly isAlone: boolean;
+  /** Whether the other files prove that the ID in info.yaml is damaged. */
+  readonly hasWrongId: boolean;
   /** Describes the entries that the log once had at its end. */
   readonly missingEnd: string | undefined;
 }
@@ -101,9 +103,11 @@ export async function inspectDirectory(
     findings.push({ severity: 'warning', path, offset, what, nextStep: unneeded });
   }
   const configuration = newestConfiguration(found);
-  if (identity && configuration) {
-    findings.push(...identityFindings(directory, identity, configuration.value, metadata?.vote));
-  }
+  // Damage to a snapshot can hide the log's configuration until a rebuild restores it.
+  const listed = configuration?.value ?? { servers: members };
+  const evidence = { votedFor: metadata?.vote.votedFor, members };
+  const ofIdentity = identity ? identityFindings(directory, identity, listed, evidence) : [];
+  findings.push(...ofIdentity);
   return {
     directory,
     inUseBy: await directoryUser(directory),
@@ -121,6 +125,7 @@ export async function inspectDirectory(
     startable: errorIn({ findings }) === undefined,
     losses: [missingEnd, lostPages].flatMap((what) => (isAlone && what ? [what] : [])),
     isAlone,
+    hasWrongId: errorIn({ findings: ofIdentity }) !== undefined,
     missingEnd,
   };
 }
@@ -162,7 +167,7 @@ export function identityFindings(
   directory: string,
   { address, id }: Identity,
   { servers }: Configuration,
-  vote: Pick<Vote, 'votedFor'> | undefined,
+  { members, votedFor }: Pick<Vote, 'votedFor'> & { readonly members: readonly Server[] },
 ): Finding[] {
   const warning = { severity: 'warning', path: directory, offset: undefined } as const;
   const own = servers.find((server) => server.id === id);
@@ -175,8 +180,9 @@ export function identityFindings(
   const listed = servers.find((server) => server.address === address);
   if (listed === undefined || own !== undefined) return [];
   const what = `this server has id ${id}, but its log lists server ${listed.id} at ${address}`;
-  // A replacement receives its predecessor's log, but cannot have voted for its predecessor.
-  if (vote?.votedFor === listed.id) {
+  // A replacement receives its predecessor's log, but cannot have voted for its predecessor, nor
+  // have joined a cluster that had no other member.
+  if (votedFor === listed.id || (members.length === 1 && members[0]?.id === listed.id)) {
     const nextStep = `info.yaml is damaged: correct its ID to ${listed.id}`;
     return [{ ...warning, severity: 'error', what, nextStep }];
   }

@@ -114,10 +114,13 @@ async function gatherEvidence(
   if (checkpoint === undefined) await begun;
   const data = onSnapshot && checkpoint && damagedPages.length === 0 && keeper.read(checkpoint);
   if (checkpoint && data) onSnapshot?.({ meta: checkpoint, data });
-  function scanFrom(from: SnapshotMeta | undefined): Promise<Scan> {
-    const scanned = (from && begun) ?? scanFor(store, from, verifiesAll);
+  async function scanFrom(from: SnapshotMeta | undefined): Promise<Scan> {
+    const scanning = (from && begun) ?? scanFor(store, from, verifiesAll);
     begun = undefined;
-    return scanned;
+    const scanned = await scanning;
+    if (from === undefined || !errorIn(scanned)) return scanned;
+    // The entries before the checkpoint only serve lagging followers, so do without them.
+    return scanFor({ ...store, trailingBytes: 0 }, from, verifiesAll);
   }
   return { directory, names, notes, hasOtherVoters, checkpoint, damagedPages, scanFrom };
 }

@@ -190,7 +190,8 @@ async function startAndJudge(
   const doctor = asksDoctor ? await inspectDataDirectory(directory, disk, archive) : undefined;
   let server = await LocalServer.start(place, verifiesAll);
   let files = server instanceof LocalServer ? server.read() : undefined;
-  if (server instanceof LocalServer && server.damage) {
+  const hasLostPage = server instanceof LocalServer && server.damage !== undefined;
+  if (hasLostPage) {
     await server.save();
     await server.stop();
     server = await LocalServer.start(place, true);
@@ -200,7 +201,9 @@ async function startAndJudge(
   const isFetching = server instanceof LocalServer && isAside && server.meta === undefined;
   // The doctor does not ask the other members.
   const isStartable = server instanceof LocalServer && !isFetching;
-  if (doctor) assert.equal(doctor.startable, isStartable, `the doctor disagrees: ${server}`);
+  if (doctor && hasLostPage && isFetching)
+    assert.match(JSON.stringify(doctor.findings.map(({ what }) => what)), /page/);
+  else if (doctor) assert.equal(doctor.startable, isStartable, `the doctor disagrees: ${server}`);
   if (server instanceof Error) {
     await checkSalvage(place, join(root, 'salvaged'));
     return 'refused';
