@@ -8,7 +8,7 @@ import { buildAmazon } from '../../scripts/amazon.mjs';
 t.test('checkouts that share node_modules each get paths that they can resolve', async (t) => {
   const checkout = (modules) => ({
     'package-lock.json': '{}',
-    src: { archive: { 'amazon.ts': "export * from 'sdk';" } },
+    src: { archive: { store: { 'amazon.ts': "export * from 'sdk';" } } },
     node_modules: modules,
   });
   const base = t.testdir({
