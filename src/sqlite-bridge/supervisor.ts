@@ -71,6 +71,7 @@ export class Supervisor {
   #wasKilled = false;
   #hasDied = false;
   #isGone = false;
+  #stopTimer: NodeJS.Timeout | undefined;
   #signal: number | undefined;
   #detachedCode: number | undefined;
 
@@ -150,7 +151,9 @@ export class Supervisor {
 
   /** A shell waits for this process, and must see that its job has stopped. */
   #stopToo(signal: number): void {
-    setTimeout(() => {
+    // The program may have been continued since an earlier report, whose signal is then out of date.
+    clearTimeout(this.#stopTimer);
+    this.#stopTimer = setTimeout(() => {
       if (isStopped(this.processId)) loadLauncherAddon().takeDefaultAction(signal);
     }, settleMs);
   }
