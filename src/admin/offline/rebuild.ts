@@ -2,6 +2,7 @@ import { mkdir, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Archive } from '../../archive/format/archive.ts';
+import { WireError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { type Logger, nullLogger } from '../../base/logger.ts';
 import type { EntryName } from '../../protocol/log.ts';
@@ -118,7 +119,13 @@ async function withReplacement(
     plan &&
     Assembly.within(prefix, async (assembly) => {
       const { bases, index, log, loss, usesArchive = false } = plan;
-      await assembly.run(bases, { read: log.read, after: (at) => remains.log.after(at) }, index);
+      try {
+        await assembly.run(bases, { read: log.read, after: (at) => remains.log.after(at) }, index);
+      } catch (error) {
+        // Contents that cannot be decoded are no source for a rebuild.
+        if (error instanceof WireError) return undefined;
+        throw error;
+      }
       const membership =
         assembly.membership ??
         (isAlone && servers
