@@ -31,7 +31,9 @@ async function writeScattered(path: string): Promise<readonly Table[]> {
       number: ((i * 37 + round) % tableCount) * tablePages + round,
       content: Buffer.alloc(checkpointBlockBytes, round),
     }));
-    await file.write(metaAt(round, 1), [{ name: 'a', pageCount, isNew: round === 1, changed }]);
+    await file.write(metaAt(round, 1), [
+      { name: 'a', pageCount, isNew: round === 1, changed: [changed] },
+    ]);
   }
   await file.close();
   return file.generation.databases.get('a')?.tables ?? [];

@@ -58,7 +58,7 @@ class Changes {
       }
       after.set(name, pages);
       const list = [...changed].map(([at, mark]) => ({ number: at + 1, content: contentOf(mark) }));
-      changes.push({ name, isNew, pageCount: length, changed: list });
+      changes.push({ name, isNew, pageCount: length, changed: [list] });
     }
     return { after, changes };
   }
@@ -349,7 +349,7 @@ t.test(
     const file = await CheckpointFile.open(disk, path);
     const write = (index: number, pageCount: number): Promise<void> => {
       const page = (_: unknown, at: number) => ({ number: at + 1, content: contentOf(index) });
-      const changed = Array.from({ length: pageCount }, page);
+      const changed = [Array.from({ length: pageCount }, page)];
       return file.write(metaAt(index, 1), [{ name: 'a', isNew: true, pageCount, changed }]);
     };
     await write(1, 400);

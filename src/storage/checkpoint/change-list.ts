@@ -11,14 +11,15 @@ export async function* databasesIn(
 ): AsyncGenerator<DatabaseChange> {
   const list = slices[Symbol.asyncIterator]();
   let next = await list.next();
-  async function* pagesOf(name: string): AsyncGenerator<ChangedPage> {
+  async function* pagesOf(name: string): AsyncGenerator<ChangedPage[]> {
     for (; next.done !== true && next.value.name === name; next = await list.next()) {
       const bytes = bytesOfSlice(next.value);
-      for (const [at, number] of next.value.numbers.entries()) {
+      const { checksums, numbers } = next.value;
+      yield numbers.map((number, at) => {
         const from = at * checkpointBlockBytes;
         const content = bytes.subarray(from, from + checkpointBlockBytes);
-        yield { number, content, checksum: next.value.checksums?.[at] };
-      }
+        return { number, content, checksum: checksums?.[at] };
+      });
     }
   }
   try {

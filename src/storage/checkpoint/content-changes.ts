@@ -26,8 +26,8 @@ export async function* databasesInContent(
   }
 }
 
-async function* pagesIn(stream: ByteStream, pageCount: number): AsyncGenerator<ChangedPage> {
+async function* pagesIn(stream: ByteStream, pageCount: number): AsyncGenerator<ChangedPage[]> {
   for (let number = 1; number <= pageCount; number++) {
-    yield { number, content: await stream.take(checkpointBlockBytes) };
+    yield [{ number, content: await stream.take(checkpointBlockBytes) }];
   }
 }

@@ -28,10 +28,10 @@ export interface DatabaseChange {
    */
   readonly isNew: boolean;
   /**
-   * The changed pages, each listed once. The content is undefined for a page that was never
-   * written.
+   * The changed pages, each listed once. They come in batches, because awaiting a page costs more
+   * than copying it. The content is undefined for a page that was never written.
    */
-  readonly changed: AsyncIterable<ChangedPage> | Iterable<ChangedPage>;
+  readonly changed: AsyncIterable<readonly ChangedPage[]> | Iterable<readonly ChangedPage[]>;
 }
 
 export interface ChangedPage {
@@ -41,14 +41,9 @@ export interface ChangedPage {
   readonly checksum?: number | undefined;
 }
 
-/** Contiguous blocks are coalesced into writes of up to this size. */
-const maxRunBytes = 1024 * 1024;
-
-/** Writes up to this size are issued without waiting for them to complete. */
-const shortRunBytes = 64 * 1024;
-
-/** The maximum number of small writes in flight. */
-const shortRunsAtOnce = 32;
+/** The limits on the writes in flight. Contiguous blocks are coalesced into one write. */
+const maxBytesInFlight = 1024 * 1024;
+const maxWritesInFlight = 32;
 
 /**
  * Writes one new checkpoint (a generation) into a checkpoint file. It only writes to free blocks,
@@ -64,8 +59,8 @@ export class GenerationWriter {
   readonly #file: WritableFile;
   readonly #blocks: Blocks;
   readonly #checksum: (bytes: Uint8Array) => number;
-  /** Holds the small writes in flight, followed by the current run at `#runStart`. */
-  readonly #buffer = Buffer.allocUnsafeSlow(shortRunsAtOnce * shortRunBytes + maxRunBytes);
+  /** Holds the writes in flight, followed by the current run at `#runStart`. */
+  readonly #buffer = Buffer.allocUnsafeSlow(maxBytesInFlight);
   #runStart = 0;
   #runBlock = 0;
   #runBytes = 0;
@@ -134,13 +129,16 @@ export class GenerationWriter {
       drafts.set(table, entries);
       return entries;
     };
-    for await (const { number, content, checksum } of this.#watched(changed)) {
-      assert(number >= 1 && number <= pageCount, 'a changed page lies within its database');
-      const entries = draft(Math.floor((number - 1) / tablePages));
-      const at = 2 * ((number - 1) % tablePages);
-      this.#replace(entries[at]);
-      entries[at] = content === undefined ? 0 : await this.#put(content);
-      entries[at + 1] = content === undefined ? 0 : checksum || this.#checksum(content);
+    for await (const pages of this.#watched(changed)) {
+      for (const { number, content, checksum } of pages) {
+        assert(number >= 1 && number <= pageCount, 'a changed page lies within its database');
+        const entries = draft(Math.floor((number - 1) / tablePages));
+        const at = 2 * ((number - 1) % tablePages);
+        this.#replace(entries[at]);
+        entries[at] = content === undefined ? 0 : this.#put(content);
+        entries[at + 1] = content === undefined ? 0 : checksum || this.#checksum(content);
+        if (this.#isBufferFull()) await this.#settled();
+      }
     }
     const count = tablesFor(pageCount);
     if (pageCount < (before?.pageCount ?? 0)) this.#shorten(pageCount, old, draft);
@@ -150,7 +148,8 @@ export class GenerationWriter {
       if (kept !== undefined && !drafts.has(table)) tables.push(kept);
       else {
         this.#replace(kept?.block);
-        tables.push(await this.#table(draft(table)));
+        tables.push(this.#table(draft(table)));
+        if (this.#isBufferFull()) await this.#settled();
       }
     }
     return { name, pageCount, tables };
@@ -180,11 +179,11 @@ export class GenerationWriter {
     last.fill(0, 2 * within);
   }
 
-  async #table(entries: TableEntries): Promise<Table> {
+  #table(entries: TableEntries): Table {
     // The entries are written in native byte order. That assumes a little-endian machine, as
     // running SQLite in WebAssembly already does.
     const bytes = new Uint8Array(entries.buffer, entries.byteOffset, entries.byteLength);
-    return { entries, checksum: this.#checksum(bytes), block: await this.#put(bytes) };
+    return { entries, checksum: this.#checksum(bytes), block: this.#put(bytes) };
   }
 
   #replaceAll(database: StoredDatabase): void {
@@ -196,10 +195,10 @@ export class GenerationWriter {
   }
 
   /** Allocates a free block, writes `content` to it, and returns its number. */
-  async #put(content: Uint8Array): Promise<number> {
+  #put(content: Uint8Array): number {
     const block = this.#blocks.take(this.replaced.length);
     this.taken.push(block);
-    await this.#append(block, content);
+    this.#append(block, content);
     return block;
   }
 
@@ -211,45 +210,44 @@ export class GenerationWriter {
     for (const [i, block] of row.entries()) {
       const content = Buffer.alloc(checkpointBlockBytes);
       bytes.copy(content, 0, i * checkpointBlockBytes);
-      await this.#append(block, content);
+      this.#append(block, content);
+      if (this.#isBufferFull()) await this.#settled();
     }
-    await this.#flush();
     return row;
   }
 
+  /** Returns whether `#settled` must be awaited before the next block is appended. */
+  #isBufferFull(): boolean {
+    const usedBytes = this.#runStart + this.#runBytes;
+    return usedBytes === maxBytesInFlight || this.#inFlight.length >= maxWritesInFlight;
+  }
+
   /** Buffers a block, so that contiguous blocks are written together. */
-  async #append(block: number, content: Uint8Array): Promise<void> {
-    const follows = this.#runBlock + this.#runBytes / checkpointBlockBytes === block;
-    if (!follows || this.#runBytes === maxRunBytes) {
-      await this.#flush();
-      this.#runBlock = block;
-    }
+  #append(block: number, content: Uint8Array): void {
+    if (this.#runBlock + this.#runBytes / checkpointBlockBytes !== block) this.#flush();
+    if (this.#runBytes === 0) this.#runBlock = block;
     this.#buffer.set(content, this.#runStart + this.#runBytes);
     this.#runBytes += checkpointBlockBytes;
   }
 
-  async #flush(): Promise<void> {
+  /** Starts writing the current run. */
+  #flush(): void {
     if (this.#runBytes === 0) return;
     const run = this.#buffer.subarray(this.#runStart, this.#runStart + this.#runBytes);
-    const offset = this.#runBlock * checkpointBlockBytes;
-    this.#runBytes = 0;
-    if (run.length > shortRunBytes) {
-      await this.#file.write(run, offset);
-      return;
-    }
     this.#runStart += run.length;
-    const written = this.#file.write(run, offset).catch((error) => {
+    this.#runBytes = 0;
+    const written = this.#file.write(run, this.#runBlock * checkpointBlockBytes).catch((error) => {
       this.#failure ??= { error };
     });
     this.#inFlight.push(written);
-    if (this.#inFlight.length >= shortRunsAtOnce) await this.#settled();
   }
 
   /**
-   * Waits for the small writes in flight.
-   * @throws the first error from any of them
+   * Writes everything that is buffered, and waits for it.
+   * @throws the first error from any write
    */
   async #settled(): Promise<void> {
+    this.#flush();
     await Promise.all(this.#inFlight.splice(0));
     this.#runStart = 0;
     if (this.#failure === undefined) return;

@@ -25,7 +25,7 @@ async function* pagesFrom(
   reader: GenerationReader,
   database: StoredDatabase,
   end: number,
-): AsyncGenerator<ChangedPage> {
+): AsyncGenerator<ChangedPage[]> {
   const buffer = Buffer.alloc(maxRun * checkpointBlockBytes);
   for (const [at, table] of database.tables.entries()) {
     const moving = indexesFrom(table, end);
@@ -36,10 +36,10 @@ async function* pagesFrom(
       const run = buffer.subarray(0, count * checkpointBlockBytes);
       const number = at * tablePages + first + 1;
       await reader.readPages(database, number, run);
-      for (let page = 0; page < count; page++) {
+      yield Array.from({ length: count }, (_, page) => {
         const from = page * checkpointBlockBytes;
-        yield { number: number + page, content: run.subarray(from, from + checkpointBlockBytes) };
-      }
+        return { number: number + page, content: run.subarray(from, from + checkpointBlockBytes) };
+      });
       i += count;
     }
   }
