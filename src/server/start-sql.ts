@@ -107,17 +107,20 @@ const maxWaitingProcessors = 4;
 
 /** The event loop utilization below which the main thread is considered to have no requests. */
 const idleShare = 0.03;
+/** About the time that the main thread needs to start or finish a statement on an SQL thread. */
+const handoverMs = 1;
 
 /**
- * Returns a function that reports whether the main thread has been busy since the previous call.
+ * Returns a function that reports whether the main thread has been busy since the previous call,
+ * apart from its work for the long statements themselves.
  */
-function busySinceLastCall(): () => boolean {
+function busySinceLastCall(): (handovers: number) => boolean {
   let seen = performance.eventLoopUtilization();
-  return () => {
+  return (handovers) => {
     const present = performance.eventLoopUtilization();
-    const { utilization } = performance.eventLoopUtilization(present, seen);
+    const { active, idle } = performance.eventLoopUtilization(present, seen);
     seen = present;
-    return utilization > idleShare;
+    return active - handovers * handoverMs > idleShare * (active + idle);
   };
 }
 

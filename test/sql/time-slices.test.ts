@@ -74,6 +74,18 @@ t.test('where a processor is free, a statement never waits', (t) => {
   t.end();
 });
 
+t.test('the work of beginning and ending statements is reported once', (t) => {
+  const handovers: number[] = [];
+  const clock = new VirtualClock();
+  const slices = new TimeSlices(clock, 1, (count) => handovers.push(count) < 0);
+  const taker = new SlicedThread();
+  slices.begin(taker, { client: 'client', locks: false, wasShort: false });
+  clock.runNext(clock.now() + 100);
+  slices.end(taker);
+  t.same(handovers, [1, 0, 1]);
+  t.end();
+});
+
 t.test('of many new statements each runs its first time without a break', (t) => {
   const bench = new Bench(1);
   const statements = Array.from({ length: 5 }, () => bench.begin());

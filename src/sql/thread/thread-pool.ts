@@ -41,8 +41,8 @@ export interface ThreadPoolDependencies {
   readonly maxThreads: number;
   /** The number of statements that may run at once (see `TimeSlices`). Unlimited by default. */
   readonly processors?: number;
-  /** Returns whether the main thread has received requests since the last call. */
-  readonly hasRequests?: () => boolean;
+  /** See `TimeSlices`. */
+  readonly hasRequests?: (handovers: number) => boolean;
   /**
    * How many idle threads get the longer idle timeout of one minute before they exit. Defaults to
    * one.

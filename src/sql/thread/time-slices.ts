@@ -91,14 +91,18 @@ export class SlicedThread {
 export class TimeSlices {
   readonly #clock: Clock;
   readonly #processors: number;
-  readonly #hasRequests: () => boolean;
+  readonly #hasRequests: (handovers: number) => boolean;
   /** The threads with an unfinished statement. */
   readonly #running = new Set<SlicedThread>();
   #countedAt = 0 as Instant;
   #timer: Timer | undefined;
+  #handovers = 0;
 
-  /** @param hasRequests returns whether other requests have arrived since the last call */
-  constructor(clock: Clock, processors: number, hasRequests: () => boolean) {
+  /**
+   * @param hasRequests returns whether other requests have arrived since the last call. It is told
+   * how many statements have begun or ended here in that time
+   */
+  constructor(clock: Clock, processors: number, hasRequests: (handovers: number) => boolean) {
     this.#clock = clock;
     this.#processors = processors;
     this.#hasRequests = hasRequests;
@@ -112,6 +116,7 @@ export class TimeSlices {
     Atomics.store(taker.words, sliceWord.blocked, 0);
     this.#count();
     this.#running.add(taker);
+    this.#handovers++;
     this.#choose();
   }
 
@@ -119,6 +124,7 @@ export class TimeSlices {
   end(taker: SlicedThread): void {
     if (!this.#running.delete(taker)) return;
     taker.state = sliceState.run;
+    this.#handovers++;
     this.#count();
     this.#choose();
   }
@@ -164,7 +170,9 @@ export class TimeSlices {
     // Make statements yield unless at least two CPUs remain free. Small requests need one for the
     // main thread, and one for their client or the Raft thread.
     const isFull = waiting.size + 1 >= this.#processors;
-    const next = isFull && this.#hasRequests() ? sliceState.runAndYield : sliceState.run;
+    const hasRequests = this.#hasRequests(this.#handovers);
+    this.#handovers = 0;
+    const next = isFull && hasRequests ? sliceState.runAndYield : sliceState.run;
     for (let free = this.#processors; free > 0 && waiting.size > 0; free--) {
       const first = firstOf(waiting, clients);
       waiting.delete(first);
