@@ -1,8 +1,8 @@
-import { openAsBlob, readFileSync } from 'node:fs';
+import { openAsBlob, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ServerCommand } from '../test/support/server-process.ts';
+import { type ServerCommand, startServer } from '../test/support/server-process.ts';
 import { until } from '../test/support/until.ts';
-import { type Contestant, type Member, startTogether } from './contestant.ts';
+import { type Contestant, type Member, type RunningCluster, startTogether } from './contestant.ts';
 import { buildGo } from './load.ts';
 
 const modfileFlag = '-modfile=rqlite.mod';
@@ -22,20 +22,41 @@ export function rqlite(): Contestant {
     name: `rqlite ${/rqlite\/v8 v(\S+)/.exec(modules)?.[1]}`,
     load,
     start: (surroundings) => startTogether(surroundings, commandOf, load),
-    async importFile(cluster, file) {
-      // A new cluster has a leader before it accepts requests.
-      await until(
-        async () => (await fetch(`http://${await cluster.leader()}/readyz`)).ok,
-        () => 'rqlite is ready',
-      );
-      const response = await fetch(`http://${await cluster.leader()}/db/load`, {
-        method: 'POST',
-        headers: { 'Content-Type': 'application/octet-stream' },
-        body: await openAsBlob(file),
-      });
-      if (!response.ok) throw new Error(`rqlite does not take the file: ${await response.text()}`);
-    },
+    importFile: boot,
   };
+}
+
+/**
+ * Loads a file into a new cluster. rqlite's way to load a large one requires a single server, so
+ * the followers leave and then join again.
+ */
+async function boot(cluster: RunningCluster, file: string): Promise<void> {
+  const { addresses, commands, servers } = cluster;
+  const leader = await cluster.leader();
+  const ask = async (path: string, request: RequestInit): Promise<void> => {
+    const response = await fetch(`http://${leader}${path}`, request);
+    if (!response.ok) throw new Error(`rqlite rejects ${path}: ${await response.text()}`);
+  };
+  await untilResponse(leader, '/readyz', 'leader ok');
+  const followers = [...commands.entries()].filter(([at]) => addresses[at] !== leader);
+  for (const [at, { args }] of followers) {
+    await ask('/remove', { method: 'DELETE', body: JSON.stringify({ id: String(at + 1) }) });
+    await servers[at]?.kill();
+    rmSync(args.at(-1) as string, { recursive: true });
+  }
+  await ask('/boot', { method: 'POST', body: await openAsBlob(file) });
+  for (const [at, command] of followers) servers[at] = await startServer(command);
+  const firstTable = `/db/query?level=none&q=${encodeURIComponent('SELECT name FROM sqlite_schema')}`;
+  for (const address of addresses) await untilResponse(address, firstTable, '"values"');
+}
+
+/** Waits until a server's response contains `text`. */
+function untilResponse(address: string, path: string, text: string): Promise<void> {
+  const hasText = async (): Promise<boolean> => {
+    const response = await fetch(`http://${address}${path}`).catch(() => undefined);
+    return response?.ok === true && (await response.text()).includes(text);
+  };
+  return until(hasText, () => `rqlite at ${address} answers ${path}`, 2);
 }
 
 function commandOf(member: Member, all: readonly Member[]): ServerCommand {
