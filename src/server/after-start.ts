@@ -1,19 +1,19 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 
-/** How long to wait for a leader before running the warm-up steps anyway. */
+/** How long to wait for a leader before running the steps anyway. */
 const leaderlessMs = 5000;
 /**
  * Clients connect as soon as there is a leader. This delay lets their first requests run before the
- * warm-up steps.
+ * steps.
  */
 const firstRequestsMs = 300;
 
-/** A warm-up step that speeds up later requests. */
+/** A step that speeds up later requests. */
 export type AfterStart = () => Promise<void> | void;
 
 /**
- * Runs the warm-up `steps` in order, once the cluster has a leader after this server's startup.
+ * Runs `steps` in order, once the cluster has a leader after this server's startup.
  * Running them earlier would compete with the election for CPU time.
  */
 export async function afterStart(

@@ -28,7 +28,6 @@ import { guardMemory } from './guard-memory.ts';
 import { PageDeltas } from './page-deltas.ts';
 import { repairFiles, withSalvageAdvice } from './repair-files.ts';
 import { createReplication, type Replication, stopReplication } from './replication.ts';
-import { warmUpRequests } from './request-warm-up.ts';
 import { closePorts, openResources, type Resources } from './resources.ts';
 import { ServerOperations } from './server-operations.ts';
 import { startArchive } from './start-archive.ts';
@@ -304,22 +303,19 @@ export class Daemon {
     });
   }
 
-  /** Runs the warm-up steps that speed up later requests. */
+  /** Runs the steps that speed up later requests. */
   async #prepareForRequests(): Promise<void> {
-    const { config, isEmbedded, logger } = this.#deps;
+    const { config, isEmbedded } = this.#deps;
     const { raftState, raft } = this.#replication;
     const loadHttp = () => this.#frontEnds.loadHttp();
-    // Skip the warm-up for an embedded server, whose CPUs belong to the application or its tests,
-    // and for a witness, which serves no requests and must save memory.
+    // Leave V8 alone in an embedded server, whose process belongs to the application, and in a
+    // witness, which serves no requests and must save memory.
     const steps: AfterStart[] =
       isEmbedded === true || config.witness
         ? [loadHttp]
         : [
             () => raft.keepCompiledCode(),
-            keepCompiledCode,
-            () => warmUpRequests(this.#sql.engine, logger),
             loadHttp,
-            // Save the code cache again, now that it includes the HTTP server.
             keepCompiledCode,
             () => setHeapOptions(memoryBudget(config)?.hasSmallHeaps),
           ];
