@@ -1,5 +1,4 @@
 import type { Clock, Timer } from '../base/clock.ts';
-import type { Instant } from '../base/ids.ts';
 import type { Ticket } from '../raft/events.ts';
 import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { Outgoing } from './outgoing.ts';
@@ -49,13 +48,6 @@ const maxBatchesInFlight = 2;
 const manyStatements = 8;
 
 /**
- * The maximum time for which a batch accumulates entries while another batch is in flight. Waiting
- * pays off because larger batches are cheaper. The batch is sent earlier if an event loop turn adds
- * no new entry.
- */
-const gatherMs = 1;
-
-/**
  * A commit may be delayed briefly so that later transactions can be batched with it. If that delay
  * blocks another session, it is switched off for this many transactions. A session that reads
  * inside its transaction has to wait for earlier commits, so the delay only slows it down, and it
@@ -71,11 +63,7 @@ const transactionsWithoutDelay = 200;
 export class GroupCommit {
   readonly #deps: GroupCommitDependencies;
   #batch: NextEntry[] = [];
-  /**
-   * The number of transactions, or parts of large transactions, that are ready to be sent.
-   * Transactions held back by the commit delay are not counted.
-   */
-  #due = 0;
+  #isDue = false;
   /**
    * The commit delay timer. While it runs, the newest transactions are held back so that they can
    * be batched with those of the sessions queued on the write lock.
@@ -83,23 +71,14 @@ export class GroupCommit {
   #delay: Timer | undefined;
   /** The number of upcoming transactions that skip the commit delay. */
   #withoutDelay = 0;
-  /**
-   * Set while a batch is being held back to collect more entries. `since` is when that began. `due`
-   * is the number of entries that were ready in the previous event loop turn, which shows whether
-   * more are still arriving.
-   */
-  #gathering: { readonly since: Instant; due: number } | undefined;
+  /** Whether the batch will be sent at the end of this event loop turn. */
+  #isScheduled = false;
   /**
    * The batches in flight, oldest first. `last` is the ticket of the batch's last proposal.
    * `statements` is the total number of statements that this server had run when the batch was
    * sent.
    */
   #inFlight: { readonly last: Ticket; readonly statements: number }[] = [];
-  /**
-   * True if the last batch held a single transaction and no other batch was in flight. There is
-   * then probably only one writer, so the next transaction is sent immediately.
-   */
-  #wasAlone = false;
   #transactions = 0;
 
   constructor(deps: GroupCommitDependencies) {
@@ -116,7 +95,7 @@ export class GroupCommit {
    * out with the next batch.
    */
   get isDue(): boolean {
-    return this.#due > 0;
+    return this.#isDue;
   }
 
   /** Adds a small transaction. */
@@ -140,25 +119,23 @@ export class GroupCommit {
   }
 
   /**
-   * Sends the pending entries as a batch, unless too many batches are already in flight. The send
-   * may be deferred by a few event loop turns to collect more entries.
+   * Sends the pending entries as a batch, unless too many batches are already in flight. The batch
+   * leaves at the end of this event loop turn, so that requests that arrived together share it.
    */
   sendIfAllowed(): void {
-    if (this.#due === 0 || this.#gathering !== undefined || !this.#mayLeave()) return;
-    const isAlone = this.#wasAlone && this.#inFlight.length === 0;
-    if (isAlone || this.#deps.batches() === undefined) {
+    if (this.#isScheduled || !this.#mayLeave()) return;
+    if (this.#deps.batches() === undefined) {
       this.sendNow();
       return;
     }
-    this.#gathering = { since: this.#deps.clock.now(), due: this.#due };
-    this.#deps.clock.nextTurn(this.#gatherOn);
+    this.#isScheduled = true;
+    this.#deps.clock.nextTurn(this.#endTurn);
   }
 
   /** Sends all entries unconditionally. */
   sendNow(): void {
     const batch = this.#batch;
     if (batch.length === 0) return;
-    this.#wasAlone = this.#due === 1 && this.#inFlight.length === 0;
     this.#beginBatch();
     let last: Ticket = 0;
     for (const entry of batch) last = this.#deps.propose(entry);
@@ -176,7 +153,7 @@ export class GroupCommit {
 
   #beginBatch(): void {
     this.#batch = [];
-    this.#due = 0;
+    this.#isDue = false;
     this.#endDelay();
   }
 
@@ -210,7 +187,7 @@ export class GroupCommit {
   /** Marks all entries so far as ready for the next batch. */
   #release(): void {
     this.#endDelay();
-    this.#due++;
+    this.#isDue = true;
     this.sendIfAllowed();
   }
 
@@ -220,6 +197,7 @@ export class GroupCommit {
   }
 
   #mayLeave(): boolean {
+    if (!this.#isDue) return false;
     const [oldest] = this.#inFlight;
     if (oldest === undefined) return true;
     const isBusy = this.#statements() - oldest.statements >= manyStatements;
@@ -230,15 +208,8 @@ export class GroupCommit {
     return this.#transactions + (this.#deps.batches()?.reads() ?? 0);
   }
 
-  readonly #gatherOn = (): void => {
-    const { clock } = this.#deps;
-    const { due = 0, since = clock.now() } = this.#gathering ?? {};
-    if (this.#due > due && this.#inFlight.length > 0 && clock.now() - since < gatherMs) {
-      this.#gathering = { since, due: this.#due };
-      clock.nextTurn(this.#gatherOn);
-      return;
-    }
-    this.#gathering = undefined;
-    if (this.#due > 0 && this.#mayLeave()) this.sendNow();
+  readonly #endTurn = (): void => {
+    this.#isScheduled = false;
+    if (this.#mayLeave()) this.sendNow();
   };
 }

@@ -6,11 +6,11 @@ import { FakeConsensus } from '../support/fake-consensus.ts';
 
 /**
  * Creates a leader whose Raft runs on its own thread, and records the tickets of each batch that it
- * sends. An event loop turn takes `turnMs`.
+ * sends.
  */
-function bench(turnMs = 0) {
+function bench() {
   const clock = new VirtualClock();
-  clock.nextTurn = (run) => void clock.after(turnMs, run);
+  clock.nextTurn = (run) => void clock.after(0, run);
   const store = new PageStore();
   const machine = new SqlStateMachine({
     clock,
@@ -54,7 +54,7 @@ function bench(turnMs = 0) {
       turn();
     }
   };
-  return { batches, clock, consensus, load, turn, write, writeInTurns };
+  return { batches, consensus, load, turn, write, writeInTurns };
 }
 
 t.test('all transactions of one turn are one batch', async (t) => {
@@ -63,39 +63,6 @@ t.test('all transactions of one turn are one batch', async (t) => {
   write();
   turn();
   t.same(batches, [[1, 2]]);
-});
-
-t.test('behind another batch, a batch waits as long as each turn brings more', async (t) => {
-  const { batches, clock, write } = bench();
-  const oneTurn = (): boolean => clock.runNext(clock.now());
-  write();
-  write();
-  oneTurn();
-  t.same(batches, [[1, 2]], 'the first batch does not wait');
-  write();
-  for (let i = 0; i < 3; i++) {
-    write();
-    oneTurn();
-  }
-  t.same(batches, [[1, 2]]);
-  oneTurn();
-  t.same(batches, [
-    [1, 2],
-    [3, 4, 5, 6],
-  ]);
-});
-
-t.test('a batch gathers for at most a millisecond', async (t) => {
-  const { batches, clock, write } = bench(0.25);
-  write();
-  clock.runNext(clock.now() + 1);
-  write();
-  let turns = 0;
-  for (; batches.length === 1 && turns < 100; turns++) {
-    write();
-    clock.runNext(clock.now() + 1);
-  }
-  t.equal(turns, 4);
 });
 
 t.test('with two batches on their way the next one waits for a commit', async (t) => {
@@ -127,20 +94,6 @@ t.test('transactions of one database that wait for a batch become one entry', as
   t.same(batches, [[1], [2], [3]]);
 });
 
-t.test('the transactions of a single writer leave at once, until others write, too', async (t) => {
-  const { batches, consensus, turn, write, writeInTurns } = bench();
-  writeInTurns(1);
-  consensus.commit();
-  write();
-  t.same(batches, [[1], [2]]);
-  writeInTurns(1);
-  consensus.commit();
-  write();
-  t.same(batches, [[1], [2], [3]], 'the batch waits for the end of the turn');
-  turn();
-  t.same(batches, [[1], [2], [3], [4]]);
-});
-
 t.test('all transactions leave at once when a handover begins', async (t) => {
   const { batches, consensus, writeInTurns } = bench();
   writeInTurns(4);
@@ -154,7 +107,7 @@ t.test('the batches of a lost leadership do not hold up those of the next one', 
   write();
   consensus.loseLeadership();
   turn();
-  t.same(batches, [[1]], 'the batch that was gathering is dropped');
+  t.same(batches, [[1]], 'the batch of the unfinished turn is dropped');
   consensus.lead();
   writeInTurns(3);
   t.same(batches, [[1], [2], [3]]);
