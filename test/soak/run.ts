@@ -70,9 +70,9 @@ process.exit(failure || (isJudged && growing.length > 0) ? 1 : 0);
 
 function verdict(): string {
   if (failure) return `FAILED: ${failure.message}`;
+  if (!isJudged) return 'Passed: nothing was lost. Only a run of an hour or more can judge growth.';
   if (growing.length === 0) return 'Passed: nothing was lost, and no resource grows.';
-  if (isJudged) return 'FAILED: nothing was lost, but a resource grows in the second half.';
-  return 'Passed: nothing was lost. Growth fails only a run of an hour or more.';
+  return 'FAILED: nothing was lost, but a resource grows in the second half.';
 }
 
 function timeOf(text: string): number {
