@@ -4,10 +4,9 @@
  *
  * Usage: node --import=tsx bench/http.ts [--rounds N] [--seconds N] [--before CHECKOUT]...
  */
-import { execFile } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { parseArgs, promisify } from 'node:util';
+import { parseArgs } from 'node:util';
 import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
 import { ourKind } from './kinds.ts';
 import { buildLoad, prepareTables } from './load.ts';
@@ -16,21 +15,14 @@ import { spreadOf } from './report.ts';
 import { rqlite } from './rqlite.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { number, table } from './table.ts';
+import { type HttpRead, libsqlRead, plainRead, readRow, runWrk } from './wrk.ts';
 
-/** An endpoint and a request that reads one row. `%d` in `body` is the placeholder for the key. */
-interface Way {
+/** A cluster, and a request that reads one row from it. */
+interface Way extends HttpRead {
   readonly name: string;
   readonly cluster: RunningCluster;
-  readonly path: string;
-  readonly body: string;
 }
 
-const sql = '"SELECT text FROM data WHERE id = ?"';
-const plain = { path: '/bench', body: `{"sql":${sql},"args":[%d]}` };
-const pipeline = {
-  path: '/bench/v3/pipeline',
-  body: `{"requests":[{"type":"execute","stmt":{"sql":${sql},"args":[{"type":"integer","value":"%d"}]}},{"type":"close"}]}`,
-};
 /**
  * The length of the warm-up. A JavaScript server is slower during its first seconds, until the JIT
  * compiler has optimized its code.
@@ -51,13 +43,18 @@ const closers: (() => Promise<void>)[] = [];
 try {
   const other = rqlite();
   const ways: Way[] = [
-    { name: other.name, cluster: await start(other), path: '/db/query', body: `[[${sql}, %d]]` },
+    {
+      name: other.name,
+      cluster: await start(other),
+      path: '/db/query',
+      body: `[[${readRow}, %d]]`,
+    },
   ];
   for (const checkout of [undefined, ...values.before]) {
     const name = checkout === undefined ? 'dqlited' : `dqlited in ${basename(checkout)}`;
     const cluster = await start(dqliteServers(name, ourKind({ checkout })));
-    ways.push({ name: `${name}, SQL`, cluster, ...plain });
-    ways.push({ name: `${name}, libSQL`, cluster, ...pipeline });
+    ways.push({ name: `${name}, SQL`, cluster, ...plainRead });
+    ways.push({ name: `${name}, libSQL`, cluster, ...libsqlRead });
   }
   for (const way of ways) {
     await checkResponse(way);
@@ -126,28 +123,10 @@ interface Figures {
 }
 
 async function measure(way: Way, clients: number, seconds: number): Promise<Figures> {
-  const { body, cluster, name, path } = way;
-  const script = join(results, 'wrk.lua');
-  writeFileSync(script, wrkScript(body));
+  const { cluster } = way;
   const address = await cluster.leader();
   const processId = cluster.servers[cluster.addresses.indexOf(address)]?.processId ?? 0;
   const usedUs = cpuTimeUs(processId);
-  const args = ['-t1', `-c${clients}`, `-d${seconds}`, '-s', script, `http://${address}${path}`];
-  const { stdout } = await promisify(execFile)('wrk', args);
-  if (/Non-2xx|Socket errors/.test(stdout)) throw new Error(`${name}: ${stdout}`);
-  return {
-    perSecond: Number(/Requests\/sec: +(\S+)/.exec(stdout)?.[1]),
-    leaderUs: (cpuTimeUs(processId) - usedUs) / Number(/(\d+) requests in/.exec(stdout)?.[1]),
-  };
-}
-
-/** Returns a `wrk` script that builds the requests for all keys before the measurement starts. */
-function wrkScript(body: string): string {
-  return `local requests = {}
-function init()
-  local headers = { ["Content-Type"] = "application/json" }
-  for id = 1, 10000 do requests[id] = wrk.format("POST", nil, headers, string.format('${body}', id)) end
-end
-function request() return requests[math.random(#requests)] end
-`;
+  const { operations, perSecond } = await runWrk(address, way, clients, seconds);
+  return { perSecond, leaderUs: (cpuTimeUs(processId) - usedUs) / operations };
 }

@@ -1,0 +1,10 @@
+import t from 'tap';
+import { mechanisms } from '../../bench/mechanisms/list.ts';
+import { patched } from '../../bench/mechanisms/variant.ts';
+
+t.test('every patch that turns an optimization off still fits its file', async (t) => {
+  for (const [name, { off }] of Object.entries(mechanisms)) {
+    for (const patch of off) t.doesNotThrow(() => patched(patch), name);
+  }
+  t.throws(() => patched({ file: 'package.json', from: 'no such text', to: '' }), /exactly once/);
+});
