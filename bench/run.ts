@@ -139,7 +139,7 @@ program
     'insert@64',
   ])
   .option('--rounds <n>', 'the number of times to measure each cell of `speed`', positive, 5)
-  .option('--seconds <n>', 'the length of such a round', positive, 10)
+  .option('--seconds <n>', 'the length of such a round', positive, 3)
   .option('--failovers <n>', 'how often `speed` kills each leader at its end', notNegative, 5)
   .option('--warm-up-seconds <n>', 'how long a new cluster runs unmeasured', positive, 10)
   .option('--byte-seconds <n>', 'how long each unpaced cell of `bytes` runs', positive, 60)

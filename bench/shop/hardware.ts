@@ -15,12 +15,12 @@ export const hardwareKinds = {
   realistic: {
     syncDelayMs: 1,
     networkDelayMs: 0.25,
-    cells: ['insert@1', 'insert@8', 'insert@64', 'update@64', 'mix@16', 'transfer@16', 'signup@16'],
+    cells: ['insert@1', 'insert@8', 'insert@64', 'mix@16', 'transfer@16', 'signup@16'],
   },
   loopback: {
     syncDelayMs: 0,
     networkDelayMs: 0,
-    cells: ['page@1', 'page@64', 'report@4', 'insert@1', 'insert@64', 'signup@16'],
+    cells: ['page@1', 'page@64', 'report@4', 'insert@64'],
   },
 } as const satisfies Record<string, Hardware>;
 
