@@ -94,7 +94,7 @@ function electionText(raft: RaftStatus): string {
     return `server ${suspected}, the leader of term ${term}, has closed its connection: an election is about to start`;
   }
   const vote = votedFor === undefined ? 'has not voted' : `has voted for server ${votedFor}`;
-  return `no leader has contacted this server in term ${term}; it ${vote}`;
+  return `this server knows no current leader in term ${term}; it ${vote}`;
 }
 
 function isConnected(id: ServerId, peers: readonly PeerStatus[]): boolean {

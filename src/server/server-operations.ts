@@ -425,8 +425,9 @@ export class ServerOperations implements Operations {
         why,
         ...(isDamaged && { isDamaged }),
       })),
-      lastIndex: node.raft?.lastIndex ?? 0,
-      commitIndex: node.raft?.commitIndex ?? 0,
+      // Entries may have been applied since the Raft thread answered.
+      lastIndex: node.raft ? Math.max(node.raft.lastIndex, machine.appliedIndex) : 0,
+      commitIndex: node.raft ? Math.max(node.raft.commitIndex, machine.appliedIndex) : 0,
       appliedIndex: machine.appliedIndex,
       snapshotIndex: node.raft?.snapshotIndex ?? 0,
       archive: archive()?.status,

@@ -32,7 +32,7 @@ t.test(
         raft: raft.status(),
         peers: [peer(2), peer(3)],
       });
-    t.equal(reason(), 'no leader has contacted this server in term 1; it has not voted');
+    t.equal(reason(), 'this server knows no current leader in term 1; it has not voted');
 
     const heartbeat = { prevIndex: 1, prevTerm: 1, leaderCommit: 1, entries: [], round: 1 };
     const message = { kind: 'appendEntries', term: 1, ...heartbeat } as never;
