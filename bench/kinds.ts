@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { cLibraryVersion, cNodeCommand, cNodeMissing } from '../test/interop/c-node.ts';
+import { cLibraryVersion, cNodeCommand, cNodeMissing } from '../test/suites/interop/c-node.ts';
 import { builtRelease } from '../test/support/built-release.ts';
 import { daemonCommand } from '../test/support/daemon.ts';
 import type { ServerCommand } from '../test/support/server-process.ts';

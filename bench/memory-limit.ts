@@ -11,7 +11,7 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { loadConfig } from '../src/settings/config.ts';
-import { runUnderMemoryLimit } from '../test/durability/memory-limit.ts';
+import { runUnderMemoryLimit } from '../test/suites/durability/memory-limit.ts';
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

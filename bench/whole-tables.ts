@@ -10,7 +10,7 @@
  */
 import { rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { changeWholeTables } from '../test/durability/whole-tables.ts';
+import { changeWholeTables } from '../test/suites/durability/whole-tables.ts';
 import { table } from './table.ts';
 
 const { positionals, values } = parseArgs({

@@ -5,14 +5,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { plantedBugs } from '../test/sim/planted-bugs.ts';
-import { plantedTable } from '../test/sim/planted-table.ts';
-import { runSeed } from '../test/sim/run-seed.ts';
-import { type ScenarioName, scenarios } from '../test/sim/scenarios.ts';
-import { type Found, seekAll } from '../test/sim/seek.ts';
+import { plantedBugs } from '../test/suites/sim/planted-bugs.ts';
+import { plantedTable } from '../test/suites/sim/planted-table.ts';
+import { runSeed } from '../test/suites/sim/run-seed.ts';
+import { type ScenarioName, scenarios } from '../test/suites/sim/scenarios.ts';
+import { type Found, seekAll } from '../test/suites/sim/seek.ts';
 import { replaced } from './docs.ts';
 
-const page = { file: 'test/sim/README.md', marker: 'planted bugs' };
+const page = { file: 'test/suites/sim/README.md', marker: 'planted bugs' };
 
 const program = new Command('npm run sim --')
   .description(

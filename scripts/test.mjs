@@ -82,7 +82,7 @@ const { compiledPath, compileTests, withSourcePositions } = await import('./comp
 await compileTests();
 const load = (path) => import(pathToFileURL(compiledPath(path)).href);
 const { leftToNightly, planOf, plansUnder, sharedDirectory } = await load('test/plan.ts');
-const { nodeRelease } = await load('test/interop/tools.ts');
+const { nodeRelease } = await load('test/suites/interop/tools.ts');
 const { changeIn } = await load('scripts/changes.ts');
 const { budgetMinutes, describeSelection, jobOf, nightlyJobs, runSeconds, runsNightly, select } =
   await load('scripts/selection.ts');

@@ -9,7 +9,7 @@ interface ErrorRow {
 
 /**
  * Errors shared with C dqlite. Do not change their codes or messages, not even to fix the grammar:
- * programs may match on them, and test/compat compares them with recordings of C servers.
+ * programs may match on them, and test/suites/compat compares them with recordings of C servers.
  */
 const errorsOfC = {
   notLeader: {

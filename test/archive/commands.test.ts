@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { dumpHash } from '../multi-server/dump-hash.ts';
+import { dumpHash } from '../suites/multi-server/dump-hash.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import type { ArchiveStatus } from '../../src/observe/status.ts';
-import { Load } from '../multi-server/load.ts';
+import { Load } from '../suites/multi-server/load.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import type { Node } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';

@@ -8,8 +8,8 @@ import { bufferSizes } from '../../src/archive/writer/buffer-sizes.ts';
 import { canCompare } from '../../src/archive/writer/continuity.ts';
 import type { Index, ServerId } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { takeTurns } from '../sim/turns.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { takeTurns } from '../suites/sim/turns.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { SimulatedBucket } from './simulated-bucket.ts';
 import {
   SimulatedDatabases,

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { dumpHash } from '../multi-server/dump-hash.ts';
+import { dumpHash } from '../suites/multi-server/dump-hash.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';

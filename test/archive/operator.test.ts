@@ -18,7 +18,7 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { checkpointName } from '../../src/storage/directory/file-names.ts';
-import { browserProgram } from '../interop/tools.ts';
+import { browserProgram } from '../suites/interop/tools.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';

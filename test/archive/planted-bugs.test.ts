@@ -1,7 +1,7 @@
 // Plan: long 55s
 
 import t from 'tap';
-import { failuresIn, planted, runPlanted } from '../sim/plant.ts';
+import { failuresIn, planted, runPlanted } from '../suites/sim/plant.ts';
 import { ciOnly } from '../support/settings.ts';
 import { archiveBugs } from './planted-bugs.ts';
 

@@ -1,4 +1,4 @@
-import type { Plantable } from '../sim/planted-bug.ts';
+import type { Plantable } from '../suites/sim/planted-bug.ts';
 
 /**
  * A bug that is deliberately planted in the archive code, with the test and seed that find it.

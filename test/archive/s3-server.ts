@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
-import { publishedGoProgram } from '../interop/tools.ts';
+import { publishedGoProgram } from '../suites/interop/tools.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
 import { until } from '../support/until.ts';

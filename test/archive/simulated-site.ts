@@ -6,8 +6,8 @@ import { restore } from '../../src/archive/restore/restore.ts';
 import { ArchiveWriter } from '../../src/archive/writer/archive-writer.ts';
 import { bufferSizes } from '../../src/archive/writer/buffer-sizes.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { takeTurns } from '../sim/turns.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { takeTurns } from '../suites/sim/turns.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { reader, SimulatedBucket } from './simulated-bucket.ts';
 import {

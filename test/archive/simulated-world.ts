@@ -6,8 +6,8 @@ import { bufferSizes } from '../../src/archive/writer/buffer-sizes.ts';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Index } from '../../src/base/ids.ts';
 import { type Random, seededRandom } from '../../src/base/random.ts';
-import { takeTurns } from '../sim/turns.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { takeTurns } from '../suites/sim/turns.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { type BucketClient, SimulatedBucket, type Step } from './simulated-bucket.ts';
 import {
   SimulatedLog,

@@ -2,8 +2,8 @@
 
 import t from 'tap';
 import type { Status } from '../../src/observe/status.ts';
-import { dumpHash } from '../multi-server/dump-hash.ts';
-import { Load } from '../multi-server/load.ts';
+import { dumpHash } from '../suites/multi-server/dump-hash.ts';
+import { Load } from '../suites/multi-server/load.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';

@@ -1,8 +1,13 @@
 import t from 'tap';
-import { describeResponse } from '../compat/describe.ts';
-import { intended } from '../compat/intended-differences.ts';
-import { type Recorded, recordedAddress, recording, substituted } from '../compat/recordings.ts';
-import type { Comparison } from '../compat/replay.ts';
+import { describeResponse } from '../suites/compat/describe.ts';
+import { intended } from '../suites/compat/intended-differences.ts';
+import {
+  type Recorded,
+  recordedAddress,
+  recording,
+  substituted,
+} from '../suites/compat/recordings.ts';
+import type { Comparison } from '../suites/compat/replay.ts';
 import { selfAddress } from '../support/fake-consensus.ts';
 import { decodeRows } from '../support/wire-rows.ts';
 import { Client, Harness } from './harness.ts';

@@ -19,7 +19,7 @@ import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import type { DropReport, Engine } from '../../src/sql/engine.ts';
 import { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { FakeConsensus, selfId } from '../support/fake-consensus.ts';
 import { inlineSqlThreads } from '../support/inline-sql-threads.ts';
 import { plainReport } from '../support/plain-report.ts';

@@ -1,7 +1,7 @@
 // Plan: long 45s, covers src/sql
 
 import t from 'tap';
-import { failuresIn, planted, runPlanted } from '../sim/plant.ts';
+import { failuresIn, planted, runPlanted } from '../suites/sim/plant.ts';
 import { ciOnly } from '../support/settings.ts';
 import { testedBugs } from './planted-bugs.ts';
 

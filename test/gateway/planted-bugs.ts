@@ -1,4 +1,4 @@
-import type { Plantable } from '../sim/planted-bug.ts';
+import type { Plantable } from '../suites/sim/planted-bug.ts';
 
 /** A bug that the simulator rarely or never triggers, and a test that finds it. */
 export interface TestedBug extends Plantable {

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { randomSql } from '../hostile/random-sql.ts';
+import { randomSql } from '../suites/hostile/random-sql.ts';
 import { GivenIdentity } from '../support/identities.ts';
 import { numberSetting } from '../support/settings.ts';
 import { request } from '../support/wire.ts';

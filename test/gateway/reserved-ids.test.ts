@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { NativeSqlite, noNativeSqlite } from '../judge/native.ts';
+import { NativeSqlite, noNativeSqlite } from '../suites/judge/native.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { request } from '../support/wire.ts';
 import { type Client, Harness, type HarnessOptions, show } from './harness.ts';

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { connectionCount, type Step, sessionOf } from '../interop/random-sessions.ts';
+import { connectionCount, type Step, sessionOf } from '../suites/interop/random-sessions.ts';
 import { numberSetting } from '../support/settings.ts';
 import { type Client, Harness, type HarnessOptions } from './harness.ts';
 

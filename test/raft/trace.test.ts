@@ -12,7 +12,7 @@ import {
   tracedStore,
   tracedTransport,
 } from '../../src/raft/traced-ports.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { id, index, instant, members, TestSnapshotData, term, testOptions } from './cluster.ts';
 
 /**

@@ -5,7 +5,7 @@ import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { FakeConsensus } from '../support/fake-consensus.ts';
 
 class Server {

@@ -4,7 +4,7 @@ import { FreedPages, fewPages } from '../../src/replica/freed-pages.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 
 /** Creates a database in which every page except the first is free. */
 function freedDatabase() {

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { FakeConsensus } from '../support/fake-consensus.ts';
 
 /**

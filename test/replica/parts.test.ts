@@ -6,7 +6,7 @@ import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { encoded } from '../../src/vfs/checkpoint/unencoded-part.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import type { Database } from '../../src/vfs/versions/database.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 
 const limits = { maxDatabases: 9, maxSpeculativeTransactions: 100, maxSpeculativePages: 10_000 };
 const entryPages = 2;

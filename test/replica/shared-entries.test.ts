@@ -6,7 +6,7 @@ import type { Proposer } from '../../src/replica/proposer.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import type { Database } from '../../src/vfs/versions/database.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { FakeConsensus } from '../support/fake-consensus.ts';
 
 const entryPages = 5;

@@ -9,7 +9,7 @@ import { snapshotOf } from '../../src/replica/snapshot-writer.ts';
 import { bytesOfSlice, type PageSlice } from '../../src/vfs/checkpoint/page-slice.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { drive } from '../support/drive.ts';
 
 function fixture(name: string): Buffer {

@@ -8,7 +8,7 @@ import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import type { Waiter } from '../../src/sql/waiter.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import type { Database } from '../../src/vfs/versions/database.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { drive } from '../support/drive.ts';
 import { FakeConsensus } from '../support/fake-consensus.ts';
 

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
-import { engineConformance } from '../conformance/engine.ts';
+import { engineConformance } from '../suites/conformance/engine.ts';
 
 for (const name of engineNames) {
   t.test(`the build ${name} passes the tests for engines`, (t) => {

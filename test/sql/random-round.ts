@@ -7,7 +7,7 @@ import {
   type EngineMaker,
   imageOf,
   type TestConnection,
-} from '../conformance/engine-bench.ts';
+} from '../suites/conformance/engine-bench.ts';
 
 /** The expected content of the database. */
 interface Model {

@@ -14,7 +14,7 @@ import {
 } from '../../src/sql/thread/thread-pool.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 
 const none = new Uint8Array(0);
 const counts = { changes: 0n, totalChanges: 0n, lastInsertRowid: 0n };

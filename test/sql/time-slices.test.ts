@@ -5,7 +5,7 @@ import {
   sliceWord,
   TimeSlices,
 } from '../../src/sql/thread/time-slices.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 
 /** A statement that uses a CPU whenever it is allowed to. */
 interface Statement {

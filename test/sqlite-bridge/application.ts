@@ -2,7 +2,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Test } from 'tap';
-import { pythonProgram, shippedNode, type Tool } from '../interop/tools.ts';
+import { pythonProgram, shippedNode, type Tool } from '../suites/interop/tools.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { until } from '../support/until.ts';

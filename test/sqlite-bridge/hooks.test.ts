@@ -5,7 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { nodeRelease, pythonProgram, shippedNode } from '../interop/tools.ts';
+import { nodeRelease, pythonProgram, shippedNode } from '../suites/interop/tools.ts';
 import { program } from '../support/daemon.ts';
 import { required } from './application.ts';
 import { launcherFor, printed42 } from './launcher.ts';

@@ -7,7 +7,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import t from 'tap';
-import { root } from '../docs/page.ts';
+import { root } from '../suites/docs/page.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { numberSetting } from '../support/settings.ts';

@@ -8,9 +8,9 @@ import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { findSqliteExtension } from '../../src/runtime/native/sqlite-extension.ts';
-import { root } from '../docs/page.ts';
-import { failuresIn, planted, runPlanted } from '../sim/plant.ts';
-import type { Plantable } from '../sim/planted-bug.ts';
+import { root } from '../suites/docs/page.ts';
+import { failuresIn, planted, runPlanted } from '../suites/sim/plant.ts';
+import type { Plantable } from '../suites/sim/planted-bug.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { nightlyOnly } from '../support/settings.ts';
 

@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { Entry } from '../../src/raft/types.ts';
 import { CheckpointPace } from '../../src/storage/checkpoint/checkpoint-pace.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { entry } from './store-support.ts';
 
 const dueBytes = 1000;

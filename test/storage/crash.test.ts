@@ -11,7 +11,7 @@ import { closedSegmentName } from '../../src/storage/directory/file-names.ts';
 import { Space } from '../../src/storage/disk/space.ts';
 import { StallMonitor } from '../../src/storage/disk/stall-monitor.ts';
 import { Segments } from '../../src/storage/log/segments.ts';
-import { FaultyDisk } from '../sim/faulty-disk.ts';
+import { FaultyDisk } from '../suites/sim/faulty-disk.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import {

@@ -11,7 +11,7 @@ import { bootstrap, generatedServerId, isFresh } from '../../src/storage/directo
 import { DataDirectory } from '../../src/storage/directory/directory.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
-import { realDirectory } from '../conformance/disk.ts';
+import { realDirectory } from '../suites/conformance/disk.ts';
 import { append, entry, members, storeOn } from './store-support.ts';
 
 const disk = new NodeDisk();

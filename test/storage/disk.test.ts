@@ -4,7 +4,11 @@ import { durableInSteps } from '../../src/storage/disk/disk.ts';
 import { NativeDisk } from '../../src/storage/disk/native-disk.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
-import { createLogConformance, diskConformance, realDirectory } from '../conformance/disk.ts';
+import {
+  createLogConformance,
+  diskConformance,
+  realDirectory,
+} from '../suites/conformance/disk.ts';
 import { MemoryDisk } from './memory-disk.ts';
 
 diskConformance(t, 'node:fs', async (t) => ({

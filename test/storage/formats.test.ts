@@ -24,7 +24,7 @@ import { encodeBatch, encodeSegment } from '../../src/storage/log/segment.ts';
 import { scanSegment } from '../../src/storage/log/segment-reader.ts';
 import { SnapshotReader } from '../../src/storage/snapshot/snapshot-reader.ts';
 import { writeSnapshotData } from '../../src/storage/snapshot/snapshot-writer.ts';
-import { realDirectory } from '../conformance/disk.ts';
+import { realDirectory } from '../suites/conformance/disk.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { collect, content, entry, pages } from './store-support.ts';
 

@@ -4,7 +4,7 @@ import t, { type Test } from 'tap';
 import { loadNativeAddon } from '../../src/runtime/native/addon.ts';
 import { removeInSteps } from '../../src/storage/disk/free-in-steps.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
-import { realDirectory } from '../conformance/disk.ts';
+import { realDirectory } from '../suites/conformance/disk.ts';
 
 const mebibyte = 1024 * 1024;
 const sizeBytes = 30 * mebibyte;

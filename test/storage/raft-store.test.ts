@@ -6,7 +6,7 @@ import { readWhole } from '../../src/storage/disk/disk.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { scanSegment } from '../../src/storage/log/segment-reader.ts';
 import { batchBytesLimit } from '../../src/storage/log/segment-writer.ts';
-import { realDirectory } from '../conformance/disk.ts';
+import { realDirectory } from '../suites/conformance/disk.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import {
   append,

@@ -9,7 +9,7 @@ import type { Loaded } from '../../src/raft/ports.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { scanSegment } from '../../src/storage/log/segment-reader.ts';
 import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
-import { realDirectory } from '../conformance/disk.ts';
+import { realDirectory } from '../suites/conformance/disk.ts';
 import { append, collect, entry, storeOn, vote } from './store-support.ts';
 
 const disk = new NodeDisk();

@@ -4,7 +4,7 @@ import { CheckpointData } from '../../src/storage/checkpoint/checkpoint-data.ts'
 import type { GenerationReader } from '../../src/storage/checkpoint/generation-reader.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { writeSnapshotData } from '../../src/storage/snapshot/snapshot-writer.ts';
-import { realDirectory } from '../conformance/disk.ts';
+import { realDirectory } from '../suites/conformance/disk.ts';
 
 const mib = 1024 ** 2;
 

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { stallLimitMs } from '../../src/storage/disk/stall-monitor.ts';
-import { VirtualClock } from '../sim/virtual-clock.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, entry, storeOn } from './store-support.ts';
 

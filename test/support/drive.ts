@@ -1,4 +1,4 @@
-import type { VirtualClock } from '../sim/virtual-clock.ts';
+import type { VirtualClock } from '../suites/sim/virtual-clock.ts';
 
 /** Runs the clock's due timers until `work` settles, without advancing the time. */
 export async function drive<T>(clock: VirtualClock, work: Promise<T>): Promise<T> {

@@ -10,7 +10,7 @@ const portsPerRange = 100;
 const firstLastingPort = 21_700;
 /**
  * The number of ports in the range of `lastingPort`, 21700 to 21879. The ports from 21880 up are
- * reserved for the clusters of test/mixed.
+ * reserved for the clusters of test/suites/mixed.
  */
 const lastingPorts = 180;
 let freeHandedOut = 0;

@@ -1,7 +1,7 @@
 /**
  * The file operations that the storage layer needs. There are three implementations: node-disk.ts
  * (node:fs), native-disk.ts (the addon), and the simulator's in-memory disk, which loses or tears
- * unsynced writes. All of them pass the tests in test/conformance/disk.ts.
+ * unsynced writes. All of them pass the tests in test/suites/conformance/disk.ts.
  *
  * Paths are absolute. A failed operation rejects with an error that has a Node-style `code`
  * (ENOENT, EEXIST, EIO), or with a DiskFullError if the device is full.

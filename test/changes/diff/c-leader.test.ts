@@ -6,7 +6,7 @@ import { ChangeFinder } from '../../../src/changes/diff/change-finder.ts';
 import { decodeCommand } from '../../../src/protocol/commands.ts';
 import { NodeDisk } from '../../../src/storage/disk/node-disk.ts';
 import { scanSegment } from '../../../src/storage/log/segment-reader.ts';
-import { realDirectory } from '../../conformance/disk.ts';
+import { realDirectory } from '../../suites/conformance/disk.ts';
 import { Copy, changesOf } from './copy.ts';
 import { nativeContentOf, newDatabase, schemaQueries } from './native.ts';
 

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { DataAge } from '../../../src/cluster/members/data-age.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 function world() {
   const clock = new VirtualClock();

@@ -7,7 +7,7 @@ import type { RaftNodeStatus } from '../../../src/cluster/consensus/raft-node.ts
 import { DiskHealth, quickerVoter } from '../../../src/cluster/members/disk-health.ts';
 import type { Transition } from '../../../src/raft/events.ts';
 import type { PeerStatus, RaftStatus } from '../../../src/raft/status.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 const electionTimeoutMs = 3000;
 const now = 100_000 as Instant;

@@ -1,8 +1,8 @@
 import t from 'tap';
 import { DqliteError } from '../../../src/base/errors.ts';
 import { ExpiredLeader } from '../../../src/cluster/members/expired-leader.ts';
-import { takeTurns } from '../../sim/turns.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { takeTurns } from '../../suites/sim/turns.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 /** Runs server 1 as the leader for a minute, and returns the targets of its transfers. */
 async function transfersWith(voters: number, expired: number[], down: number[] = []) {

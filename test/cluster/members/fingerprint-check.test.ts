@@ -3,7 +3,7 @@ import type { ServerId } from '../../../src/base/ids.ts';
 import type { Logger } from '../../../src/base/logger.ts';
 import { FingerprintCheck } from '../../../src/cluster/members/fingerprint-check.ts';
 import type { Report } from '../../../src/protocol/report.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 /**
  * Runs the check that compares database fingerprints (content hashes) between members. This

@@ -3,7 +3,7 @@ import type { Index, Instant, ServerId } from '../../../src/base/ids.ts';
 import type { Logger } from '../../../src/base/logger.ts';
 import { FollowerMonitor, logsOfMembers } from '../../../src/cluster/members/follower-monitor.ts';
 import type { PeerStatus, RaftStatus } from '../../../src/raft/status.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 const electionTimeoutMs = 3000;
 

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { MemberCapabilities } from '../../../src/cluster/members/member-capabilities.ts';
 import { ownCapabilities } from '../../../src/protocol/capabilities.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 const server = (id: number) => ({ id: BigInt(id), address: String(id), role: 'voter' });
 

@@ -3,7 +3,7 @@ import { DqliteError } from '../../../src/base/errors.ts';
 import { nullLogger } from '../../../src/base/logger.ts';
 import { UnfitLeader } from '../../../src/cluster/members/unfit-leader.ts';
 import type { Transition } from '../../../src/raft/events.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 /**
  * Creates a leader with a fake Raft. The test controls its Raft state, and whether transfers fail.

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { MainThreadWatchdog } from '../../../src/cluster/raft-thread/main-thread-watchdog.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 /**
  * Creates a watchdog with a one-second limit, for a simulated main thread. The thread responds to

@@ -9,7 +9,7 @@ import { ThreadRequests } from '../../../src/cluster/raft-thread/thread-requests
 import { addTime, encodePart, pageBytes } from '../../../src/protocol/commands.ts';
 import type { Applied, RequestEvent } from '../../../src/raft/events.ts';
 import { instantChannels } from '../../runtime/rpc/channels.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 const term = 1 as Term;
 const mebibyte = 1024 * 1024;

@@ -12,7 +12,7 @@ import { anybody } from '../../../src/gateway/ports/access.ts';
 import { readStatically } from '../../../src/runtime/sockets/static-reads.ts';
 import { busyPollLimitMs } from '../../../src/server/daemon-options.ts';
 import { Harness } from '../../gateway/harness.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 import { handshake, request } from '../../support/wire.ts';
 
 /** A simulated event loop. Each turn takes 10 us. */

@@ -11,7 +11,7 @@ import { ResponseBatcher } from '../../../src/frontends/dqlite/response-batcher.
 import { anybody } from '../../../src/gateway/ports/access.ts';
 import { readStatically } from '../../../src/runtime/sockets/static-reads.ts';
 import { Harness } from '../../gateway/harness.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 /**
  * Creates two client connections that share one `ResponseBatcher`. The clock advances only when the

@@ -21,7 +21,7 @@ import { clientReading } from '../../../src/runtime/sockets/client-reading.ts';
 import { handleOf } from '../../../src/runtime/sockets/stream-binding.ts';
 import { ClientAccess } from '../../../src/security/access/client-access.ts';
 import { NodeScratchFile } from '../../../src/storage/disk/scratch-file.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 import type { TestCertificate } from '../../support/certificates.ts';
 
 /** How an `EchoServer` reads its connections. */

@@ -4,7 +4,7 @@ import { Channel } from '../../../src/runtime/rpc/channel.ts';
 import { borrowData, lendData } from '../../../src/runtime/rpc/lent-data.ts';
 import { Parcel, parcelOfBytes } from '../../../src/runtime/rpc/parcel.ts';
 import { service } from '../../../src/runtime/rpc/remote.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 import { connectedChannels, instantChannels } from './channels.ts';
 
 /** The service that the other thread exposes. */

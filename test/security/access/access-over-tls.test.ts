@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { shellProgram } from '../../interop/tools.ts';
+import { shellProgram } from '../../suites/interop/tools.ts';
 import {
   accessFile,
   isRefusal,

@@ -26,7 +26,7 @@ import {
   type JoinToken,
   parseToken,
 } from '../../../src/security/certificates/token.ts';
-import { VirtualClock } from '../../sim/virtual-clock.ts';
+import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 const hourMs = 3_600_000;
 

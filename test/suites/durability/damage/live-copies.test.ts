@@ -1,0 +1,118 @@
+// Plan: long 15s, nightly 3x270s, covers src/storage src/cluster/scrub src/admin src/server
+
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { seededRandom } from '../../../../src/base/random.ts';
+import { readLosses } from '../../../../src/storage/directory/losses.ts';
+import { dqlited } from '../../../support/command-line.ts';
+import { daemonCommand, startDaemon } from '../../../support/daemon.ts';
+import { sqlite } from '../../../support/native-sqlite.ts';
+import { freePort, lastingPort, launchServer } from '../../../support/server-process.ts';
+import { isInThisPart, numberSetting } from '../../../support/settings.ts';
+import { SqlConnection } from '../../../support/sql-connection.ts';
+import { Tally } from './damages.ts';
+import { scratchDirectory } from './history.ts';
+import { LocalDisk } from './local-disk.ts';
+import { LocalServer } from './local-server.ts';
+
+const copies = numberSetting('LIVE_COPIES', { short: 3, full: 5, nightly: 200 });
+const random = seededRandom(numberSetting('LIVE_COPIES_SEED', 1));
+/** The built program starts on one in this many copies. On the others, its steps run in this process. */
+const programPeriod = numberSetting('LIVE_COPIES_PERIOD', { short: 5, full: 5, nightly: 1 });
+t.setTimeout(4 * 3_600_000);
+
+// Checkpoints, snapshots and new segments all come every few dozen commits.
+const flags = ['--memory', '2MiB', '--snapshot-threshold', '24', '--snapshot-trailing', '24'];
+
+t.test(
+  'a copy of a running server has every earlier commit, or doctor and start refuse it',
+  async (t) => {
+    const root = scratchDirectory();
+    const [original, copy] = [join(root, 'original'), join(root, 'copy')];
+    const port = await lastingPort();
+    const server = await startDaemon({ directory: original, port, flags });
+    t.teardown(() => server.kill());
+    const writer = await SqlConnection.open(port, 'app');
+    await writer.exec('CREATE TABLE t (id INTEGER PRIMARY KEY); CREATE TABLE filler (v)');
+    await writer.exec('INSERT INTO filler SELECT randomblob(3000) FROM generate_series(1, 200)');
+    let committed = 0;
+    async function commit(): Promise<void> {
+      const from = random.int(1, 190);
+      await writer.exec(
+        `BEGIN; INSERT INTO t VALUES (${++committed}); UPDATE filler SET v = randomblob(3000) WHERE rowid BETWEEN ${from} AND ${from + 3}; COMMIT`,
+      );
+    }
+
+    const tally = new Tally();
+    for (let number = 1; number <= copies; number++) {
+      await commit();
+      if (!isInThisPart(number)) continue;
+      const before = committed;
+      const pace = [1, 3, 12][number % 3];
+      mkdirSync(copy);
+      const names = readdirSync(original).filter(
+        (name) => name !== 'control.sock' && name !== 'changes',
+      );
+      while (names.length > 0) {
+        const [name] = names.splice(random.int(0, names.length - 1), 1);
+        try {
+          // `copyFileSync` never returns if the file shrinks, as a segment does when it is closed.
+          writeFileSync(join(copy, name), readFileSync(join(original, name)));
+        } catch (error) {
+          if (error.code !== 'ENOENT') throw error;
+        }
+        for (let left = random.int(0, pace); left > 0; left--) await commit();
+      }
+
+      const doctor = await dqlited(['doctor', copy]);
+      const query = `SELECT count(*) || ' ' || (SELECT * FROM pragma_integrity_check) FROM t WHERE id <= ${before}`;
+      const start = number % programPeriod === 0 ? queryProgram : queryInProcess;
+      const result = await start(copy, query, port);
+      t.equal(doctor.code === 0, result !== undefined, `copy ${number}: doctor and start agree`, {
+        doctor,
+      });
+      if (result !== undefined)
+        t.equal(result, `${before} ok`, `copy ${number} is complete`, { doctor });
+      const remark = readLosses(copy).length > 0 ? ' with later commits reported lost' : '';
+      tally.add(result === undefined ? 'refused' : `complete${remark}`);
+      rmSync(copy, { recursive: true });
+    }
+    writer.close();
+    t.comment(`${tally}`);
+  },
+);
+
+/** Returns undefined if the server refuses to start. */
+async function queryProgram(directory: string, query: string, port: number) {
+  const listenPort = await freePort();
+  const listen = ['--listen', `127.0.0.1:${listenPort}`];
+  const { ready, server } = launchServer(
+    daemonCommand({ directory, port, flags: [...flags, ...listen] }),
+  );
+  try {
+    await ready;
+  } catch (error) {
+    if (server.log().includes('--salvage OUT')) return undefined;
+    throw error;
+  }
+  const reader = await SqlConnection.open(listenPort, 'app');
+  const result = String(await reader.query(query));
+  reader.close();
+  await server.kill();
+  return result;
+}
+
+async function queryInProcess(directory: string, query: string) {
+  const disk = new LocalDisk();
+  try {
+    const server = await LocalServer.start({ disk, directory });
+    if (server instanceof Error) return undefined;
+    const path = join(directory, 'app.db');
+    writeFileSync(path, server.read().get('app'));
+    await server.stop();
+    return sqlite(path, query).trim();
+  } finally {
+    disk.closeAll();
+  }
+}

@@ -1,0 +1,33 @@
+// Plan: long 70s, covers src/vfs src/gateway
+
+import { join } from 'node:path';
+import t from 'tap';
+import { temporaryDirectory } from '../../support/daemon.ts';
+import { numberSetting } from '../../support/settings.ts';
+import { changeWholeTables } from './whole-tables.ts';
+
+// This test runs statements that change whole tables, while it kills the server.
+// `bench/whole-tables.ts` runs the same scenario at any database size, and prints each statement's
+// resource usage.
+const kills = numberSetting('WHOLE_KILLS', 1);
+const seed = numberSetting('WHOLE_SEED', 1);
+
+t.setTimeout(300_000);
+
+t.test('an import, UPDATE, CREATE INDEX and VACUUM happen as a whole or not at all', async (t) => {
+  t.comment(`WHOLE_SEED=${seed}`);
+  const figures = await changeWholeTables({
+    // Make the database (20 MB) larger than the server's memory (16 MiB).
+    megabytes: 20,
+    memory: '16MiB',
+    servers: 1,
+    kills,
+    seed,
+    directory: join(await temporaryDirectory(t), 'run'),
+    progress: (line) => t.comment(line),
+  });
+  t.same(
+    figures.map(({ name, startMs }) => [name, startMs.length]),
+    ['import', 'UPDATE', 'CREATE INDEX', 'VACUUM'].map((name) => [name, kills]),
+  );
+});

@@ -1,0 +1,72 @@
+// Plan: long 45s, nightly 2x400s, covers src/gateway src/sql src/vfs src/frontends
+
+import t from 'tap';
+import { program as ownProgram, temporaryDirectory } from '../../support/daemon.ts';
+import { isInThisPart, numberSetting, textSetting } from '../../support/settings.ts';
+import { NativeSqlite, noNativeSqlite } from './native.ts';
+import { frontEndNames } from './program.ts';
+import { Servers } from './servers.ts';
+import { type Court, Trial } from './trial.ts';
+
+const first = numberSetting('JUDGE_SEED', 1);
+const seeds = numberSetting('JUDGE_SEEDS', { short: 25, full: 30, nightly: 500 });
+/** Set this to test a different build, such as an older release. */
+const program = textSetting('JUDGE_PROGRAM', ownProgram);
+/** The run stops once this many seeds have failed. */
+const maxFailures = numberSetting('JUDGE_FAILURES', 3);
+
+/** The number of seeds that run concurrently. */
+const lanes = numberSetting('JUDGE_LANES', 6);
+/**
+ * A run with at least this many seeds exercises every front end (each way of accessing the
+ * database, such as the wire protocol or HTTP).
+ */
+const enoughSeeds = 100;
+
+t.setTimeout(300_000 + seeds * 5000);
+
+t.test('every result matches that of native SQLite', { skip: noNativeSqlite }, async (t) => {
+  const servers = await Servers.start(t, program, ['--max-message-size', '256KiB']);
+  const native = new NativeSqlite(await temporaryDirectory(t));
+  t.teardown(() => native.close());
+  const counts = new Map(
+    frontEndNames.map((name) => [name, { done: 0, failed: 0, lost: 0, unknown: 0 }]),
+  );
+  const count: Court['count'] = (name, outcome, statements) => {
+    const ofFrontEnd = counts.get(name);
+    if (ofFrontEnd !== undefined) ofFrontEnd[outcome] += statements;
+  };
+
+  let next = first;
+  let seedsRun = 0;
+  let failures = 0;
+  const runSeeds = async (): Promise<void> => {
+    while (next < first + seeds && failures < maxFailures) {
+      const seed = next++;
+      if (!isInThisPart(seed)) continue;
+      seedsRun++;
+      const trial = await Trial.of({ servers, native, program, count }, seed);
+      await trial.run().catch((error) => {
+        failures++;
+        t.comment([`the program of seed ${seed}:`, ...trial.transcript, `-- ${error}`].join('\n'));
+        const again = `JUDGE_SEED=${seed} JUDGE_SEEDS=1 npm test -- test/suites/judge/judge.test.ts`;
+        t.fail(`seed ${seed}: ${String(error).split('\n')[0]}`, {
+          again,
+          stack: error.stack,
+          at: null,
+        });
+      });
+      if (seed % 50 === 0) t.comment(`seed ${seed} is over`);
+    }
+  };
+  await Promise.all(Array.from({ length: lanes }, runSeeds));
+
+  const { kill, transfer } = servers.faults;
+  t.comment(`told: ${seedsRun} seeds from ${first} on, ${kill} kills, ${transfer} transfers`);
+  for (const { process } of servers.cluster.nodes) t.equal(process.ending, 'running');
+  for (const [name, { done, failed, lost, unknown }] of counts) {
+    const statements = `${name}: ${done} done, ${failed} failed, ${lost} lost, ${unknown} unknown`;
+    // Guard against a vacuous pass: servers that reject everything never give a wrong result.
+    if (seedsRun >= enoughSeeds) t.ok(done > lost + unknown, statements);
+  }
+});

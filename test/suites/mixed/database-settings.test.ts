@@ -1,0 +1,34 @@
+// Plan: long 5s, covers src/cli src/admin
+
+import t from 'tap';
+import { connect } from '../../../packages/client/src/index.ts';
+import { dqlited } from '../../support/command-line.ts';
+import { cNodeMissing } from '../interop/c-node.ts';
+import { MixedCluster } from './mixed-cluster.ts';
+
+t.test(
+  'a C server carries the settings of databases, from the log into its snapshots',
+  { skip: cNodeMissing() ?? false, timeout: 180_000 },
+  async (t) => {
+    const cluster = await MixedCluster.create(t, { firstPort: 22780 });
+    const first = await cluster.add('dqlited');
+    const c = await cluster.add('C');
+    const run = (...args: string[]) => dqlited(['database', ...args, '-s', c.address]);
+    await cluster.transaction('app', ['CREATE TABLE IF NOT EXISTS t(x)']);
+    t.match(await run('set', 'app', 'changes', 'on'), { code: 0 });
+    t.match(await run('set', 'app', 'transactions', 'concurrent'), { code: 0 });
+    await cluster.lead(c);
+    await cluster.remove(first);
+    t.match(await run('set', 'app', 'changes', 'off'), {
+      code: 1,
+      err: /does not support database settings/,
+    });
+    const database = await connect({ servers: [c.address], database: 'app' });
+    const insert = (tx) => tx.exec('INSERT INTO t VALUES (0)');
+    t.match(await database.transaction(insert, { mode: 'concurrent' }), { rowsAffected: 1 });
+    database.close();
+    for (let i = 0; i < 60; i++) await cluster.transaction('app', ['INSERT INTO t VALUES (1)']);
+    await cluster.lead(await cluster.add('dqlited'));
+    t.match(await run('get', 'app'), { out: /transactions +concurrent\nchanges +on/ });
+  },
+);

@@ -1,0 +1,78 @@
+// Plan: long 10s, covers src/changes
+
+import t from 'tap';
+import { metricOf, Subscriber } from '../../support/subscriber.ts';
+import { cNodeMissing } from '../interop/c-node.ts';
+import { MixedCluster } from './mixed-cluster.ts';
+
+t.setTimeout(240_000);
+
+const lineOf = (n: number) => `{"rows":[{"n":${n}}]}`;
+
+/**
+ * The number of writes that the follower misses. They add up to more log entries than a leader
+ * retains after a snapshot, and to more bytes than it sends to an unresponsive server, so the
+ * follower should need a snapshot.
+ */
+const missedWrites = 80;
+
+/** Sets up a cluster in which server 1 leads, and a live query on server 2 has seen a write. */
+async function followed(t, firstPort: number) {
+  const cluster = await MixedCluster.create(t, { firstPort });
+  await cluster.add('dqlited');
+  const follower = await cluster.add('dqlited', 'standby');
+  const set = (n: number) => cluster.exec('app', `UPDATE t SET n = ${n}`);
+  await cluster.transaction('app', [
+    'CREATE TABLE IF NOT EXISTS t (id PRIMARY KEY, n)',
+    'CREATE TABLE IF NOT EXISTS filler (id PRIMARY KEY, bytes)',
+    'REPLACE INTO t VALUES (1, 0)',
+  ]);
+  const subscribe = () =>
+    Subscriber.open(t, `http://${follower.address}/app/live`, 'SELECT n FROM t');
+  const live = await subscribe();
+  await live.until(lineOf(0));
+  await set(1);
+  await live.until(lineOf(1));
+  return { cluster, follower, live, set, subscribe };
+}
+
+t.test('a live query sees a write that only a snapshot brings to its server', async (t) => {
+  const { cluster, follower, live, set } = await followed(t, 22740);
+  const snapshots = () => metricOf(follower.address, 'dqlited_snapshots_received_total');
+  const before = await snapshots();
+  let n = 1;
+  // Repeat until the follower receives a snapshot. While it is paused, its socket buffers some
+  // entries, so it may be able to catch up without one.
+  for (let round = 0; round < 10 && (await snapshots()) === before; round++) {
+    process.kill(follower.process.processId, 'SIGSTOP');
+    for (let i = 0; i < 2 * missedWrites; i++) {
+      await cluster.exec('app', 'REPLACE INTO filler VALUES (1, randomblob(300000))');
+      if (i === missedWrites) await set(++n);
+    }
+    process.kill(follower.process.processId, 'SIGCONT');
+    await live.until(lineOf(n));
+    await set(++n);
+    await live.until(lineOf(n));
+  }
+  t.ok((await snapshots()) > before, 'the server has got a snapshot');
+  t.strictSame(
+    live.lines,
+    Array.from({ length: n + 1 }, (_, i) => lineOf(i)),
+  );
+});
+
+t.test(
+  'under a C leader a live query ends with the cause, and does not fall silent',
+  { skip: cNodeMissing() ?? false },
+  async (t) => {
+    const { cluster, live, set, subscribe } = await followed(t, 22760);
+    await cluster.lead(await cluster.add('C'));
+    await set(2);
+    const cause = /"code":"SQLITE_ERROR".*the leader runs C dqlite/;
+    await live.ending();
+    t.match(live.lines.at(-1), cause);
+    const refused = await subscribe();
+    await refused.until(cause);
+    t.equal(refused.response.statusCode, 400);
+  },
+);

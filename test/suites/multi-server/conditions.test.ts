@@ -1,0 +1,189 @@
+// Plan: long 50s, covers src/observe
+
+import { execFile } from 'node:child_process';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import t, { type Test } from 'tap';
+import { allIsWell, clusterText } from '../../../src/cli/output/cluster-text.ts';
+import { askControl } from '../../../src/observe/control.ts';
+import { breakArchive } from '../../archive/break-archive.ts';
+import { TestAuthority } from '../../support/certificates.ts';
+import { program, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { fill, smallFileSystem } from '../../support/small-file-system.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
+
+t.setTimeout(240_000);
+
+interface Observed {
+  readonly address: string;
+  readonly directory: string;
+}
+
+const metricsOf = async ({ address }: Observed) =>
+  (await fetch(`http://${address}/metrics`)).text();
+
+/**
+ * Waits until the metric reports exactly these conditions, and checks that the status and the
+ * console's API agree.
+ */
+async function shows(t: Test, server: Observed, names: readonly string[]): Promise<string> {
+  let raised: string[] = [];
+  await until(
+    async () => {
+      const found = (await metricsOf(server)).matchAll(/^dqlited_condition\{name="(\w+)"\} 1$/gm);
+      raised = [...found].map(([, name]) => name ?? '').sort();
+      return raised.join() === names.toSorted().join();
+    },
+    () => `the conditions are ${names}, not ${raised}`,
+  );
+  const overview = await askControl(server.directory, 'overview', 30_000);
+  const forConsole = await (await fetch(`http://${server.address}/api/overview`)).text();
+  const text = clusterText(overview);
+  for (const name of names) {
+    t.match(text, new RegExp(`^(CRITICAL|WARNING) ${name}( on \\S+)?: \\S`, 'm'));
+    t.match(forConsole, `"${name}"`);
+    t.ok(overview.conditions?.find((one) => one.name === name)?.next, `${name} has a next step`);
+  }
+  if (names.length > 0) t.notMatch(text, allIsWell);
+  return text;
+}
+
+t.test('members that differ, a lost voter, and a lost majority', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const [first, second, third] = cluster.nodes;
+  await until(
+    async () =>
+      clusterText(await askControl(first.directory, 'overview', 30_000)).includes('all is well'),
+    () => 'all is well',
+  );
+  await shows(t, first, []);
+  await third.process.kill();
+  await shows(t, first, ['no_spare_voter']);
+  await cluster.start(third, ['--backup-to', await temporaryDirectory(t)]);
+  const differing = await shows(t, second, ['settings_differ']);
+  t.match(
+    differing,
+    `--backup-to is not set on ${first.address}, ${second.address}; set on ${third.address}`,
+  );
+  await Promise.all([second.process.kill(), third.process.kill()]);
+  t.match(await shows(t, first, ['no_leader']), /^next: nothing can be written: start /m);
+  const status = ['status', '--json', '--data-dir', first.directory];
+  const { stdout } = await promisify(execFile)(program, status);
+  t.match(JSON.parse(stdout).conditions, [{ name: 'no_leader', severity: 'critical' }]);
+});
+
+t.test('old servers that come back after a recovery', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const [recovered, ...old] = cluster.nodes;
+  await recovered.process.kill();
+  await promisify(execFile)(program, ['recover', recovered.directory]);
+  await cluster.start(recovered);
+  for (const node of old) {
+    const text = await shows(t, node, ['cluster_split', 'no_spare_voter']);
+    t.match(text, new RegExp(`${recovered.address} +voter +OTHER CLUSTER`));
+    t.match(text, 'survives no loss of a voter');
+    t.notMatch(text, /check the network|start it/);
+  }
+});
+
+t.test('standalone servers that are later given the same list', async (t) => {
+  const clusters = [await TestCluster.of(t, 1), await TestCluster.of(t, 1)];
+  const nodes = clusters.map(({ nodes }) => nodes[0]);
+  const list = ['--cluster', nodes.map(({ address }) => address).join()];
+  for (const [at, node] of nodes.entries()) {
+    await node.process.kill();
+    await clusters[at].start(node, list);
+  }
+  for (const [node, other] of [nodes, nodes.toReversed()]) {
+    t.match(await shows(t, node, ['cluster_split']), `--cluster lists ${other.address}, where`);
+  }
+});
+
+t.test('a new server whose disk fills before it learns that it is a member', async (t) => {
+  const place = await smallFileSystem(t, 40);
+  if (place === undefined) return;
+  const cluster = await TestCluster.of(t, 1);
+  const url = `http://${cluster.addresses[0]}/app`;
+  const body = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (randomblob(4000000))';
+  for (let i = 0; i < 14; i++) await fetch(url, { method: 'POST', body });
+  const joining = await cluster.add(2, [], join(place, 'data'));
+  const text = await shows(t, joining, ['disk_full', 'no_spare_voter']);
+  t.match(text, new RegExp(`^2 +${joining.address} `, 'm'));
+});
+
+t.test('a disk that fills up', async (t) => {
+  const place = await smallFileSystem(t, 64);
+  if (place === undefined) return;
+  const directory = join(place, 'data');
+  const daemon = await startDaemon({ directory });
+  t.teardown(() => daemon.kill());
+  const server = { address: daemon.address, directory };
+  const post = (body: string) => fetch(`http://${daemon.address}/app`, { method: 'POST', body });
+  await post('CREATE TABLE t (a)');
+  await until(
+    async () => /^dqlited_disk_free_bytes 49\d{6}$/m.test(await metricsOf(server)),
+    () => 'the spare segments exist',
+  );
+  fill(join(place, 'filler'));
+  await shows(t, server, ['disk_nearly_full']);
+  while ((await post('INSERT INTO t VALUES (randomblob(300000))')).ok);
+  t.match(
+    await shows(t, server, ['disk_full']),
+    /writes are not possible now[\s\S]*^next: free space/m,
+  );
+  rmSync(join(place, 'filler'));
+  await shows(t, server, []);
+});
+
+t.test('certificates that expire, and an archive that fails', async (t) => {
+  const dir = await temporaryDirectory(t);
+  const { flags } = await (await TestAuthority.create(dir)).issue('server', true);
+  const setDays = (days: number) => writeFileSync(join(dir, 'days'), String(days));
+  setDays(0);
+  const archive = join(dir, 'archive');
+  mkdirSync(archive);
+  const directory = join(dir, 'data');
+  const daemon = await startDaemon({
+    directory,
+    flags: [...flags, '--tls', 'optional', '--backup-to', archive],
+    preload: join(import.meta.dirname, 'shifted-date.mjs'),
+  });
+  t.teardown(() => daemon.kill());
+  const server = { address: daemon.address, directory };
+  const ends = /^dqlited_certificate_expiry_timestamp_seconds\{certificate="server"\} (\d+)$/m;
+  const endsInDays = (Number(ends.exec(await metricsOf(server))?.[1]) - Date.now() / 1000) / 86_400;
+  t.equal(Math.round(endsInDays), 824);
+  setDays(800);
+  await shows(t, server, ['certificate_expiring']);
+  setDays(3640);
+  await shows(t, server, ['certificate_expired', 'ca_expiring']);
+  setDays(3660);
+  const expired = await shows(t, server, ['certificate_expired', 'ca_expired']);
+  t.match(expired, /^next: .*cert rotate/m);
+  t.notMatch(expired, /cert renew/);
+  setDays(0);
+  await breakArchive(archive);
+  // An idle server would notice only after its rest.
+  await fetch(`http://${server.address}/app`, { method: 'POST', body: 'CREATE TABLE t (v)' });
+  await shows(t, server, ['archive_failing']);
+  process.kill(daemon.processId, 'SIGUSR2');
+  await shows(t, server, ['archive_failing', 'archive_lagging']);
+});
+
+t.test('a server that stays close to its memory limit', async (t) => {
+  const directory = join(await temporaryDirectory(t), 'data');
+  const daemon = await startDaemon({
+    directory,
+    flags: ['--memory-limit', '320MiB'],
+    preload: join(import.meta.dirname, 'ballast-on-signal.mjs'),
+  });
+  t.teardown(() => daemon.kill());
+  const server = { address: daemon.address, directory };
+  await shows(t, server, []);
+  process.kill(daemon.processId, 'SIGUSR2');
+  t.match(await shows(t, server, ['memory_exhausted']), /^next: .*--memory-limit/m);
+  process.kill(daemon.processId, 'SIGUSR2');
+  await shows(t, server, []);
+});

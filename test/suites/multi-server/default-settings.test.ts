@@ -1,0 +1,109 @@
+// Plan: long 6s, nightly 40s, covers src/replica src/gateway
+
+import t from 'tap';
+import { databaseSettingTable } from '../../../src/protocol/database-settings.ts';
+import { builtRelease } from '../../support/built-release.ts';
+import { dqlited } from '../../support/command-line.ts';
+import { nightlyOnly } from '../../support/settings.ts';
+import { SqlConnection } from '../../support/sql-connection.ts';
+import { Subscriber } from '../../support/subscriber.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
+import { ask } from '../../support/web-client.ts';
+
+t.setTimeout(600_000);
+
+const valuesAt = (at: number) =>
+  Object.fromEntries(
+    Object.entries(databaseSettingTable).map(([name, { values }]) => [name, values[at]]),
+  );
+const [builtIn, changed] = [valuesAt(0), valuesAt(1)];
+
+function commandsFor(cluster: TestCluster) {
+  const run = (...args: string[]) => dqlited([...args, '--servers', cluster.addresses.join()]);
+  const get = async (name: string) =>
+    JSON.parse((await run('database', 'get', name, '--json')).out);
+  return { run, get };
+}
+
+t.test('defaults apply to every database without a value of its own', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const { get, run } = commandsFor(cluster);
+  for (const name of ['plain', 'own']) await run('sql', name, 'CREATE TABLE t (a)');
+  for (const name of Object.keys(builtIn)) {
+    t.match(await run('database', 'set', 'own', name, builtIn[name]), { code: 0 });
+    t.match(await run('database', 'set', '--default', name, changed[name]), { code: 0 });
+  }
+  await run(
+    'sql',
+    'later',
+    'CREATE TABLE t (a); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)',
+  );
+  t.strictSame(
+    [await get('--default'), await get('plain'), await get('later'), await get('own')],
+    [changed, changed, changed, builtIn],
+  );
+
+  await t.test('sessions and feeds follow them', async (t) => {
+    const { address, port } = (await cluster.leader()).process;
+    const first = await Subscriber.open(t, `http://${address}/later/changes`);
+    await first.until(/cursor/);
+    const { cursor } = JSON.parse(first.lines[0]);
+    const both = [await SqlConnection.open(port, 'later'), await SqlConnection.open(port, 'later')];
+    for (const sql of ['BEGIN IMMEDIATE', 'INSERT INTO t VALUES (3)', 'COMMIT'])
+      for (const connection of both) await connection.exec(sql);
+    for (const connection of both) connection.close();
+    for (const { address } of cluster.nodes) {
+      const feed = await Subscriber.open(t, `http://${address}/later/changes?after=${cursor}`);
+      const inserts = () => feed.lines.join().split('"insert"').length - 1;
+      await until(
+        () => inserts() === 2,
+        () => feed.lines.join(),
+      );
+    }
+    t.not((await ask(`http://${address}/own/changes`)).status, 200);
+  });
+
+  await t.test('a rename moves only the values that were set', async (t) => {
+    await run('database', 'rename', 'own', 'own2');
+    await run('database', 'rename', 'plain', 'plain2');
+    await run('database', 'set', '--default', 'ids', 'default');
+    await run('database', 'set', 'own2', 'transactions', 'default');
+    await run('cluster', 'transfer');
+    t.strictSame(await get('own2'), { ...builtIn, transactions: 'concurrent' });
+    t.strictSame(await get('plain2'), { ...changed, ids: 'ordered' });
+  });
+
+  await t.test('mistakes change nothing', async (t) => {
+    for (const [args, err] of [
+      [['--default', 'later', 'ids', 'reserved'], /leave out the name/],
+      [['--default', 'ids'], /missing .*value/],
+      [['ids', 'reserved'], /missing .*value/],
+      [['--default', 'ids', 'yes'], /ordered or reserved/],
+      [['', 'ids', 'reserved'], /no database ""/],
+    ])
+      t.match(await run('database', 'set', ...args), { code: 2, err });
+    t.equal((await run('database', 'get', '--default', 'ids')).out, 'ordered\n');
+  });
+});
+
+t.test('0.4.0 blocks new defaults, and preserves the stored ones', nightlyOnly, async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const { get, run } = commandsFor(cluster);
+  const setDefault = () => run('database', 'set', '--default', 'ids', 'reserved');
+  await run('sql', 'app', 'CREATE TABLE t (a)');
+  t.match(await setDefault(), { code: 0 });
+  const old = cluster.nodes[2];
+  await old.process.stop();
+  cluster.command = builtRelease('6974d6b0');
+  await cluster.start(old);
+  t.match(await setDefault(), { code: 1, err: `upgrade ${old.address}` });
+  await cluster.untilApplied();
+  t.match(await run('cluster', 'transfer', old.address), { code: 0 });
+  t.match(await setDefault(), { code: 1, err: /does not support default settings/ });
+  await run('database', 'set', 'app', 'transactions', 'concurrent');
+  t.match(await run('database', 'rename', 'app', 'moved'), { code: 0 });
+  t.match(await run('statements'), { code: 0, out: /^(?!.*NaN)/s });
+  await run('cluster', 'transfer');
+  t.hasStrict(await get('moved'), { transactions: 'concurrent', ids: 'reserved' });
+});

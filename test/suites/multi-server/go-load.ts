@@ -1,0 +1,93 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { connect } from '../../../packages/client/src/database.ts';
+import { outside } from '../../support/outside.ts';
+import { goProgram } from '../interop/tools.ts';
+import { Acknowledgements } from './acknowledgements.ts';
+
+const writer = goProgram(join(import.meta.dirname, 'go-writer'));
+
+/** The reason why `GoLoad` is unavailable, or undefined if it is available. */
+export const goLoadMissing = writer.missing;
+
+/**
+ * Clients that insert rows with go-dqlite, as an application would. The driver retries writes that
+ * a server rejected or whose connection broke. Each row has a unique key, so a retry does not
+ * insert a duplicate.
+ */
+export class GoLoad extends Acknowledgements {
+  readonly #servers: readonly string[];
+  readonly #table: string;
+  readonly #child: ChildProcess;
+  readonly #ready: Promise<void>;
+  readonly #ended: Promise<unknown>;
+
+  /**
+   * Creates the table and starts the clients.
+   * @param pauseMs how long each client pauses between rows
+   */
+  static async start(
+    servers: readonly string[],
+    { clients = 4, table = 'load', pauseMs = 0 } = {},
+  ): Promise<GoLoad> {
+    if (writer.missing !== undefined) throw new Error(writer.missing);
+    const args = ['app', table, String(clients), String(pauseMs), servers.join(',')];
+    const child = spawn(...outside(writer.command, args), { stdio: ['pipe', 'pipe', 'inherit'] });
+    const load = new GoLoad(servers, table, child);
+    await load.#ready;
+    return load;
+  }
+
+  private constructor(servers: readonly string[], table: string, child: ChildProcess) {
+    super();
+    this.#servers = servers;
+    this.#table = table;
+    this.#child = child;
+    const kill = (): void => void child.kill('SIGKILL');
+    process.once('exit', kill);
+    child.once('exit', () => process.off('exit', kill));
+    let ready = (): void => {};
+    this.#ready = new Promise((resolve) => {
+      ready = resolve;
+    });
+    if (child.stdout === null) throw new Error('stdout is a pipe');
+    const lines = createInterface({ input: child.stdout }).on('line', (line) => {
+      if (line === 'ready') ready();
+      else this.#note(line);
+    });
+    this.#ended = Promise.all([once(child, 'exit'), once(lines, 'close')]);
+  }
+
+  /** Stops the clients after their current writes. */
+  async stop(): Promise<void> {
+    this.#child.stdin?.end();
+    await this.#ended;
+  }
+
+  /** Reads the table, and compares it with the writes. */
+  async check(): Promise<ReturnType<Acknowledgements['compare']>> {
+    const database = await connect({ servers: this.#servers, database: 'app' });
+    const rows = await database.query(`SELECT value FROM ${this.#table}`).all();
+    database.close();
+    return this.compare(rows.map(({ value }) => Number(value)));
+  }
+
+  close(): void {
+    this.#child.kill('SIGKILL');
+  }
+
+  #note(line: string): void {
+    const [what, value, ...rest] = line.split(' ');
+    if (what !== 'ok') {
+      this.failed.push({ value: Number(value), error: new Error(rest.join(' ')) });
+      return;
+    }
+    // The writer's clock is not comparable with `performance.now()`, so use only its duration.
+    const [begunMs = 0, endedMs = 0] = rest.map(Number);
+    const endedAt = performance.now();
+    const begunAt = endedAt - (endedMs - begunMs);
+    this.acknowledged.push({ value: Number(value), begunAt, endedAt });
+  }
+}

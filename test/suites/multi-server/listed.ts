@@ -1,0 +1,116 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Test } from 'tap';
+import { Cluster } from '../../../src/admin/cluster.ts';
+import { daemonCommand, temporaryDirectory } from '../../support/daemon.ts';
+import { lastingPort, launchServer, type ServerProcess } from '../../support/server-process.ts';
+import { noDiskHandover } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
+
+/** Servers that share one `--cluster` list, and differ only in their addresses. */
+export class Listed {
+  readonly #t: Test;
+  readonly #base: string;
+  readonly #ports: number[];
+  readonly #flags: readonly string[];
+  readonly processes: (ServerProcess | undefined)[] = [];
+  /** A module to preload into servers that start from now on. */
+  preload: string | undefined;
+  /** Extra flags for individual servers. */
+  readonly ownFlags = new Map<number, readonly string[]>();
+
+  static async of(t: Test, count: number, flags: readonly string[] = []): Promise<Listed> {
+    const ports = [];
+    for (let at = 0; at < count; at++) ports.push(await lastingPort());
+    return new Listed(t, await temporaryDirectory(t), ports, flags);
+  }
+
+  private constructor(t: Test, base: string, ports: number[], flags: readonly string[]) {
+    this.#flags = [...noDiskHandover, ...flags];
+    this.#t = t;
+    this.#base = base;
+    this.#ports = ports;
+  }
+
+  get addresses(): string[] {
+    return this.#ports.map((port) => `127.0.0.1:${port}`);
+  }
+
+  /** Starts servers concurrently, and resolves once all of them are in a cluster. */
+  async startAll(which = this.#ports.map((_, at) => at)): Promise<void> {
+    await Promise.all(which.map((at) => this.start(at)));
+  }
+
+  /** Starts a server, and resolves once it is in a cluster. */
+  async start(at: number): Promise<void> {
+    await this.launch(at);
+  }
+
+  /**
+   * Starts a server that may have to wait for the others. Resolves like `start`, or rejects if the
+   * server is killed first.
+   */
+  launch(at: number): Promise<void> {
+    const cluster = ['--cluster', this.addresses.join(','), '--role-interval', '200'];
+    const flags = [...cluster, ...this.#flags, ...(this.ownFlags.get(at) ?? [])];
+    const port = this.#ports[at] ?? 0;
+    const directory = this.directory(at);
+    const { preload } = this;
+    const { server, ready } = launchServer(
+      daemonCommand({ id: 'generated', directory, port, flags, ...(preload && { preload }) }),
+    );
+    this.processes[at] = server;
+    this.#t.teardown(() => server.kill());
+    return ready;
+  }
+
+  async kill(at: number): Promise<void> {
+    await this.processes[at]?.kill();
+    this.processes[at] = undefined;
+  }
+
+  /**
+   * Restarts a server at a new address with its existing data. The other servers' lists keep the
+   * old address.
+   */
+  async move(at: number): Promise<void> {
+    await this.kill(at);
+    this.#ports[at] = await lastingPort();
+    await this.start(at);
+  }
+
+  /** Kills all servers, and assigns them these ports. */
+  async moveAll(ports: readonly number[]): Promise<void> {
+    await Promise.all(this.#ports.map((_, at) => this.kill(at)));
+    this.#ports.splice(0, this.#ports.length, ...ports);
+  }
+
+  /** Kills a server and wipes its disk. */
+  async lose(at: number): Promise<void> {
+    await this.kill(at);
+    await rm(this.directory(at), { recursive: true });
+  }
+
+  directory(at: number): string {
+    return join(this.#base, String(at));
+  }
+}
+
+/** Resolves once all members are voters and are following the log. */
+export async function untilThreeVoters(servers: Listed) {
+  const cluster = new Cluster(servers.addresses);
+  let found = await cluster.members(AbortSignal.timeout(30_000));
+  await until(
+    async () => {
+      const signal = AbortSignal.timeout(30_000);
+      found = await cluster.members(signal);
+      const logs = await cluster.logs(signal);
+      const voters = found.members.filter(({ role }) => role === 'voter');
+      return (
+        voters.length === 3 && logs.length === 3 && logs.every(({ problem }) => problem === '')
+      );
+    },
+    () => `three voters, not ${found.members.map(({ address, role }) => `${address} ${role}`)}`,
+  );
+  return found;
+}

@@ -1,0 +1,91 @@
+// Plan: nightly 300s, downloads
+
+/**
+ * Runs the Linux archive in a root file system that has only the oldest supported glibc, BusyBox
+ * and an application, and no network beyond its own loopback interface.
+ */
+import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import t from 'tap';
+import { packageVersion } from '../../../src/runtime/process/package-version.ts';
+import { openDisk } from '../../../src/storage/disk/open-disk.ts';
+import { directoryUntilExit } from '../../support/daemon.ts';
+import { condaPrograms, shippedNode } from '../interop/tools.ts';
+import { command } from './machine.ts';
+
+t.setTimeout(1_200_000);
+
+const scripts = join(import.meta.dirname, '../../../scripts/packages');
+const busybox = '/bin/busybox';
+const node = shippedNode();
+const sqlite = condaPrograms('sqlite');
+const skip =
+  (process.getuid?.() !== 0 && 'chroot needs root') ||
+  (!existsSync(busybox) && 'apt install busybox-static') ||
+  (node.missing ?? sqlite.missing ?? false);
+
+/** Runs as the init process of new namespaces, so every server ends with it. */
+const session = `
+set -eu
+/bin/busybox --install -s /bin
+mount -t proc proc /proc
+ip link set lo up
+mkdir '/opt/with space' /usr/bin
+tar -xzf /dqlited.tar.gz --strip-components=1 -C '/opt/with space'
+mount -o bind /opt /opt
+mount -o remount,ro,bind /opt
+ln -s '../../opt/with space/bin/dqlited' /usr/bin/dqlited
+cd /srv
+dqlited --version > version
+servers=127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003
+for n in 1 2 3; do
+  dqlited start --address 127.0.0.1:900$n --cluster $servers --data-dir $n > $n.out 2> $n.log &
+  running="\${running-} $!"
+done
+for n in 1 2 3; do
+  until grep -qs ^ready $n.out; do kill -0 $running; sleep 0.1; done
+  dqlited status --data-dir $n --json > $n.json
+done
+dqlited run --servers $servers --map app.db=app -- \\
+  /app/bin/sqlite3 app.db "CREATE TABLE t (v); INSERT INTO t VALUES ('replicated')"
+'/opt/with space/bin/dqlited' sql --servers $servers --format csv app 'SELECT v FROM t' > rows
+dqlited run --servers $servers --map app.db=app -- env > environment
+`;
+
+t.test('the archive needs only glibc and a shell', { skip, timeout: 1_200_000 }, async (t) => {
+  const root = directoryUntilExit();
+  const build = `
+    const { buildLinuxArchive } = await import('${scripts}/linux-archive.ts');
+    const { oldestGlibcDirectory } = await import('${scripts}/portable-binaries.ts');
+    console.log(JSON.stringify([buildLinuxArchive(...process.argv.slice(1)), oldestGlibcDirectory]));`;
+  const flags = ['--import=tsx', '--input-type=module', '--eval', build, root, node.command];
+  const [name, glibc] = JSON.parse(await command(process.execPath, ...flags));
+  t.equal(name, `dqlited-${packageVersion()}-linux-${process.arch}.tar.gz`);
+
+  await command('mv', join(root, name), join(root, 'dqlited.tar.gz'));
+  for (const directory of ['bin', 'dev', 'lib64', 'opt', 'proc', 'srv', 'tmp', 'usr']) {
+    mkdirSync(join(root, directory));
+  }
+  const libraries = '{ld-linux*,lib{c,m,dl,rt,pthread,resolv}}.so.[0-9]';
+  await command('bash', '-c', `cp -L "$0"/${libraries} "$1"`, glibc, join(root, 'lib64'));
+  await command('ln', '-s', 'lib64', join(root, 'lib'));
+  await command('cp', '-a', '/dev/null', '/dev/urandom', join(root, 'dev'));
+  copyFileSync(busybox, join(root, busybox));
+  await command('ln', '-s', 'busybox', join(root, 'bin/sh'));
+  cpSync(dirname(sqlite.command), join(root, 'app'), { recursive: true, verbatimSymlinks: true });
+  writeFileSync(join(root, 'session'), session);
+
+  const namespaces = ['--mount', '--net', '--pid', '--kill-child', `--root=${root}`];
+  await command('env', '-i', 'PATH=/usr/bin:/bin', 'unshare', ...namespaces, 'sh', '/session');
+
+  const read = (path) => readFileSync(join(root, path), 'utf8');
+  const { backend, disk } = openDisk();
+  disk.close?.();
+  t.equal(read('srv/version'), `${packageVersion()}\n`);
+  for (const n of [1, 2, 3]) t.match(JSON.parse(read(`srv/${n}.json`)), { disk: backend });
+  t.match(read('srv/rows'), /^v\s+replicated\s+$/);
+  t.notOk(existsSync(join(root, 'srv/app.db')) && read('srv/app.db').includes('replicated'));
+  t.notMatch(read('srv/environment'), /^(LD_LIBRARY_PATH|dqlited_self)=/m);
+  t.match(read('opt/with space/packaging/dqlited.service'), 'ExecStart=/usr/bin/dqlited ');
+  t.match(read('opt/with space/LICENSE'), /Apache License.*Node\.js.*GCC RUNTIME LIBRARY/s);
+});

@@ -1,0 +1,148 @@
+import { ClientError, Database, sql } from '../../../packages/client/src/index.ts';
+import type { ServerId } from '../../../src/base/ids.ts';
+import type { Random } from '../../../src/base/random.ts';
+import type { Host } from './host.ts';
+import { type ClientOptions, calmThinkMs } from './register-clients.ts';
+import type { Clients } from './service.ts';
+import { dialIn } from './simulated-socket.ts';
+import type { SqlService } from './sql-service.ts';
+import { Violation } from './violation.ts';
+import type { VirtualClock } from './virtual-clock.ts';
+
+/** The percentage of requests that lose their connection while faults are being injected. */
+const brokenPercent = 5;
+
+/** Errors that guarantee that nothing was executed. */
+const certain: readonly string[] = ['busy', 'notLeader', 'noLeader', 'refused'];
+
+/**
+ * Runs the real client library with `exactlyOnce` in the simulator. Every write has a unique
+ * number. Each successful write must appear in the table exactly once, no other write may appear,
+ * and no write may end with an unknown outcome.
+ */
+export class OnceClients implements Clients {
+  readonly #clock: VirtualClock;
+  readonly #random: Random;
+  readonly #options: ClientOptions;
+  readonly #hosts: readonly Host<SqlService>[];
+  readonly #written = new Set<number>();
+  readonly #refused = new Set<number>();
+  /** The number of writes that a later read has seen. */
+  #confirmed = 0;
+  #lastNumber = 0;
+  #reads = 0;
+  #calm = false;
+
+  constructor(
+    clock: VirtualClock,
+    random: Random,
+    options: ClientOptions,
+    hosts: readonly Host<SqlService>[],
+  ) {
+    this.#clock = clock;
+    this.#random = random;
+    this.#options = options;
+    this.#hosts = hosts;
+  }
+
+  get acknowledged(): number {
+    return this.#confirmed;
+  }
+
+  get reads(): number {
+    return this.#reads;
+  }
+
+  start(): void {
+    for (let client = 0; client < this.#options.clients; client++) void this.#live();
+  }
+
+  /**
+   * Does nothing. Extra reads on a deposed leader serve to expose server bugs, whereas these
+   * clients look for bugs in the client library.
+   */
+  probe(_id: ServerId): void {}
+
+  /** Does nothing, because the library chooses the server for each write. */
+  writeTo(_id: ServerId): void {}
+
+  calm(): void {
+    this.#calm = true;
+  }
+
+  check(): string | undefined {
+    return undefined;
+  }
+
+  async #live(): Promise<void> {
+    const database = new Database({
+      servers: this.#hosts.map(({ address }) => address),
+      database: 'main.db',
+      timeoutMs: Number.POSITIVE_INFINITY,
+      exactlyOnce: true,
+      inProcess: dialIn(this.#clock, this.#random, this.#hosts, () =>
+        this.#calm ? 0 : (this.#options.brokenPercent ?? brokenPercent),
+      ),
+    });
+    await this.#certainly(() => database.exec('CREATE TABLE IF NOT EXISTS writes (number)'));
+    for (;;) {
+      await this.#think();
+      if (this.#random.int(0, this.#calm ? 1 : 3) === 0) await this.#read(database);
+      else await this.#write(database, ++this.#lastNumber);
+    }
+  }
+
+  async #write(database: Database, number: number): Promise<void> {
+    const insert = sql`INSERT INTO writes VALUES (${number})`;
+    const ways = [
+      () => database.exec(insert),
+      () => database.run(sql`${insert} RETURNING number`),
+      () => database.batch([insert]),
+      () => database.transaction((tx) => tx.exec(insert)),
+    ];
+    const isDone = await this.#certainly(
+      ways[this.#random.int(0, ways.length - 1)] as () => Promise<unknown>,
+    );
+    (isDone ? this.#written : this.#refused).add(number);
+  }
+
+  /**
+   * Runs `work`. Returns false if it definitely had no effect, and throws if its outcome is
+   * unknown.
+   */
+  async #certainly(work: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await work();
+      return true;
+    } catch (error) {
+      if (error instanceof ClientError && certain.includes(error.code)) return false;
+      throw new Violation(`a write is in doubt: ${String(error)}`);
+    }
+  }
+
+  async #read(database: Database): Promise<void> {
+    const expected = [...this.#written];
+    const refused = new Set(this.#refused);
+    const numbers: number[] = [];
+    const isRead = await this.#certainly(async () => {
+      for await (const [number] of database.query('SELECT number FROM writes').values()) {
+        numbers.push(Number(number));
+      }
+    });
+    if (!isRead) return;
+    this.#reads++;
+    this.#confirmed = Math.max(this.#confirmed, expected.length);
+    const found = new Set(numbers);
+    if (found.size < numbers.length) throw new Violation(`a write was executed twice: ${numbers}`);
+    const missing = expected.find((number) => !found.has(number));
+    if (missing !== undefined) throw new Violation(`write ${missing} is lost: ${numbers}`);
+    const wrong = numbers.find((number) => refused.has(number));
+    if (wrong !== undefined) throw new Violation(`write ${wrong} was refused, and is there`);
+  }
+
+  #think(): Promise<void> {
+    const { clients, maxThinkMs } = this.#options;
+    const ms = this.#random.int(0, this.#calm ? calmThinkMs(clients) : maxThinkMs);
+    return new Promise((resolve) => void this.#clock.after(ms, resolve));
+  }
+}

@@ -1,0 +1,23 @@
+// Plan: long 25s, nightly 240s, covers src/raft src/replica src/storage src/vfs src/cluster
+
+import t from 'tap';
+import { numberSetting } from '../../support/settings.ts';
+import { runSeed } from './run-seed.ts';
+import { scenarios } from './scenarios.ts';
+
+const seeds = numberSetting('SCENARIO_SEEDS', { short: 1, full: 1, nightly: 10 });
+
+t.setTimeout(300_000 + seeds * 100_000);
+
+// Every scenario must pass on the unmodified code. Scenarios are used to detect deliberately
+// planted bugs, and one that failed even without a bug would seem to detect them all.
+for (const [name, scenario] of Object.entries(scenarios)) {
+  t.test(`every invariant holds in the scenario "${name}"`, async (t) => {
+    for (let seed = 1; seed <= seeds; seed++) {
+      const outcome = await runSeed(seed, 0, scenario);
+      const replay = `npm run sim -- --scenario '${name}' --seeds ${seed}..${seed} --trace 200`;
+      if (outcome.kind === 'passed') t.pass(`seed ${seed}`);
+      else t.fail(`seed ${seed}: ${String(outcome.error)}`, { replay });
+    }
+  });
+}

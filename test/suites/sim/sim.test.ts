@@ -1,0 +1,57 @@
+// Plan: short 35s, nightly 10x200s, covers src/raft src/replica src/storage src/vfs src/cluster
+
+import t from 'tap';
+import { isInThisPart, numberSetting } from '../../support/settings.ts';
+import { type Outcome, runSeed } from './run-seed.ts';
+
+/** The number of trace lines to print for a failed seed. */
+const shownLines = 200;
+const seeds = numberSetting('SIM_SEEDS', { short: 20, full: 60, nightly: 2000 });
+
+t.setTimeout(300_000 + seeds * 3000);
+
+t.test('two runs of one seed are equal, with registers and with SQL', async (t) => {
+  // Seeds 30 and 33 are included because they cover incremental snapshot transfer, in which a
+  // server catches up by receiving only the pages that it lacks.
+  for (const seed of [8, 11, 20, 30, 33]) {
+    const [first, second] = [await runSeed(seed, 1e6), await runSeed(seed, 1e6)];
+    t.equal(first.summary.hash, second.summary.hash, `seed ${seed}`);
+    t.strictSame(first.lines, second.lines);
+    t.ok(first.lines.length > 100, `the run has ${first.lines.length} events`);
+  }
+});
+
+const seed = numberSetting('SIM_SEED', 0);
+if (seed > 0) {
+  t.test(`seed ${seed}`, async (t) => report(t, await runSeed(seed, shownLines)));
+} else {
+  const from = numberSetting('SIM_FROM', 1);
+  for (let next = from; next < from + seeds; next++) {
+    if (isInThisPart(next)) t.test(`seed ${next} breaks no rule`, (t) => check(t, next));
+  }
+}
+
+async function check(t: Parameters<typeof report>[0], seed: number): Promise<void> {
+  const outcome = await runSeed(seed);
+  report(t, outcome.kind === 'failed' ? await runSeed(seed, shownLines) : outcome);
+}
+
+/**
+ * Reports a seed's outcome. A failure includes the error, the last events and the command that
+ * reproduces it.
+ */
+function report(
+  t: { pass: (m: string) => void; fail: (m: string, x: object) => void },
+  outcome: Outcome,
+): void {
+  const { seed, summary } = outcome;
+  if (outcome.kind === 'passed') {
+    t.pass(`seed ${seed}: ${summary.acknowledged} writes, ${summary.reads} reads`);
+    return;
+  }
+  t.fail(`seed ${seed}: ${String(outcome.error)}`, {
+    replay: `SIM_SEED=${seed} npm test -- test/suites/sim/sim.test.ts`,
+    stack: outcome.error instanceof Error ? (outcome.error.stack ?? '') : '',
+    trace: outcome.lines,
+  });
+}

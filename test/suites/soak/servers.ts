@@ -1,0 +1,166 @@
+import { execFile } from 'node:child_process';
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { Agent } from 'node:https';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { connect, type Database } from '../../../packages/client/src/index.ts';
+import { askControl } from '../../../src/observe/control.ts';
+import type { Status } from '../../../src/observe/status.ts';
+import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
+import { program, startDaemon } from '../../support/daemon.ts';
+import { outside } from '../../support/outside.ts';
+import type { ServerProcess } from '../../support/server-process.ts';
+import { until } from '../../support/until.ts';
+import { ask } from '../../support/web-client.ts';
+
+export const faults = ['killed', 'frozen', 'loses its disk'] as const;
+export type Fault = (typeof faults)[number];
+
+/** How long the cluster may take to have three healthy voters again. */
+const recoveryMinutes = 5;
+
+/** One of the servers. `process` is undefined while it is down on purpose. */
+export interface Server {
+  readonly name: string;
+  readonly port: number;
+  readonly directory: string;
+  readonly certificate: TestCertificate;
+  process?: ServerProcess;
+}
+
+/** Three servers with TLS and an archive, and otherwise with the default settings. */
+export class Servers {
+  readonly all: readonly Server[];
+  readonly archive: string;
+  readonly #client: TestCertificate;
+  readonly #logs: string;
+
+  /** @param logs the directory that receives the log of each server */
+  static async start(base: string, ports: readonly number[], logs: string): Promise<Servers> {
+    const authority = await TestAuthority.create(join(base, 'certificates'));
+    const all: Server[] = [];
+    for (const [index, port] of ports.entries()) {
+      const name = `server-${index + 1}`;
+      const certificate = await authority.issue(name, true);
+      all.push({ name, port, directory: join(base, name), certificate });
+      writeFileSync(join(logs, `${name}.log`), '');
+    }
+    const client = await authority.issue('client', false);
+    const servers = new Servers(all, join(base, 'archive'), client, logs);
+    await Promise.all(all.map((server) => servers.#start(server)));
+    await servers.untilHealthy();
+    return servers;
+  }
+
+  private constructor(all: Server[], archive: string, client: TestCertificate, logs: string) {
+    this.all = all;
+    this.archive = archive;
+    this.#client = client;
+    this.#logs = logs;
+  }
+
+  get #addresses(): string[] {
+    return this.all.map(({ port }) => `127.0.0.1:${port}`);
+  }
+
+  /** The flags with which a command reaches the cluster. */
+  get clientFlags(): string[] {
+    return ['--servers', this.#addresses.join(), ...this.#client.flags];
+  }
+
+  connect(database: string): Promise<Database> {
+    return connect({ servers: this.#addresses, database, tls: this.#client.texts });
+  }
+
+  /**
+   * Runs SQL in each database, and returns each one's rows as lines of CSV. Over HTTP, a few
+   * connections to the leader serve any number of databases.
+   */
+  async inEach(databases: readonly string[], sqlOf: (database: string) => string) {
+    const statuses = await this.statuses();
+    const { address } = statuses.find(({ state }) => state === 'leader') ?? statuses[0];
+    const agent = new Agent({ ...this.#client.texts, keepAlive: true, maxSockets: 8 });
+    const rowsOf = async (database: string): Promise<[string, string[]]> => {
+      const url = `https://${address}/${database}?format=csv`;
+      const { status, body } = await ask(url, { agent, body: sqlOf(database) });
+      if (status !== 200) throw new Error(`${database} responded with ${status}: ${body}`);
+      return [database, body.split(/\r?\n/).slice(1, -1)];
+    };
+    return new Map(await Promise.all(databases.map(rowsOf)).finally(() => agent.destroy()));
+  }
+
+  /** Runs a `dqlited` command, and rejects if it fails. */
+  async command(...args: string[]): Promise<void> {
+    await promisify(execFile)(...outside(program, args));
+  }
+
+  /** Returns the status of each server that answers. */
+  async statuses(): Promise<Status[]> {
+    const asked = this.all.map(({ directory }) => askControl(directory, 'status', 10_000));
+    const results = await Promise.allSettled(asked);
+    return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  }
+
+  /** Applies a fault for a while, and resolves once the cluster is healthy again. */
+  async suffer(server: Server, fault: Fault, durationMs: number): Promise<void> {
+    if (fault === 'frozen') {
+      process.kill(server.process.processId, 'SIGSTOP');
+      await sleep(durationMs);
+      process.kill(server.process.processId, 'SIGCONT');
+    } else {
+      await this.#kill(server);
+      if (fault === 'loses its disk') await rm(server.directory, { recursive: true });
+      await sleep(durationMs);
+      await this.#start(server);
+    }
+    await this.untilHealthy();
+  }
+
+  /** Waits for three voters that have applied all that was committed when the wait began. */
+  async untilHealthy(): Promise<void> {
+    let statuses = await this.statuses();
+    const committed = Math.max(...statuses.map(({ commitIndex }) => commitIndex));
+    const isHealthy = ({ ready, role, appliedIndex, toleratedFailures, state }: Status): boolean =>
+      ready &&
+      role === 'voter' &&
+      appliedIndex >= committed &&
+      (state !== 'leader' || toleratedFailures === 1);
+    await until(
+      async () => {
+        this.assertRunning();
+        await sleep(500);
+        statuses = await this.statuses();
+        return statuses.filter(isHealthy).length === this.all.length;
+      },
+      () => `three healthy voters, not ${statuses.map(({ role, state }) => `${role} ${state}`)}`,
+      recoveryMinutes,
+    );
+  }
+
+  /** @throws Error if a server has ended by itself */
+  assertRunning(): void {
+    for (const { name, process } of this.all) {
+      if (process?.running === false) throw new Error(`${name} has ${process.ending}`);
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.all.map((server) => this.#kill(server)));
+  }
+
+  async #start(server: Server): Promise<void> {
+    const { directory, port, certificate } = server;
+    const cluster = ['--cluster', this.#addresses.join(), '--backup-to', this.archive];
+    const flags = [...cluster, ...certificate.flags];
+    server.process = await startDaemon({ id: 'generated', directory, port, flags });
+  }
+
+  async #kill(server: Server): Promise<void> {
+    const { process, name } = server;
+    server.process = undefined;
+    await process?.kill();
+    appendFileSync(join(this.#logs, `${name}.log`), process?.log() ?? '');
+  }
+}
