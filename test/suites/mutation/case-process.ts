@@ -77,15 +77,18 @@ export class CaseProcess {
     return new Promise((resolve) => {
       const settle = (answer: Omit<Answer, 'ms'>): void => {
         clearInterval(timer);
-        child.off('message', settle).off('exit', abandon);
+        child.off('message', receive).off('exit', abandon);
         resolve({ ...answer, ms: ownTimeMs(child) - startedAt });
       };
+      // Libraries that the tests load may send messages of their own.
+      const receive = ({ answer }): void => answer && settle(answer);
       const abandon = (): void => {
+        const ending = child.signalCode ?? child.exitCode;
         this.end();
-        settle({ failure: 'it crashes or hangs', isLate: true });
+        settle({ failure: ending === null ? 'it hangs' : `it ends with ${ending}`, isLate: true });
       };
       const timer = setInterval(() => ownTimeMs(child) - startedAt > limitMs && abandon(), pollMs);
-      child.on('message', settle).on('exit', abandon);
+      child.on('message', receive).on('exit', abandon);
       child.send(request, (error) => error && abandon());
     });
   }

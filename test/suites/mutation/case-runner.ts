@@ -2,8 +2,7 @@
  * The program of a `CaseProcess`. It runs from the tree of instrumented files, and answers one
  * request at a time. A case is a top-level test of a file.
  */
-// biome-ignore lint/correctness/noUnresolvedImports: compiled tests get a bundle of tap that has it
-import { setDefaultTest, Test } from 'tap';
+import { runTest, testsOf } from './bare-test.ts';
 
 /** What instrumented code consults. Mutants are known by their numbers. */
 interface Switches {
@@ -19,6 +18,7 @@ const files = new Map<string, Map<string, unknown[]>>();
 let hits = 0;
 let deadlineMs = Number.POSITIVE_INFINITY;
 let isLate = false;
+let hasFailed = false;
 let fail = (_reason: string): void => {};
 
 const switches: Switches = {
@@ -26,7 +26,7 @@ const switches: Switches = {
   reached: new Uint8Array(count),
   hit() {
     if (++hits % hitsPerCheck === 0) isLate ||= cpuMs() > deadlineMs;
-    if (isLate) throw new Error('the mutant runs for too long');
+    if (isLate || hasFailed) throw new Error('the mutant runs for too long');
     return true;
   },
 };
@@ -47,7 +47,12 @@ const requests = {
     switches.reached.fill(0);
     switches.active = mutant;
     deadlineMs = cpuMs() + limitMs;
-    const failure = await failureOf(name, args);
+    let failure: string | undefined;
+    await runTest(name, args, (why) => {
+      failure ??= why;
+      // Nothing more is to be learned, so the mutant's next hit ends the test.
+      hasFailed = true;
+    });
     return { failure, reached: isRecording ? switches.reached.join('') : undefined };
   },
 };
@@ -60,32 +65,20 @@ process.on('message', async (request) => {
     requests[request.kind](request).then(resolve, (error) => fail(String(error)));
   });
   process.channel.ref();
-  process.send({ ...answer, isLate });
-  [switches.active, deadlineMs, isLate] = [first, Number.POSITIVE_INFINITY, false];
+  process.send({ answer: { ...answer, isLate } });
+  [switches.active, deadlineMs] = [first, Number.POSITIVE_INFINITY];
+  [isLate, hasFailed] = [false, false];
 });
 process.on('beforeExit', () => fail('it waits forever'));
-process.on('uncaughtException', (error) => fail(String(error)));
+for (const event of ['uncaughtException', 'unhandledRejection']) {
+  // The simulator has a listener of its own, and may expect the error.
+  process.on(event, (error) => process.listenerCount(event) === 1 && fail(String(error)));
+}
 process.on('disconnect', () => process.exit());
 
-/** Imports a test file with a stand-in for `t`, which collects the tests instead of running them. */
 async function casesOf(module: string): Promise<Map<string, unknown[]>> {
-  if (!files.has(module)) {
-    const cases = new Map<string, unknown[]>();
-    const ignore = (): void => {};
-    const test = async (name: string, ...args: unknown[]) => void cases.set(name, args);
-    setDefaultTest({ test, setTimeout: ignore, teardown: ignore, comment: ignore });
-    await import(module);
-    files.set(module, cases);
-  }
+  if (!files.has(module)) files.set(module, await testsOf(module));
   return files.get(module);
-}
-
-async function failureOf(name: string, args: readonly unknown[]): Promise<string | undefined> {
-  const parent = new Test({ name: `case ${process.pid}`, timeout: 0, diagnostic: false });
-  parent.stream.resume();
-  const options = { ...(args.length > 1 ? args[0] : {}), timeout: 0, diagnostic: false };
-  await parent.test(name, options, args.at(-1));
-  return parent.passing() ? undefined : 'it fails';
 }
 
 function cpuMs(): number {

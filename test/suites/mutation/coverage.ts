@@ -7,7 +7,7 @@ import type { Instrumented, Mutant } from './mutants.ts';
 
 const root = join(import.meta.dirname, '../../..');
 /** Stands in for the time of a test that has not run yet. */
-const unknownMs = 15_000;
+const unknownMs = 4000;
 
 interface RecordedCase extends Case {
   /** A 1 or a 0 for each of the recording's `ids`. */
@@ -55,7 +55,7 @@ export class Coverage {
     for (const name of names.filter((name) => !kept.some((one) => one.name === name))) {
       const answer = await runner.run({ file, name, ms: unknownMs }, noMutant, true);
       if (answer.failure !== undefined) {
-        problems.push(`${file}: ${name}`);
+        problems.push(`${file}: ${name} (${answer.failure})`);
         runner.end();
         continue;
       }

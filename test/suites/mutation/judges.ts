@@ -18,7 +18,8 @@ export function isSimulation(file: string): boolean {
 /** Whether the tests of a file can run again and again in a `CaseProcess`. */
 export function judgesInProcess(plan: Plan): boolean {
   if (!canJudge(plan) || plan.traits.size > 0) return false;
-  return isSimulation(plan.file) || (plan.kind !== 'long' && inProcessDirectories.test(plan.file));
+  if (isSimulation(plan.file)) return true;
+  return (plan.kind !== 'long' && inProcessDirectories.test(plan.file));
 }
 
 /** The files of planted bugs fail whenever a line that they patch has changed in any way. */

@@ -96,6 +96,7 @@ async function runStryker(file: string, text: string) {
 
 /** Draws a sample. An edit elsewhere in the code leaves the rest of a seed's sample as it is. */
 export function sampleOf(mutants: readonly Mutant[], seed: number, count: number): Mutant[] {
+  if (count >= mutants.length) return [...mutants];
   const lotOf = ({ id }: Mutant) => createHash('sha1').update(`${seed} ${id}`).digest('hex');
   const drawn = mutants.map((mutant) => ({ mutant, lot: lotOf(mutant) }));
   const sample: Mutant[] = [];

@@ -37,6 +37,7 @@ const program = new Command('npm run mutate --')
   .option('--changed [base]', 'mutate only the lines changed since base (default: as in .ci/run)')
   .option('--mutant <id...>', 'test these mutants, even if they are recorded, and no sample')
   .option('--budget <seconds>', 'run only in-process tests, and only this long per mutant', seconds)
+  .option('--tests <pattern>', 'run only the test files that match this regular expression')
   .option('--refresh', 'record anew which lines each in-process test reaches')
   .option('--jobs <n>', 'the number of mutants to test at a time', wholeNumber, 2)
   .option('--list', 'print the sample, and test nothing')
@@ -59,7 +60,7 @@ async function main(): Promise<void> {
   const explained = explainedIds(sources);
   const all = candidates(sources, paths);
   const sample =
-    options.mutant?.map((id) => byId(all, id)) ?? sampleOf(all, options.seed, options.count);
+    options.mutant?.flatMap((id) => byId(all, id)) ?? sampleOf(all, options.seed, options.count);
   say(`${sample.length} of ${all.length} mutants${options.mutant ? '' : `, seed ${options.seed}`}`);
   if (options.list) return sample.forEach((mutant) => void say(describe(mutant)));
 
@@ -85,7 +86,7 @@ async function main(): Promise<void> {
 }
 
 async function survivorsOf(waiting: Mutant[], sources: Instrumented[]): Promise<Mutant[]> {
-  const plans = plansUnder('test');
+  const plans = plansUnder('test').filter(({ file }) => new RegExp(options.tests ?? '').test(file));
   const budgetMs = 1000 * (options.budget ?? Number.POSITIVE_INFINITY);
   const inProcess = await InProcessTrials.prepare(sources, plans, { ...options, budgetMs, say });
   const built = options.budget === undefined ? new BuiltTrials(plans, say) : undefined;
@@ -137,10 +138,10 @@ function explainedIds(sources: readonly Instrumented[]): Set<string> {
   return new Set(entries.filter(({ reason }) => reason).map(({ id }) => id));
 }
 
-function byId(mutants: readonly Mutant[], id: string): Mutant {
-  const mutant = mutants.find((one) => one.id === id);
-  if (mutant === undefined) throw new Error(`there is no mutant ${id} in these files`);
-  return mutant;
+function byId(mutants: readonly Mutant[], id: string): Mutant[] {
+  const found = mutants.filter((one) => one.id === id);
+  if (found.length === 0) say(`There is no mutant ${id} in these files.`);
+  return found;
 }
 
 function describe({ id, file, firstLine, fault }: Mutant): string {

@@ -16,7 +16,11 @@ export function simulateGlobals(clock: VirtualClock, random: Random): () => void
   };
   replace(performance, 'now', () => clock.now());
   replace(globalThis, 'setTimeout', (run: () => void, ms: number) => clock.after(ms, run));
-  replace(globalThis, 'clearTimeout', (timer: Timer) => timer?.cancel());
+  // A client of the previous seed may still hold a real timer.
+  const { clearTimeout } = globalThis;
+  replace(globalThis, 'clearTimeout', (timer: Timer) =>
+    timer?.cancel === undefined ? clearTimeout(timer) : timer.cancel(),
+  );
   replace(AbortSignal, 'timeout', (ms: number) => {
     const controller = new AbortController();
     const reason = new DOMException('the time is over', 'TimeoutError');
