@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { plantedBugs } from '../test/suites/sim/planted-bugs.ts';
 import { plantedTable } from '../test/suites/sim/planted-table.ts';
-import { runSeed } from '../test/suites/sim/run-seed.ts';
+import { longRunMs, runSeed } from '../test/suites/sim/run-seed.ts';
 import { type ScenarioName, scenarios } from '../test/suites/sim/scenarios.ts';
 import { type Found, seekAll } from '../test/suites/sim/seek.ts';
 import { replaced } from './docs.ts';
@@ -25,15 +25,17 @@ const program = new Command('npm run sim --')
       Object.keys(scenarios),
     ),
   )
+  .option('--long', `inject faults for ${longRunMs / 1000} simulated seconds`)
   .option('--trace <lines>', 'how many of the last events to show for a failure', count, 0)
   .option('--planted <seeds>', 'look for the planted bugs, each in up to this many seeds', count)
   .option('--bug <text...>', 'look only for the planted bugs with such a text in their names')
   .option('--parallel <n>', 'how many planted bugs to look for at a time', count, 2)
   .option('--write', `write the table of planted bugs to ${page.file}`)
   .parse();
-const { seeds, scenario, trace, planted, bug, parallel, write } = program.opts<{
+const { seeds, scenario, long, trace, planted, bug, parallel, write } = program.opts<{
   readonly seeds: readonly [number, number];
   readonly scenario?: ScenarioName;
+  readonly long?: true;
   readonly trace: number;
   readonly planted?: number;
   readonly bug?: readonly string[];
@@ -77,7 +79,7 @@ async function runSeeds(first: number, last: number, lines: number): Promise<num
     print(`${done} seeds, ${failed} failed, ${speed}: ${counted}`);
   };
   for (let seed = first; seed <= last; seed++) {
-    const outcome = await runSeed(seed, lines, scenario && scenarios[scenario]);
+    const outcome = await runSeed(seed, lines, scenario && scenarios[scenario], long && longRunMs);
     const { hash, ...counts } = outcome.summary;
     for (const [name, count] of Object.entries(counts)) sum.set(name, (sum.get(name) ?? 0) + count);
     if (outcome.kind === 'failed') {
@@ -86,7 +88,9 @@ async function runSeeds(first: number, last: number, lines: number): Promise<num
       const { error } = outcome;
       print(`seed ${seed} failed: ${error instanceof Error ? error.stack : String(error)}`);
       const where = scenario === undefined ? '' : ` --scenario '${scenario}'`;
-      print(`run it again: npm run sim --${where} --seeds ${seed}..${seed} --trace 200`);
+      print(
+        `run it again: npm run sim --${where}${long ? ' --long' : ''} --seeds ${seed}..${seed} --trace 200`,
+      );
     }
     if ((seed - first + 1) % 500 === 0) progress(seed - first + 1);
   }

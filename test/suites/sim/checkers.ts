@@ -32,6 +32,8 @@ interface Committed {
  * - After a crash, a disk still holds everything that it reported as durable.
  */
 export class Checkers {
+  /** The number of snapshots that all servers have written. */
+  snapshots = 0;
   readonly #servers = new Map<ServerId, ServerRecord>();
   /** The leader of each term. */
   readonly #leaders = new Map<number, ServerId>();
@@ -191,6 +193,7 @@ export class Checkers {
 
   /** Called when a snapshot that a server took of its own state machine has become durable. */
   snapshotWritten(id: ServerId, meta: SnapshotMeta): void {
+    this.snapshots++;
     this.#base(meta);
     const host = this.#host(id);
     const members = host.log.changeAt(meta.index)?.members;

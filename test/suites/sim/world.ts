@@ -87,6 +87,8 @@ export interface Summary extends Readonly<MachineFaults['counts']> {
   readonly transfers: number;
   /** The number of snapshots restored, either at startup or from a peer. */
   readonly restored: number;
+  /** The number of snapshots that servers have taken. With SQL, each is also a checkpoint. */
+  readonly snapshots: number;
   /** A hash of the trace, for telling whether two runs differ. */
   readonly hash: number;
 }
@@ -121,8 +123,11 @@ export class World implements Surroundings {
   #restoreGlobals = (): void => {};
   #failure: { readonly error: unknown } | undefined;
 
-  /** @param keep the number of trace lines to keep */
-  constructor(seed: number, plan: Plan, keep: number) {
+  /**
+   * @param keep the number of trace lines to keep
+   * @param faultyMs replaces the seed's own duration of faults
+   */
+  constructor(seed: number, plan: Plan, keep: number, faultyMs?: number) {
     this.#random = seededRandom(seed);
     this.trace = new Trace(keep);
     if (typeof plan === 'string') {
@@ -131,6 +136,7 @@ export class World implements Surroundings {
       this.#scenario = plan;
       this.#settings = scenarioSettings(this.#random, plan);
     }
+    if (faultyMs !== undefined) this.#settings = { ...this.#settings, faultyMs };
     const hasFollowerReads =
       typeof plan === 'string' ? seed % followerReadsEvery === 0 : plan.hasFollowerReads;
     this.#followerReads = hasFollowerReads ? seededRandom(-seed) : undefined;
@@ -255,6 +261,7 @@ export class World implements Surroundings {
       changes: this.#operators.changes,
       transfers: this.#operators.transfers,
       restored: this.#restored,
+      snapshots: this.checkers.snapshots,
       ...this.#machines.counts,
       hash: this.trace.hash,
     };

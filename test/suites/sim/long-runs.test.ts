@@ -1,0 +1,26 @@
+// Plan: long 25s, nightly 120s, covers src/raft src/replica src/storage src/vfs src/cluster
+
+import t from 'tap';
+import { numberSetting } from '../../support/settings.ts';
+import { longRunMs, runSeed } from './run-seed.ts';
+
+/** Every tenth seed runs SQL, and only those write checkpoints, so the shortest range has one too. */
+const first = 8;
+const seeds = numberSetting('SIM_LONG_SEEDS', { short: 3, full: 3, nightly: 23 });
+
+t.setTimeout(300_000 + seeds * 30_000);
+
+t.test('no rule breaks while many snapshots, restores and repairs follow each other', async (t) => {
+  const total = { committed: 0, snapshots: 0, restored: 0, repairs: 0 };
+  for (let seed = first; seed < first + seeds; seed++) {
+    const { kind, error, summary } = await runSeed(seed, 0, undefined, longRunMs);
+    const replay = `npm run sim -- --long --seeds ${seed}..${seed} --trace 200`;
+    if (kind === 'failed') t.fail(`seed ${seed}: ${String(error)}`, { replay });
+    for (const key of ['committed', 'snapshots', 'restored']) total[key] += summary[key];
+    total.repairs += summary.lostUnderJoin + summary.lostUnderCluster + summary.damaged;
+  }
+  t.ok(total.committed > 200 * seeds, `${total.committed} entries are committed`);
+  t.ok(total.snapshots > 20 * seeds, `${total.snapshots} snapshots are taken`);
+  t.ok(total.restored > 20 * seeds, `${total.restored} snapshots are restored`);
+  t.ok(total.repairs > seeds, `${total.repairs} servers are repaired`);
+});
