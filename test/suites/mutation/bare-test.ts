@@ -75,8 +75,10 @@ export async function runTest(name: string, args: unknown[], fail: (why: string)
   for (const step of teardowns.reverse()) await step();
 }
 
-function fill(path: string, content: string | object): void {
-  if (typeof content === 'string') return writeFileSync(path, content);
-  mkdirSync(path, { recursive: true });
-  for (const [name, inner] of Object.entries(content)) fill(join(path, name), inner);
+function fill(directory: string, content: object): void {
+  mkdirSync(directory, { recursive: true });
+  for (const [name, inner] of Object.entries(content)) {
+    if (typeof inner === 'string') writeFileSync(join(directory, name), inner);
+    else fill(join(directory, name), inner);
+  }
 }

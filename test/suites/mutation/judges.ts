@@ -19,7 +19,7 @@ export function isSimulation(file: string): boolean {
 export function judgesInProcess(plan: Plan): boolean {
   if (!canJudge(plan) || plan.traits.size > 0) return false;
   if (isSimulation(plan.file)) return true;
-  return (plan.kind !== 'long' && inProcessDirectories.test(plan.file));
+  return plan.kind !== 'long' && inProcessDirectories.test(plan.file);
 }
 
 /** The files of planted bugs fail whenever a line that they patch has changed in any way. */

@@ -1,12 +1,14 @@
-// Plan: long 10s, covers test/plan.ts, downloads
+// Plan: long 40s, covers test/plan.ts, downloads
 
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import t from 'tap';
-import { plansUnder } from '../../plan.ts';
-import { judgesOf } from './judges.ts';
+import { isCovered, plansUnder } from '../../plan.ts';
+import { judgesInProcess, judgesOf } from './judges.ts';
 import { instrument, sampleOf } from './mutants.ts';
+import { recordedSurvivors } from './survivors.ts';
 
 const code = `export function f(a: number, b: boolean, c: boolean) {
   if (a > 1 && b && c) return 'é';
@@ -45,13 +47,49 @@ t.test('the mutants of real code compile, and a seed draws the same sample', asy
   t.notSame(idsOf(sampleOf(mutants, 8, 10)), sample);
 });
 
-t.test("a module's own tests judge first, and then the others, cheapest first", async (t) => {
-  const [first, ...others] = judgesOf('src/storage/log/segments.ts', plansUnder('test'));
-  t.equal(first.name, 'test/storage/');
-  const seconds = others.map((judge) => judge.seconds);
+t.test('assertions and log calls have no mutants', async (t) => {
+  const text = `export function f(a, logger) {
+  assert(a > 1, 'a is large');
+  logger.warn({ a: a + 1 }, 'a is used');
+  return a - 1;
+}`;
+  const faults = (await mutantsOf('a.ts', text)).map(({ fault }) => fault);
+  t.strictSame(faults.slice(1), ['a - 1 -> a + 1']);
+});
+
+t.test('each test that covers a file judges in one of the two stages', async (t) => {
+  const file = 'src/storage/log/segments.ts';
+  const plans = plansUnder('test').filter((plan) => isCovered(plan, file));
+  const first = plans.filter(judgesInProcess).map((plan) => plan.file);
+  const second = judgesOf(file, plans).flatMap(({ files }) => files);
+  t.ok(first.includes('test/suites/sim/sim.test.ts'));
+  t.ok(second.includes('test/suites/durability/kill.test.ts'));
+  const neither = plans.filter(({ file }) => first.includes(file) === second.includes(file));
   t.strictSame(
-    seconds,
-    seconds.toSorted((a, b) => a - b),
+    neither.filter(({ kind }) => kind !== 'nightly').map(({ file }) => file),
+    ['test/suites/sim/planted-bugs.test.ts'],
   );
-  t.ok(others.some(({ name }) => name.endsWith('sim/sim.test.ts')));
+});
+
+t.test('the command kills what a test notices, and reports what none does', async (t) => {
+  const mutate = (tests: string) => {
+    const args = ['src/raft/quorum.ts', '--count', '5', '--budget', '1', '--tests', tests];
+    const script = join(import.meta.dirname, 'run.ts');
+    return spawnSync(process.execPath, ['--import=tsx', script, ...args], { encoding: 'utf8' });
+  };
+  const judged = mutate('^test/raft/');
+  t.match(judged.stdout, /^killed .*\n +by test\/raft\//m);
+  t.equal(judged.status, 0);
+  const unjudged = mutate('^test/vfs/page-source');
+  t.match(unjudged.stdout, /^0 killed, [1-5] survived/m);
+  t.equal(unjudged.status, 1);
+});
+
+t.test('every recorded survivor has a reason', async (t) => {
+  const survivors = recordedSurvivors();
+  t.ok(survivors.length > 0);
+  t.strictSame(
+    survivors.filter(({ reason }) => !reason),
+    [],
+  );
 });
