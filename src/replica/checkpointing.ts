@@ -190,10 +190,11 @@ export class Checkpointing {
   #followLater(versions: readonly VersionOf[], changes: NewLocations): Promise<void> {
     for (const { database, version } of versions) database.pin(version);
     this.#following++;
+    const restores = this.#restores;
     return this.#queue.run(async () => {
       // Ignore a failure to open the checkpoint file. It can only mean that the file has been
       // removed, in which case the next checkpoint supplies new page locations.
-      await this.#follow(versions, changes).catch(() => changes.release());
+      await this.#follow(versions, changes, restores).catch(() => changes.release());
       this.#following--;
       for (const { database, version } of versions) database.unpin(version);
       // Close the checkpoint file unless pages must still be read from it. If the file is deleted,
@@ -287,14 +288,24 @@ export class Checkpointing {
       memory.closeCheckpoint();
   }
 
-  async #follow(versions: readonly VersionOf[], changes: NewLocations): Promise<void> {
+  /** @param restores the number of restores that had begun when `changes` were reported */
+  async #follow(
+    versions: readonly VersionOf[],
+    changes: NewLocations,
+    restores: number,
+  ): Promise<void> {
     const { clock, openPageFile, store } = this.#deps;
     const { memory } = store;
     const before = memory.checkpoint;
-    if (before === undefined && openPageFile === undefined) return changes.release();
     const file = before === undefined ? await openPageFile?.(changes.path) : undefined;
+    // A restore began while these locations were queued or their file was being opened. They must
+    // not displace its checkpoint, or be mixed into it.
+    if (restores !== this.#restores) {
+      await file?.close();
+      return changes.release();
+    }
     const checkpoint = file === undefined ? before : memory.openCheckpoint(file, changes.release);
-    if (checkpoint === undefined) return;
+    if (checkpoint === undefined) return changes.release();
     await checkpoint.listInSteps(() => nextTurn(clock));
     if (memory.checkpoint !== checkpoint) return changes.release();
     for (const { name, pages } of changes.databases) {
