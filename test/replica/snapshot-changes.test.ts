@@ -1,0 +1,122 @@
+import t from 'tap';
+import { pageBytes } from '../../src/protocol/commands.ts';
+import { SnapshotMarks } from '../../src/replica/snapshot-marks.ts';
+import { sliceOf, snapshotOf, unreadableSnapshot } from '../../src/replica/snapshot-writer.ts';
+import { bytesOfSlice } from '../../src/vfs/checkpoint/page-slice.ts';
+import { PageStore } from '../../src/vfs/page-store.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
+import { drive } from '../support/drive.ts';
+import { gate, TurnClock } from './state-support.ts';
+
+const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
+const marksIn = (bytes: Buffer) =>
+  upTo(bytes.length / pageBytes).map((n) => bytes[n * pageBytes - 1]);
+const pagesOf = (numbers: number[]) =>
+  numbers.map((number) => ({ number, content: Buffer.alloc(pageBytes, number) }));
+
+async function allOf<Item>(source: AsyncIterable<Item>): Promise<Item[]> {
+  const items: Item[] = [];
+  for await (const item of source) items.push(item);
+  return items;
+}
+
+/** Creates a database in which each page is filled with its number, which is also its checksum. */
+function setUp(pageCount: number) {
+  const clock = new TurnClock();
+  const database = new Database(new PageStore({}, { pageChecksum: (page) => page[0] }), 'app');
+  database.applyRemote(pagesOf(upTo(pageCount)), pageCount);
+  const read = ({ state }, earlier?: object) => drive(clock, allOf(state.changesSince(earlier)));
+  return { clock, database, read };
+}
+
+/** Opens an empty checkpoint, so that unchanged pages might be evicted. */
+const allowEviction = ({ store }: Database) => store.memory.openCheckpoint({}, () => {});
+
+t.test('the versions of the last four snapshots are known by their index and term', (t) => {
+  const { database } = setUp(1);
+  const marks = new SnapshotMarks();
+  t.equal(marks.versionsAt({ index: 1, term: 1 }), undefined);
+  for (const index of [1, 2, 3, 4, 4]) {
+    marks.set({ index, term: 1 }, [database]);
+    database.applyRemote(pagesOf([2]));
+  }
+  const versionAt = (index: number) => marks.versionsAt({ index, term: 1 })?.get(database);
+  t.strictSame([1, 2, 3, 4, 5].map(versionAt), [undefined, 2, 3, 5, undefined]);
+  t.equal(marks.versionsAt({ index: 4, term: 2 }), undefined);
+  t.equal(marks.versionsAt(undefined), undefined);
+  t.end();
+});
+
+t.test('a snapshot yields the pages changed since a known one, or else all pages', async (t) => {
+  const { clock, database, read } = setUp(3);
+  const marks = new SnapshotMarks();
+  marks.set({ index: 1, term: 1 }, [database]);
+  database.applyRemote(pagesOf([3]));
+  marks.set({ index: 2, term: 1 }, [database]);
+  allowEviction(database);
+  const snapshot = snapshotOf([database], clock, { marks });
+  for (const [index, numbers, isNew] of [
+    [1, [3], false],
+    [2, [], false],
+    [3, [1, 2, 3], true],
+  ]) {
+    const [slice, ...others] = await read(snapshot, { index, term: 1 });
+    const { pages, ...rest } = slice;
+    t.strictSame(rest, { name: 'app', pageCount: 3, isNew, numbers, checksums: numbers });
+    t.strictSame([marksIn(bytesOfSlice(slice)), others], [numbers, []]);
+    t.equal(pages instanceof Uint8Array, isNew, 'only pages that might be evicted are copied');
+  }
+});
+
+t.test('each turn hands over 128 pages by reference, or copies 16', async (t) => {
+  for (const [pageCount, sizes] of [
+    [129, [128, 1]],
+    [32, [16, 16]],
+    [17, [16, 1]],
+  ]) {
+    const { clock, database, read } = setUp(pageCount);
+    if (sizes[0] === 16) allowEviction(database);
+    const slices = await read(snapshotOf([database], clock));
+    t.strictSame([slices.map(({ numbers }) => numbers.length), clock.turns], [sizes, 2]);
+    t.strictSame(marksIn(Buffer.concat(slices.map(bytesOfSlice))), upTo(pageCount));
+  }
+});
+
+t.test('a snapshot is read only after it is ready, and before it is released', async (t) => {
+  const { clock, database, read } = setUp(1);
+  const ready = gate();
+  const snapshot = snapshotOf([database], clock, { ready: ready.promise });
+  const slices = snapshot.state.changesSince(undefined)[Symbol.asyncIterator]();
+  const first = slices.next();
+  t.equal(await Promise.race([first, clock.elapse()]), undefined);
+  ready.open();
+  t.match(await first, { value: { numbers: [1] } });
+  snapshot.release();
+  t.equal(database.pinCount, 0);
+  await t.rejects(drive(clock, slices.next()), /released/);
+  const empty = snapshotOf([], clock);
+  empty.release();
+  await t.rejects(read(empty), /released/);
+});
+
+t.test('a snapshot that wants no locations releases them at once', (t) => {
+  const { state } = snapshotOf([], new TurnClock());
+  let releases = 0;
+  state.placed({ release: () => releases++ });
+  t.strictSame([state.wantsLocations, releases], [undefined, 1]);
+  t.end();
+});
+
+t.test('the snapshot of a stopped server cannot be read', async (t) => {
+  await t.rejects(allOf(unreadableSnapshot('a bad entry').chunks()), /a bad entry/);
+});
+
+t.test('an image is copied in slices, into the previous buffer if it has the same size', (t) => {
+  const image = setUp(34).database.pinCommitted();
+  const first = sliceOf(image, 1);
+  t.strictSame(marksIn(first), upTo(16));
+  t.equal(sliceOf(image, 17, first), first);
+  t.strictSame(marksIn(first), upTo(32).slice(16));
+  t.strictSame(marksIn(sliceOf(image, 33, first)), [33, 34]);
+  t.end();
+});
