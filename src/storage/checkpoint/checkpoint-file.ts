@@ -82,7 +82,11 @@ export class CheckpointFile {
       directory.copy(content);
       await file.write(content, rootBlocks * checkpointBlockBytes);
     });
-    await disk.rename(temporaryPath, path);
+    await disk.rename(temporaryPath, path).catch(async (error: unknown) => {
+      // Some file systems need free space for a rename. The next attempt uses the same name.
+      await disk.remove(temporaryPath).catch(() => {});
+      throw error;
+    });
   }
 
   /**
