@@ -162,7 +162,6 @@ export function onSnapshotShipped(core: Core, to: ServerId, whole: boolean): voi
   const progress = core.state.kind === 'leader' ? core.state.progress.get(to) : undefined;
   if (progress === undefined) return;
   progress.shippedAt = whole ? core.now : undefined;
-  if (progress.state !== 'snapshot') return;
   if (whole) progress.snapshotDeadline = after(core.now, core.options.snapshotTimeoutMs);
   else progress.snapshotDeadline = core.now;
 }
@@ -178,8 +177,6 @@ export function onSnapshotKeepalive(core: Core, peer: ServerId, term: Term): voi
   if (progress?.state !== 'snapshot' || term !== currentTerm(core)) return;
   progress.heardAt = core.now;
   progress.sendsKeepalives = true;
-  // Do not extend the deadline of a failed transfer.
-  if (progress.shippedAt === undefined) return;
   const deadline = after(core.now, core.options.snapshotTimeoutMs);
   if (deadline > progress.snapshotDeadline) progress.snapshotDeadline = deadline;
 }
