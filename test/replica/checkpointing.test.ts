@@ -236,7 +236,7 @@ t.test('a cache over its limit shrinks after a checkpoint, as far as it can', as
     server.place('a', { app: image(placed) });
     await server.clock.elapse();
     t.strictSame([server.memory.residentPages, server.wakeUps], [resident, 1]);
-    t.ok(server.clock.turns <= turns);
+    t.equal(server.clock.turns, turns);
   }
 });
 
@@ -281,8 +281,7 @@ t.test(
     for (const [server, wakeUps, prepare] of cases) {
       prepare(server);
       server.snapshot().release();
-      await server.clock.elapse(60_000);
-      t.strictSame([server.wakeUps, server.retriesAtMs], [wakeUps, []]);
+      t.strictSame([server.wakeUps, server.clock.timers], [wakeUps, 0]);
     }
     const server = new Server();
     server.snapshot().release();
@@ -403,6 +402,15 @@ t.test('the locations of a checkpoint are obsolete once a restore has begun', as
     t.notOk(server.events.includes('release new'), name);
     t.strictSame([server.reread(2), server.memory.dirtyPages], [200, 0], name);
   }
+});
+
+t.test('a checkpoint without changes is released if a restore interrupts it', async (t) => {
+  const server = new Server(image(1));
+  await server.restore(server.held('a'));
+  server.place('b', { app: [] });
+  await new Promise((resolve) => setImmediate(resolve));
+  await server.restore(server.held('new'));
+  t.strictSame(server.events, ['open a', 'open new', 'close a', 'release a', 'release b']);
 });
 
 t.test('after a restore and the replay of the log, pages are preloaded', async (t) => {

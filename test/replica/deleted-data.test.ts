@@ -50,6 +50,7 @@ t.test('deletions are measured against the last snapshot', (t) => {
 t.test('free pages are many if they are half of a database, and 64 MiB', (t) => {
   const { database, freed, resize } = setUp();
   const cases: [pageCount: number, free: number, areMany: boolean][] = [
+    [10, 9, false],
     [fewPages + 1, fewPages, true],
     [fewPages + 1, fewPages - 1, false],
     [4 * fewPages, 2 * fewPages, true],
@@ -83,11 +84,11 @@ t.test('a checkpoint is requested when many pages have stayed free for ten secon
     await clock.elapse(4000);
   }
   t.notOk(freed.isDue);
-  await clock.elapse(18_000);
+  await clock.elapse(3000);
   t.ok(freed.isDue);
   resize(2 * fewPages, fewPages);
   await clock.elapse(30_000);
-  t.strictSame(requests, [14_000, 40_000]);
+  t.strictSame(requests, [14_000, 25_000]);
 });
 
 t.test('no checkpoint is requested for pages that are reused or closed meanwhile', async (t) => {

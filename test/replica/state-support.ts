@@ -5,9 +5,15 @@ import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { FakeConsensus } from '../support/fake-consensus.ts';
 
-/** A clock that counts the event loop turns that long tasks ask for. */
+/** A clock that counts its timers, and the event loop turns that long tasks ask for. */
 export class TurnClock extends VirtualClock {
   turns = 0;
+  timers = 0;
+
+  override after(delayMs: number, run: () => void) {
+    this.timers++;
+    return super.after(delayMs, run);
+  }
 
   override nextTurn(run: () => void): void {
     this.turns++;
