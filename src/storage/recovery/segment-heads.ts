@@ -1,3 +1,4 @@
+import { WireError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { knownFormats } from '../../protocol/report.ts';
 import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
@@ -203,9 +204,19 @@ function partIn({
   const part = partAt(entry, location);
   if (part === undefined) return undefined;
   const dataBytes = dataBytesAt(header, 0);
-  if (dataBytes !== part.head.length + decodePartHead(part.head).numbers.length * pageBytes) return;
+  if (dataBytes !== partBytesOf(part.head)) return undefined;
   const sizes = { sizeBytes: dataBytes, weightBytes: dataBytes };
   return [{ entry: { ...released(entry, sqlStateFormat, part), ...sizes }, location: undefined }];
+}
+
+/** Returns a part's length according to its unverified metadata, or undefined if that is malformed. */
+function partBytesOf(head: Buffer): number | undefined {
+  try {
+    return head.length + decodePartHead(head).numbers.length * pageBytes;
+  } catch (error) {
+    if (!(error instanceof WireError)) throw error;
+    return undefined;
+  }
 }
 
 /** Verifies a batch's data and returns all of its entries. */
