@@ -80,6 +80,7 @@ class LogScan implements LogScanResult {
     }
     if ((await this.#readRun(run, open)) && (await this.#readOpen(open))) {
       this.#checkSnapshotConflict();
+      if (this.closed.length === 0) this.#removeRest(run);
     }
     await this.#unwritten;
     if (checkpoint === undefined && this.#needed === 0) await this.#reportOthers();
@@ -308,6 +309,17 @@ class LogScan implements LogScanResult {
     this.lastTerm = undefined;
     this.lastChange = undefined;
     this.next = (this.#snapshotIndex + 1) as Index;
+  }
+
+  /**
+   * Schedules the removal of the closed segments that an empty log would leave behind. They end
+   * before the snapshot, so a later start would see a gap between them and the next open segment.
+   */
+  #removeRest(run: readonly NamedSegment[]): void {
+    const leaving = this.repairs.filter(({ kind }) => kind !== 'close').map(({ path }) => path);
+    for (const segment of run) {
+      if (!leaving.includes(this.#path(segment.name))) this.#removeCovered(segment);
+    }
   }
 
   /**
