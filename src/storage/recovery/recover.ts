@@ -176,7 +176,7 @@ function keepingCutEnd({ log }: Scan, repair: Repair): Repair {
   return cutsDamage ? { ...repair, kind: 'salvage' } : repair;
 }
 
-/** Returns the open segments that were never written to, in counter order. */
+/** Returns the open segments that were never written to. The scan lists them in counter order. */
 function sparesIn({ log }: Scan): KeptSpare[] {
   return log.segments
     .filter(
@@ -185,8 +185,7 @@ function sparesIn({ log }: Scan): KeptSpare[] {
     )
     .flatMap(({ fileBytes, name }) =>
       openSegments([name]).map((open) => ({ ...open, sizeBytes: fileBytes })),
-    )
-    .sort((a, b) => a.counter - b.counter);
+    );
 }
 
 /**
