@@ -144,7 +144,7 @@ export function hasWon(core: Core): boolean {
 function hasMajority(core: Core, candidate: Candidate): boolean {
   const all = voters(core);
   const granted = all.filter((server) => candidate.granted.has(server.id));
-  return granted.length >= majority(all.length) && all.length > 0;
+  return granted.length >= majority(all.length);
 }
 
 function requestVotes(core: Core, candidate: Candidate): void {

@@ -32,11 +32,11 @@ export function remainingVoters(core: Core, leader: Leader, pending: PendingChan
   return { verdict: 'tooFew', detail: `${counted}; ${advice(leader, pending, missing)}` };
 }
 
+/** The change must be valid, so it neither adds nor promotes a server that is already a voter. */
 function takesVote(core: Core, change: Change): boolean {
-  if (change.kind === 'add' || change.kind === 'move') return false;
+  if (change.kind === 'move') return false;
   if ('force' in change && change.force) return false;
-  const votes = change.kind === 'assign' && change.role === 'voter';
-  return !votes && findServer(core, change.id)?.role === 'voter';
+  return findServer(core, change.id)?.role === 'voter';
 }
 
 function isReady(core: Core, leader: Leader, pending: PendingChange, { id }: Server): boolean {

@@ -83,9 +83,9 @@ export class Timing {
 
   /** Records that the leader was silent for `gapMs` despite being alive. */
   noteStall(gapMs: number, now: Instant): void {
-    const { electionTimeoutMs: longestMs, quick } = this.#options;
+    const { electionTimeoutMs: longestMs } = this.#options;
     // Ignore a gap that exceeds even the maximum timeout. That was an outage, not a stall.
-    if (quick === undefined || gapMs > longestMs) return;
+    if (gapMs > longestMs) return;
     const timeoutMs = Math.min(stallsPerTimeout * gapMs, longestMs);
     if (timeoutMs > this.electionTimeoutMs(now)) this.#stall = { timeoutMs, at: now };
   }
