@@ -1,0 +1,94 @@
+import t from 'tap';
+import { raftOptions } from '../../src/raft/options.ts';
+import { Rounds } from '../../src/raft/rounds.ts';
+import { Timing, timeoutStep } from '../../src/raft/timing.ts';
+import { id, index, instant, testOptions } from './cluster.ts';
+import { quick } from './timed-server.ts';
+
+const options = testOptions(id(1), { quick });
+const now = instant(5000);
+
+function announced(step: number, given = options): Timing {
+  const timing = new Timing(given);
+  timing.announce(step);
+  return timing;
+}
+
+t.test('the default times follow from the election timeout and the promise', async (t) => {
+  t.has(raftOptions({ id: id(1) }), {
+    electionTimeoutMs: 3000,
+    promiseMs: 3000,
+    leaseMarginMs: 300,
+  });
+  t.has(testOptions(id(1), { quick }), {
+    heartbeatMs: 100,
+    inquiryMs: 50,
+    leaseMarginMs: 20,
+    isWitness: false,
+  });
+  t.has(raftOptions({ id: id(1), promiseMs: 5 }), { maxPromiseMs: 5, leaseMarginMs: 1 });
+});
+
+t.test('by default, a leader keeps 4 GiB of log for a follower that catches up', async (t) => {
+  t.equal(raftOptions({ id: id(1) }).catchUpBytes, 2 ** 32);
+});
+
+t.test('the quick times apply only if both the server and its leader use them', async (t) => {
+  const times = (timing: Timing) => [
+    timing.heartbeatMs,
+    timing.connectedPromiseMs,
+    timing.leasePromiseMs(777),
+    timing.silenceMs(0.5, now),
+    timing.reconnectMs(now),
+  ];
+  t.same(times(announced(1)), [40, 400, 200, 450, 0]);
+  t.same(times(announced(4)), [40, 400, 200, 787.5, 150]);
+  t.same(times(announced(7)), [40, 400, 200, 1125, 300]);
+  t.same(times(announced(0)), [100, 1000, 777, 1500, 0]);
+  t.same(times(announced(1, testOptions(id(1)))), [100, 1000, 777, 1500, 0]);
+});
+
+t.test('a leader announces the shortest timeout that covers ten round trips', async (t) => {
+  const steps = [undefined, 5, 40, 41, 50, 51, 100, 900].map((ms) => timeoutStep(options, ms));
+  t.same(steps, [1, 1, 1, 2, 2, 3, 7, 7]);
+  t.equal(timeoutStep(testOptions(id(1)), 50), 0);
+  t.equal(timeoutStep({ ...options, electionTimeoutMs: 400 }, 40), 1, 'there is only one timeout');
+});
+
+t.test(
+  'a stall raises the timeout to three times its length, but an outage does not',
+  async (t) => {
+    const after = (...gapsMs: number[]) => {
+      const timing = announced(1);
+      for (const ms of gapsMs) timing.noteStall(ms, now);
+      return timing.electionTimeoutMs(now);
+    };
+    t.same([after(100), after(200), after(1000), after(1001)], [400, 600, 1000, 400]);
+    t.same([after(300, 200), after(200, 300)], [900, 900]);
+    const distant = announced(3);
+    distant.noteStall(200, now);
+    distant.announce(1);
+    t.equal(distant.electionTimeoutMs(now), 400, 'a stall that the timeout covered is forgotten');
+  },
+);
+
+t.test('the longest timeout decays to the shortest in forty times its length', async (t) => {
+  const timing = announced(1);
+  timing.noteStall(500, now);
+  const timeouts = [20_000, 40_000, 50_000].map((ms) =>
+    timing.electionTimeoutMs(instant(now + ms)),
+  );
+  t.same(timeouts, [700, 400, 400]);
+});
+
+t.test('a round that was never begun or is forgotten dates no response', async (t) => {
+  const rounds = new Rounds();
+  t.same([rounds.startedWithSuspensions(0), rounds.newestBefore(index(9))], [undefined, 0]);
+  for (let n = 1; n <= 5000; n++) rounds.begin(instant(n * 10), index(n), n);
+  t.same(
+    [904, 905].map((round) => rounds.startedWithSuspensions(round)),
+    [undefined, 9955],
+  );
+  const newest = [1, 905, 906, 907, 5000, 5001].map((at) => rounds.newestBefore(index(at)));
+  t.same(newest, [0, 0, 905, 906, 4999, 5000]);
+});
