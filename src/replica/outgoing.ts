@@ -93,7 +93,7 @@ export class Outgoing {
    */
   #isShared(): boolean {
     const [{ changedPages, changesSchema, deletes, shrinks }] = this.#transactions;
-    const isSmall = this.parts === 1 && changedPages <= maxSharedPages;
+    const isSmall = changedPages <= maxSharedPages;
     return isSmall && this.#encoded === undefined && !shrinks && !deletes && !changesSchema;
   }
 
@@ -116,7 +116,7 @@ export class Outgoing {
    * and `onReady` is called once they are loaded.
    */
   prepare(onReady: () => void): boolean {
-    if (this.parts === 1 || this.sent === this.parts) return true;
+    if (this.sent === this.parts) return true;
     this.#pages ??= this.#load(onReady);
     return this.#pages.runs !== undefined;
   }
