@@ -1,5 +1,6 @@
 import t from 'tap';
 import { keepFiles, keepFilesOrCut } from '../../src/storage/recovery/findings.ts';
+import { applyRepairs } from '../../src/storage/recovery/repair.ts';
 import { scanSegments } from '../../src/storage/recovery/scan-segments.ts';
 import {
   badEntry,
@@ -20,7 +21,7 @@ import {
   spare,
   watch,
 } from './recovery-files.ts';
-import { entry } from './store-support.ts';
+import { entry, steppingClock } from './store-support.ts';
 
 const at = (index: number, term = 1) => ({ index, term });
 const padded = (bytes: Buffer) => Buffer.concat([bytes, Buffer.alloc(64)]);
@@ -103,12 +104,12 @@ const usable = {
     repairs: ['close open-1 as 1-1, 48 bytes', 'moveAside open-2'],
   },
   'the log starts after a damaged segment that the snapshot covers': {
-    files: [closed(3, 4, badEntry(2)), open(1, 1)],
+    files: [closed(1, 2), closed(3, 4, badEntry(2)), open(1, 1)],
     snapshot: 4,
     log: '5-5',
     next: 6,
     findings: ['warning 3-4@48'],
-    repairs: ['moveAside 3-4', 'close open-1 as 5-5, 48 bytes'],
+    repairs: ['close open-1 as 5-5, 48 bytes', 'moveAside 3-4'],
   },
   'a log that is empty after a damaged segment leaves no earlier segment behind': {
     files: [closed(1, 2, padded), closed(3, 4, badEntry(2))],
@@ -131,6 +132,22 @@ for (const [name, { files, findings = [], log, next, repairs = [], snapshot }] o
     t.equal(found.leftOpen, 0);
   });
 }
+
+t.test('a crash between two repairs leaves a log that ends at the same entry', async (t) => {
+  for (const [name, { files, next, repairs = [], snapshot }] of Object.entries(usable)) {
+    for (let done = 1; done <= repairs.length; done++) {
+      const disk = await diskWith(files);
+      const options = { disk, directory, keepFrom: 0, snapshot: snapshot && at(snapshot) };
+      const scan = async () => scanSegments({ ...options, names: await disk.list(directory) });
+      const keepsAll = { remove: async () => false };
+      const begun = (await scan()).repairs.slice(0, done);
+      await applyRepairs({ clock: steppingClock(), directory, disk }, keepsAll, begun);
+      const again = await scan();
+      const errors = again.findings.filter(({ severity }) => severity === 'error');
+      t.strictSame([errors, again.next], [[], next], `${name}: after ${repairs[done - 1]}`);
+    }
+  }
+});
 
 /** The only finding for each directory, and what `--auto-recovery` would do about it. */
 const refused = {

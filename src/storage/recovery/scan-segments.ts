@@ -50,6 +50,11 @@ class LogScan implements LogScanResult {
   readonly #snapshotIndex: Index;
   /** Closed segments that end before this entry are not read. */
   #needed = 0 as Index;
+  /**
+   * The damaged segments that the snapshot covers leave only after the open ones are closed. An open
+   * segment's name does not say where it starts, so the segment before it must stay until then.
+   */
+  readonly #damagedCovered: Repair[] = [];
   #heads: HeadsAhead | undefined;
   #unwritten: Promise<Unwritten> = Promise.resolve(new Map());
 
@@ -78,7 +83,9 @@ class LogScan implements LogScanResult {
       const needed = { covered: this.#snapshotIndex, keepFrom: 0, keepBytes };
       this.#needed = await firstNeeded(disk, directory, run, needed);
     }
-    if ((await this.#readRun(run, open)) && (await this.#readOpen(open))) {
+    const isRead = (await this.#readRun(run, open)) && (await this.#readOpen(open));
+    this.repairs.push(...this.#damagedCovered);
+    if (isRead) {
       this.#checkSnapshotConflict();
       if (this.closed.length === 0) this.#removeRest(run);
     }
@@ -145,7 +152,7 @@ class LogScan implements LogScanResult {
     if (segment.last <= this.#snapshotIndex) {
       const nextStep = 'The snapshot covers it: it is moved aside';
       this.findings.push({ severity: 'warning', path, ...damage, nextStep });
-      this.repairs.push({ kind: 'moveAside', path });
+      this.#damagedCovered.push({ kind: 'moveAside', path });
       this.closed = [];
       this.kept.clear();
       this.termAtCheckpoint = undefined;
