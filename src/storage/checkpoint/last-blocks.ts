@@ -29,6 +29,10 @@ async function* pagesFrom(
   const buffer = Buffer.alloc(maxRun * checkpointBlockBytes);
   for (const [at, table] of database.tables.entries()) {
     const moving = indexesFrom(table, end);
+    if (moving.length === 0 && table.block >= end) {
+      // The table has no written page, so force its rewrite with a page that stays unwritten.
+      yield [{ number: at * tablePages + 1, content: undefined }];
+    }
     for (let i = 0; i < moving.length; ) {
       const first = moving[i] ?? 0;
       let count = 1;
@@ -48,8 +52,8 @@ async function* pagesFrom(
 /**
  * Returns the positions, within a page table, of the pages that are stored at or beyond block `end`
  * and so must be moved. The table itself may also be stored there, but it is only rewritten when
- * one of its pages moves. If no page has to move in that case, one is returned anyway to force the
- * rewrite.
+ * one of its pages moves. If no page has to move in that case, a written one is returned anyway to
+ * force the rewrite.
  */
 function indexesFrom({ block, entries }: Table, end: number): readonly number[] {
   const moving: number[] = [];
