@@ -75,7 +75,7 @@ export class Blocks {
    */
   shorten(): number | undefined {
     const before = this.#length;
-    while (this.#length > 0 && this.#used[this.#length - 1] === 0) this.#length--;
+    while (this.#used[this.#length - 1] === 0) this.#length--;
     this.#singlesFrom = 0;
     return this.#length < before ? this.#length : undefined;
   }

@@ -354,7 +354,6 @@ export class CheckpointKeeper {
    * because a server without further writes never takes one.
    */
   #compactLater(file: CheckpointFile): void {
-    if (this.#closed || file !== this.#file || !file.isMostlyFree) return;
     this.#changes
       .run(async () => {
         if (!this.#closed && file === this.#file && file.isMostlyFree) await file.compact();
