@@ -46,6 +46,10 @@ t.test('rows that become free are used again, the lowest first', (t) => {
   take(blocks, 254);
   blocks.freeNow([10, ...range(64, 128), ...range(192, 256)]);
   t.same(take(blocks, 129), [...range(64, 128), ...range(192, 256), 256]);
+  const nearly = withFree(250, 10, 20, ...range(64, 127));
+  t.equal(nearly.take(), 10);
+  nearly.freeNow([127]);
+  t.equal(nearly.take(), 64);
   t.end();
 });
 

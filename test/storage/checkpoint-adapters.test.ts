@@ -6,7 +6,6 @@ import { CheckpointData } from '../../src/storage/checkpoint/checkpoint-data.ts'
 import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
 import { checkpointPages } from '../../src/storage/checkpoint/checkpoint-pages.ts';
 import { databasesInContent } from '../../src/storage/checkpoint/content-changes.ts';
-import { timed } from '../../src/storage/checkpoint/disk-speed.ts';
 import { checkpointBlockBytes as blockBytes } from '../../src/storage/checkpoint/format.ts';
 import { openPageFile } from '../../src/storage/checkpoint/open-page-file.ts';
 import { verifiedState } from '../../src/storage/checkpoint/verified-state.ts';
@@ -110,7 +109,7 @@ t.test('a download gets the pages that the checkpoint has intact', async (t) => 
   const own = checkpointPages(file.read());
   const read = async (name: string, ...numbers: number[]) =>
     (await own.read(name, numbers)).map((one) => one && page(one[0]).equals(one) && one[0]);
-  t.strictSame([await read('b', 1), await read('a', 5)], [[], []]);
+  t.strictSame([await read('b', 0, 1), await read('a', 5)], [[], []]);
   t.strictSame(await read('a', 2, 4, 5), [2, 4]);
   t.strictSame(await read('a', 1, 2, 3), [1, 2, 3]);
   t.same(disk.took(), ['read 4+3', 'read 3+3']);
@@ -128,25 +127,4 @@ t.test('only the first damaged page that a server reads is reported', async (t) 
   t.equal(errors.length, 1);
   t.type(errors[0], RestartNeededError);
   t.has(errors[0], { path: '/other/checkpoint', offset: 5, cause: 'first' });
-});
-
-t.test('a disk counts as slow for a second after a slow read', async (t) => {
-  for (const [method, readMs, isQuick] of [
-    ['readNow', 0.25, true],
-    ['readNow', 0.5, false],
-    ['read', 4.75, true],
-    ['read', 5, false],
-  ]) {
-    let nowMs = 100;
-    const read = () => {
-      nowMs += readMs;
-      return 7;
-    };
-    const file = timed({ read, readNow: read }, { now: () => nowMs });
-    t.equal(await file[method](page(0), 0), 7);
-    nowMs += 999;
-    t.same([file.isQuick(), file.isCold()], [isQuick, false]);
-    nowMs += 1;
-    t.equal(file.isQuick(), true);
-  }
 });

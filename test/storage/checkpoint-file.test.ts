@@ -34,12 +34,12 @@ t.test('a new file holds no checkpoint, and there is nothing to compact', async 
 t.test('a reopened file holds the last checkpoint, and overwrites none of it', async (t) => {
   const long = 'b'.repeat(blockBytes);
   const { disk } = await fileWith(
-    [change('a', 515, { 1: 1, 2: 2, 5: 5, 513: 6, 515: 7 })],
+    [change('a', 515, { 1: 1, 2: 2, 5: 5, 512: 4, 513: 6, 515: 7 })],
     [change('a', 514, { 2: 8 }), change(long, 1, { 1: 9 })],
   );
   const file = await CheckpointFile.open(disk, path);
-  const [before, values] = [file.read(), { 1: 1, 2: 8, 5: 5, 513: 6 }];
-  t.strictSame(file.generation.directoryBlocks, [15, 16]);
+  const [before, values] = [file.read(), { 1: 1, 2: 8, 5: 5, 512: 4, 513: 6 }];
+  t.strictSame(file.generation.directoryBlocks, [16, 17]);
   await file.write(metaAt(3, 2), [change('a', 515, { 3: 3 })]);
   t.strictSame(await valuesIn(before), { a: values, [long]: { 1: 9 } });
   const last = await CheckpointFile.open(disk, path);
@@ -94,6 +94,13 @@ t.test('after any other failure of the disk, the file accepts no change', async 
     for (const next of changes) await t.rejects(next(file), broken);
     t.same([file.failed, disk.took()], [true, []]);
   }
+});
+
+t.test('a failure of the first sync is permanent too', async (t) => {
+  const { disk, file } = await fileWith();
+  disk.failAt(/sync/, broken);
+  await t.rejects(file.write(metaAt(1, 1), []), broken);
+  t.equal(file.failed, true);
 });
 
 t.test('nothing else changes the file while a checkpoint is being written', async (t) => {
@@ -216,18 +223,34 @@ t.test('compaction moves the last pages forward, and truncates the file', async 
   t.same(await valuesIn(file.read()), { kept: values });
 });
 
+t.test('compaction keeps the first pages, and the blocks that are being read', async (t) => {
+  const { file } = await fileWith(onePage(1));
+  const reader = file.read();
+  await file.compact();
+  t.same([await valuesIn(reader), await valuesIn(file.read())], [{ a: { 1: 1 } }, { a: { 1: 1 } }]);
+});
+
+t.test('compaction also moves a table whose pages were never written', async (t) => {
+  const [a, b] = [change('a', 1), change('b', 1, { 1: 1 })];
+  const { file } = await fileWith([change('gone', 9, numbered(1, 10)), a, b], [a, change('b', 1)]);
+  await file.compact();
+  t.same([file.sizeBytes / blockBytes, await valuesIn(file.read())], [7, { a: {}, b: { 1: 1 } }]);
+});
+
 t.test('pages beyond a block are read in runs of 64, and one page moves a table', async (t) => {
-  const { file } = await fileWith([change('a', 1025, { ...numbered(2, 70), 71: 71, 515: 515 })]);
+  const { file } = await fileWith([change('a', 1025, { ...numbered(2, 70), 71: 71, 513: 513 })]);
   const runsFrom = async (end: number) => {
     const runs: string[] = [];
     for await (const pages of [...pagesInLastBlocks(file.read(), end)][0].changed) {
-      t.ok(pages.every(({ number, content }) => page(number).equals(content)));
+      t.ok(pages.every(({ number, content }) => content?.equals(page(number)) ?? number > 1024));
       runs.push(`${pages[0].number}+${pages.length}`);
     }
     return runs;
   };
-  t.same(await runsFrom(4), ['3+64', '67+3', '71+1', '515+1']);
+  t.same(await runsFrom(4), ['3+64', '67+3', '71+1', '513+1', '1025+1']);
   // The tables are in blocks 73 to 75.
-  t.same(await runsFrom(73), ['2+1', '515+1']);
-  t.same(await runsFrom(74), ['515+1']);
+  t.same(await runsFrom(73), ['2+1', '513+1', '1025+1']);
+  t.same(await runsFrom(74), ['513+1', '1025+1']);
+  t.same(await runsFrom(75), ['1025+1']);
+  t.same(await runsFrom(76), []);
 });

@@ -182,7 +182,7 @@ t.test('a file that uses a block twice needs a restart, and is not written to', 
   const { keeper, write } = keeperOn(disk);
   await keeper.open(['checkpoint']);
   disk.took();
-  await t.rejects(write(3, stateWith({})), { code: restartNeeded });
+  await t.rejects(write(3, stateWith({})), { code: restartNeeded, cause: { path } });
   t.same(disk.took(), []);
 });
 
@@ -195,6 +195,14 @@ t.test('work on many page tables yields to the event loop', async (t) => {
   t.equal(clock.turns, 3);
   const checksum = crc(page(7));
   t.strictSame(await keeper.pageWith(checksum), { database: 'a', number: 1024, checksum });
+});
+
+t.test('an error that is no damage does not ask for a restart', async (t) => {
+  const { clock, write } = await opened(undefined, change('a', 64 * 512));
+  clock.nextTurn = () => {
+    throw broken;
+  };
+  await t.rejects(write(2, stateWith({})), broken);
 });
 
 t.test('a damaged page gives up the file, unless the state machine reads from it', async (t) => {

@@ -116,10 +116,10 @@ t.test('a file with damaged metadata is refused with the offset of the damage', 
 });
 
 t.test('page tables that are close together are read with one call', async (t) => {
-  const blocks = [37, 3, 4, 71, 100, 130, 160, 190, 198, 199];
+  const blocks = [37, 3, 4, 71, 100, 130, 160, 190, 198, 199, 199];
   const from = handMade(directoryOf(...blocks), 200 * blockBytes);
   const { databases } = await loadGeneration(from);
-  t.same(from.runs.sort(), ['199+1 in 1', '3+35 in 4', '71+128 in 11']);
+  t.same(from.runs.sort(), ['199+1 in 1', '199+1 in 1', '3+35 in 4', '71+128 in 11']);
   t.same(
     databases.get('a').tables.map(({ block }) => block),
     blocks,

@@ -140,6 +140,7 @@ t.test('a comparison lists the pages that have moved, and the blocks they left',
     change('a', 1024, { 2: 81, 3: 0, 4: 82 }),
     change('same', 1),
     change('new', 1, { 1: 83 }),
+    change('empty', 0),
   ]);
   t.same(await compare(first, second), [
     ['a: 2,15,81,4,16,82', 'new: 1,18,83'],
