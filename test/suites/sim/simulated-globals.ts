@@ -18,8 +18,8 @@ export function simulateGlobals(clock: VirtualClock, random: Random): () => void
   replace(globalThis, 'setTimeout', (run: () => void, ms: number) => clock.after(ms, run));
   // A client of the previous seed may still hold a real timer.
   const { clearTimeout } = globalThis;
-  replace(globalThis, 'clearTimeout', (timer: Timer) =>
-    timer?.cancel === undefined ? clearTimeout(timer) : timer.cancel(),
+  replace(globalThis, 'clearTimeout', (timer: Timer | NodeJS.Timeout) =>
+    timer !== undefined && 'cancel' in timer ? timer.cancel() : clearTimeout(timer),
   );
   replace(AbortSignal, 'timeout', (ms: number) => {
     const controller = new AbortController();
