@@ -83,9 +83,12 @@ export async function tracedDisk(files: Record<string, Buffer> = {}) {
       before(operation, () => Promise.reject(error)),
     /** Delays the next such operation until the returned function is called. */
     hold(operation: string) {
-      const { promise, resolve } = Promise.withResolvers();
-      before(operation, () => promise);
-      return resolve;
+      let resume: () => void;
+      const resumed = new Promise<void>((resolve) => {
+        resume = resolve;
+      });
+      before(operation, () => resumed);
+      return resume;
     },
     /** Returns the modifications since the last call. */
     changes: () => changes.splice(0),
