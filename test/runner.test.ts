@@ -1,4 +1,4 @@
-// Plan: short 20s
+// Plan: always 20s
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,3 +1,5 @@
+// Plan: always 16s
+
 /** Work that SQLite does without calling the progress handler must not stay on the main thread. */
 import t from 'tap';
 import { Harness } from './harness.ts';

@@ -1,3 +1,5 @@
+// Plan: always 7s
+
 import t from 'tap';
 import { SessionBug } from '../../src/base/assert.ts';
 import { request } from '../support/wire.ts';

@@ -1,3 +1,5 @@
+// Plan: always 7s
+
 import t, { type Test } from 'tap';
 import { request } from '../support/wire.ts';
 import { Harness, show } from './harness.ts';

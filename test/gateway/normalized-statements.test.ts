@@ -1,3 +1,5 @@
+// Plan: always 8s
+
 import t from 'tap';
 import { explain } from '../../src/observe/explain/explain.ts';
 import { readSchema } from '../../src/observe/explain/schema.ts';

@@ -1,3 +1,5 @@
+// Plan: always 18s
+
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { NativeSqlite, noNativeSqlite } from '../suites/judge/native.ts';

@@ -1,3 +1,5 @@
+// Plan: always 5s
+
 import t, { type Test } from 'tap';
 import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { request } from '../support/wire.ts';

@@ -1,3 +1,5 @@
+// Plan: always 20s
+
 import t from 'tap';
 import { keepChildRowsHint } from '../../src/base/sql-hints.ts';
 import { request } from '../support/wire.ts';

@@ -1,3 +1,5 @@
+// Plan: always 8s
+
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';

@@ -1,3 +1,5 @@
+// Plan: always 5s
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';

@@ -1,3 +1,5 @@
+// Plan: always 10s
+
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { parseFileName } from '../../src/storage/directory/file-names.ts';

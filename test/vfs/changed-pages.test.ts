@@ -1,3 +1,5 @@
+// Plan: always 5s
+
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';

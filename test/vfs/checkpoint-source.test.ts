@@ -1,3 +1,5 @@
+// Plan: always 8s
+
 import { closeSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';

@@ -1,3 +1,5 @@
+// Plan: always 12s
+
 import { inspect, isDeepStrictEqual } from 'node:util';
 import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
 import t from 'tap';

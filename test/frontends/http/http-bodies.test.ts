@@ -1,4 +1,4 @@
-// Plan: short 10s, nightly 25s, both-nodes
+// Plan: always 10s, nightly 25s, both-nodes
 
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: short 20s
+// Plan: always 20s
 
 import { spawn } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';

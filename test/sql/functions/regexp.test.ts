@@ -1,3 +1,5 @@
+// Plan: always 6s
+
 import { RE2JS } from 're2js';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';

@@ -1,4 +1,4 @@
-// Plan: short 15s, both-nodes
+// Plan: always 15s, both-nodes
 
 import t from 'tap';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
