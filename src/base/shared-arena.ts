@@ -1,6 +1,6 @@
 /**
- * The default size of the chunks of shared memory from which buffers are allocated. Larger chunks
- * mean fewer allocations, but a single long-lived buffer keeps its entire chunk from being freed.
+ * The size of the chunks of shared memory from which buffers are allocated. Larger chunks mean
+ * fewer allocations, but a single long-lived buffer keeps its entire chunk from being freed.
  */
 export const sharedChunkBytes = 1024 * 1024;
 
@@ -10,22 +10,17 @@ export const sharedChunkBytes = 1024 * 1024;
  * references any of them.
  */
 export class SharedArena {
-  readonly #chunkBytes: number;
   #chunk: Buffer = Buffer.alloc(0);
   #end = 0;
-
-  constructor(chunkBytes = sharedChunkBytes) {
-    this.#chunkBytes = chunkBytes;
-  }
 
   /**
    * Returns an uninitialized, 8-byte-aligned buffer of `size` bytes. A large buffer gets its own
    * chunk.
    */
   allocate(size: number): Buffer {
-    if (size > this.#chunkBytes / 4) return Buffer.from(new SharedArrayBuffer(size));
+    if (size > sharedChunkBytes / 4) return Buffer.from(new SharedArrayBuffer(size));
     if (this.#end + size > this.#chunk.length) {
-      this.#chunk = Buffer.from(new SharedArrayBuffer(this.#chunkBytes));
+      this.#chunk = Buffer.from(new SharedArrayBuffer(sharedChunkBytes));
       this.#end = 0;
     }
     const start = this.#end;

@@ -57,8 +57,8 @@ type ReservedWord = 'AUTOINCREMENT' | 'CHECK' | 'FROM' | 'RETURNING';
  * identifiers and comments. Most keywords can also be used as identifiers, so this check is
  * reliable only for reserved words.
  */
-export function hasKeyword(sql: SqlText, keyword: ReservedWord, offset = 0): boolean {
-  const lexer = atFirstToken(sql, offset);
+export function hasKeyword(sql: SqlText, keyword: ReservedWord): boolean {
+  const lexer = atFirstToken(sql);
   do if (lexer.is(keyword)) return true;
   while (nextInStatement(lexer));
   return false;
@@ -86,8 +86,8 @@ export interface Creation {
 }
 
 /** Parses the start of a CREATE statement. Returns undefined for any other statement. */
-export function creationOf(sql: SqlText, offset = 0): Creation | undefined {
-  const lexer = atFirstToken(sql, offset);
+export function creationOf(sql: SqlText): Creation | undefined {
+  const lexer = atFirstToken(sql);
   const take = (word: string): boolean => lexer.is(word) && lexer.next();
   if (!take('CREATE')) return undefined;
   const saysTemporary = take('TEMP') || take('TEMPORARY');
@@ -109,9 +109,9 @@ export function creationOf(sql: SqlText, offset = 0): Creation | undefined {
  * with arguments are ignored, because a name followed by a non-empty list could also be a table,
  * view or type, as in `INSERT INTO changes (x)`.
  */
-export function callsWithoutArguments(sql: SqlText, offset = 0): string[] {
+export function callsWithoutArguments(sql: SqlText): string[] {
   const names: string[] = [];
-  const lexer = atFirstToken(sql, offset);
+  const lexer = atFirstToken(sql);
   let expectsTable = false;
   let followsDistinct = false;
   do {

@@ -251,12 +251,8 @@ export interface PartPosition {
  * Encodes one part of a transaction, copying the pages into it. The timestamp is left at zero for
  * `addTime` to fill in.
  */
-export function encodePart(
-  position: PartPosition,
-  pages: readonly Page[],
-  allocate: Allocate = Buffer.allocUnsafeSlow,
-): Buffer {
-  return encodeCommand({ kind: 'part', time: 0n, ...position, pages }, allocate);
+export function encodePart(position: PartPosition, pages: readonly Page[]): Buffer {
+  return encodeCommand({ kind: 'part', time: 0n, ...position, pages });
 }
 
 /**

@@ -192,9 +192,4 @@ export class PageStore {
   get livePages(): number {
     return this.memory.livePages;
   }
-
-  /** The memory allocated for pages, including free frames. */
-  get reservedBytes(): number {
-    return this.memory.reservedBytes;
-  }
 }

@@ -102,12 +102,12 @@ export class Exchange {
   }
 
   /** Responds with JSON. Bigints outside the safe integer range are sent as strings. */
-  json(value: unknown, status = 200): void {
+  json(value: unknown): void {
     const replacer = (_key: string, field: unknown): unknown => {
       if (typeof field !== 'bigint') return field;
       return Number.isSafeInteger(Number(field)) ? Number(field) : String(field);
     };
-    this.send(`${JSON.stringify(value, replacer)}\n`, 'application/json', status);
+    this.send(`${JSON.stringify(value, replacer)}\n`, 'application/json');
   }
 
   /** Responds with a complete body. */

@@ -52,11 +52,6 @@ export class ReplayBuffer {
     return this.#bytes > maxBytes;
   }
 
-  /** The total memory used by the recorded statements. */
-  get bytes(): number {
-    return this.#bytes;
-  }
-
   /**
    * Copies a statement's parameters so that they can be passed to `add`. A copy is needed because
    * the main thread reuses request buffers. Copies are carved out of shared blocks, since

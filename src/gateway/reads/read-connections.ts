@@ -76,11 +76,6 @@ export class ReadConnections {
     this.#budget = budget;
   }
 
-  /** The number of open read connections. */
-  get size(): number {
-    return this.#open.size;
-  }
-
   /** Drops all connections without closing them, after the engine has failed. */
   abandon(): void {
     for (const reader of this.#open) {

@@ -59,8 +59,9 @@ export interface FrameHeader {
 }
 
 /**
- * Encodes one frame incrementally. Call `block` for each block, then `end`, then `header`. The
- * header goes at the start of the file, but is produced last because it contains the content size.
+ * Encodes one frame incrementally. Call `transientBlock` for each block, then `end`, then `header`.
+ * The header goes at the start of the file, but is produced last because it contains the content
+ * size.
  */
 export class FrameEncoder {
   readonly #xxhash: XXHashAPI;
@@ -81,17 +82,8 @@ export class FrameEncoder {
 
   /**
    * Encodes the next block, returning its 4-byte length field, its bytes and, if enabled, its
-   * checksum. The result never references `content`, so the caller may reuse that buffer.
-   */
-  block(content: Buffer): readonly Buffer[] {
-    return this.transientBlock(content).map((part) =>
-      part === content ? Buffer.from(part) : part,
-    );
-  }
-
-  /**
-   * Like `block`, but avoids a copy. If `content` is incompressible, the result references it
-   * directly, so the caller must not modify it until the result has been written.
+   * checksum. If `content` is incompressible, the result references it directly, so the caller must
+   * not modify it until the result has been written.
    */
   transientBlock(content: Buffer): readonly Buffer[] {
     this.#content?.update(content);
@@ -170,10 +162,6 @@ export class FrameDecoder {
     this.#header = header;
     this.#xxhash = hash;
     this.#content = hash.create32();
-  }
-
-  get contentSize(): number {
-    return this.#contentSize;
   }
 
   /**

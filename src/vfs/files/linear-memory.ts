@@ -9,7 +9,6 @@ export interface LinearMemory {
   writeInt32(pointer: number, value: number): void;
   /** Allocates with SQLite's allocator. Returns 0 if memory is exhausted. */
   allocate(sizeBytes: number): number;
-  free(pointer: number): void;
 }
 
 /** Returns the length of the C string at `pointer`, excluding the terminating NUL. */
