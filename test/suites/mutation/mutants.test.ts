@@ -73,7 +73,8 @@ t.test('each test that covers a file judges in one of the two stages', async (t)
 
 t.test('the command kills what a test notices, and reports what none does', async (t) => {
   const mutate = (tests: string) => {
-    const args = ['src/raft/quorum.ts', '--count', '5', '--budget', '1', '--tests', tests];
+    // The budget fits every test, so that the machine's speed does not decide the result.
+    const args = ['src/raft/quorum.ts', '--count', '5', '--budget', '9999', '--tests', tests];
     const script = join(import.meta.dirname, 'run.ts');
     return spawnSync(process.execPath, ['--import=tsx', script, ...args], { encoding: 'utf8' });
   };
