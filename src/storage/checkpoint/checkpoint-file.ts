@@ -7,6 +7,7 @@ import {
   type Disk,
   durableInSteps,
   type ReadableFile,
+  renameOrRemove,
   type WritableFile,
 } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
@@ -82,11 +83,7 @@ export class CheckpointFile {
       directory.copy(content);
       await file.write(content, rootBlocks * checkpointBlockBytes);
     });
-    await disk.rename(temporaryPath, path).catch(async (error: unknown) => {
-      // Some file systems need free space for a rename. The next attempt uses the same name.
-      await disk.remove(temporaryPath).catch(() => {});
-      throw error;
-    });
+    await renameOrRemove(disk, temporaryPath, path);
   }
 
   /**

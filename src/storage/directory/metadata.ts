@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { ServerId, Term } from '../../base/ids.ts';
 import { maxTermRise } from '../../raft/terms.ts';
 import type { Vote } from '../../raft/types.ts';
-import { type Disk, readWhole, writeWhole } from '../disk/disk.ts';
+import { type Disk, readWhole, renameOrRemove, writeWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import { keepFiles } from '../recovery/findings.ts';
 
@@ -179,12 +179,7 @@ async function createFile(
 ): Promise<void> {
   const temporary = join(directory, 'tmp-metadata');
   await writeWhole(disk, temporary, bytes);
-  try {
-    await disk.rename(temporary, path);
-  } catch (error) {
-    await disk.remove(temporary).catch(() => {});
-    throw error;
-  }
+  await renameOrRemove(disk, temporary, path);
   await disk.syncDirectory(directory);
 }
 

@@ -167,6 +167,20 @@ export async function createDurably<Result>(
   }
 }
 
+/**
+ * Gives a temporary file its final name, which is not durable until `syncDirectory`. Some file
+ * systems need free space for a rename. On failure the file is removed, so that the next attempt
+ * can create it again under the same name.
+ */
+export async function renameOrRemove(disk: Disk, temporary: string, path: string): Promise<void> {
+  try {
+    await disk.rename(temporary, path);
+  } catch (error) {
+    await disk.remove(temporary).catch(() => {});
+    throw error;
+  }
+}
+
 /** Removes an obsolete file. It is not a disk failure if something else has already deleted it. */
 export async function removeIfPresent(disk: Disk, path: string): Promise<void> {
   try {

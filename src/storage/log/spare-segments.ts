@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { openSegmentName } from '../directory/file-names.ts';
-import type { Disk, LogFile } from '../disk/disk.ts';
+import { type Disk, type LogFile, renameOrRemove } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
 import { keepAsReserve } from './reserve.ts';
 import type { OpenSegment } from './segment-names.ts';
@@ -160,12 +160,7 @@ export class SpareSegments {
     const made = await this.#disk.createLog?.(this.#directory, name, sizeBytes);
     if (made !== undefined) return { path, sizeBytes, file: made };
     await this.#writeZeros(temporary, sizeBytes);
-    try {
-      await this.#disk.rename(temporary, path);
-    } catch (error) {
-      await this.#disk.remove(temporary).catch(() => {});
-      throw error;
-    }
+    await renameOrRemove(this.#disk, temporary, path);
     await this.#disk.syncDirectory(this.#directory);
     return { path, sizeBytes, file: await this.#disk.openLog(path) };
   }

@@ -4,7 +4,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import type { SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import type { ReceivedCheckpoint } from '../checkpoint/checkpoint-keeper.ts';
 import { compareSnapshots, type SnapshotId, snapshotName } from '../directory/file-names.ts';
-import { type Disk, writeWhole } from '../disk/disk.ts';
+import { type Disk, renameOrRemove, writeWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import type { FileRemover } from '../recovery/file-remover.ts';
 import { encodeSnapshotMeta } from './snapshot-meta.ts';
@@ -53,12 +53,7 @@ export class SnapshotFiles {
     const path = this.#pathOf(id);
     const temporary = join(this.#directory, 'tmp-snapshot.meta');
     await writeWhole(this.#disk, temporary, encodeSnapshotMeta(meta));
-    try {
-      await this.#disk.rename(temporary, `${path}.meta`);
-    } catch (error) {
-      await this.#disk.remove(temporary).catch(() => {});
-      throw error;
-    }
+    await renameOrRemove(this.#disk, temporary, `${path}.meta`);
     await this.#disk.syncDirectory(this.#directory);
     await stored.moveTo(path);
     await this.#disk.syncDirectory(this.#directory);
