@@ -8,7 +8,7 @@ export class BuiltTrials {
   readonly #plans: readonly Plan[];
   readonly #say: (line: string) => void;
   readonly #idle: Sandbox[] = [];
-  /** What each judge that has failed on a mutant says about the unchanged code. */
+  /** The verdict on the unchanged code of each judge that has failed on a mutant. */
   readonly #baselines = new Map<string, Promise<string | undefined>>();
 
   constructor(plans: readonly Plan[], say: (line: string) => void) {

@@ -4,7 +4,7 @@
  */
 import { runTest, testsOf } from './bare-test.ts';
 
-/** What instrumented code consults. Mutants are known by their numbers. */
+/** The switches that instrumented code reads. Mutants are known by their numbers. */
 interface Switches {
   active: number;
   readonly reached: Uint8Array;
