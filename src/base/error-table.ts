@@ -217,7 +217,7 @@ const ownErrors = {
   pageLost: {
     wire: 11,
     message: "a page cannot be read from the leader's disk",
-    doc: 'A program under `dqlited run` needs a page that is damaged on the leader and could not be fetched from another server. See `dqlited status`.',
+    doc: 'The request needs a page that is damaged on the leader and could not be fetched from another server. See `dqlited status`.',
   },
   openTransaction: {
     wire: 1,

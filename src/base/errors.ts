@@ -29,7 +29,7 @@ export class DqliteError extends Error {
   /** The byte offset of the error in the SQL text, if SQLite reported one. */
   readonly position: number | undefined;
 
-  private constructor(
+  protected constructor(
     code: ErrorName | 'sqlite',
     wire: number,
     message: string,

@@ -258,7 +258,8 @@ export class RequestLoop {
 function afterProposal(failure: DqliteError): DqliteError {
   const { code, message } = failure;
   if (code === 'notLeader') return DqliteError.of('leadershipLost');
-  return code === 'engineRestarted' ? DqliteError.of('leadershipLost', message) : failure;
+  const isInDoubt = code === 'engineRestarted' || code === 'pageLost';
+  return isInDoubt ? DqliteError.of('leadershipLost', message) : failure;
 }
 
 /**

@@ -1,6 +1,7 @@
 import { crc32 } from 'node:zlib';
 import type { Clock } from '../../base/clock.ts';
 import { type Fingerprint, fingerprintStep } from '../../protocol/report.ts';
+import { LostPageError } from '../../vfs/backing/page-source.ts';
 
 /** A database whose committed version can be pinned and read while writes continue. */
 export interface FingerprintSource {
@@ -67,19 +68,26 @@ export class Fingerprints {
     const images = [...this.#deps.databases()]
       .map((database) => ({ name: database.name, image: database.pinCommitted() }))
       .sort((a, b) => (a.name < b.name ? -1 : 1));
-    let sum = 0;
-    for (const { image, name } of images) {
-      sum = crc32(`${name} ${image.pageCount}`, sum);
-      for (let first = 1; first <= image.pageCount; first += pagesATurn) {
-        const count = Math.min(pagesATurn, image.pageCount - first + 1);
-        for (let i = 0; i < count; i++) image.copyPage(first + i, this.#buffer, i * pageBytes);
-        sum = crc32(this.#buffer.subarray(0, count * pageBytes), sum);
-        await new Promise<void>((resolve) => this.#deps.clock.nextTurn(resolve));
+    try {
+      let sum = 0;
+      for (const { image, name } of images) {
+        sum = crc32(`${name} ${image.pageCount}`, sum);
+        for (let first = 1; first <= image.pageCount; first += pagesATurn) {
+          const count = Math.min(pagesATurn, image.pageCount - first + 1);
+          for (let i = 0; i < count; i++) image.copyPage(first + i, this.#buffer, i * pageBytes);
+          sum = crc32(this.#buffer.subarray(0, count * pageBytes), sum);
+          await new Promise<void>((resolve) => this.#deps.clock.nextTurn(resolve));
+        }
+        image.release();
       }
-      image.release();
+      this.last = { index, sum: sum.toString(16).padStart(8, '0') };
+      this.#deps.onTaken(this.last);
+    } catch (error) {
+      // The page's source has reported the damage, so this interval only lacks a fingerprint.
+      if (!(error instanceof LostPageError)) throw error;
+      for (const { image } of images) image.release();
+    } finally {
+      this.#isTaking = false;
     }
-    this.#isTaking = false;
-    this.last = { index, sum: sum.toString(16).padStart(8, '0') };
-    this.#deps.onTaken(this.last);
   }
 }

@@ -4,7 +4,6 @@ import { DqliteError, WireError } from '../../base/errors.ts';
 import { maxPagesPerRequest, maxSequence } from '../../protocol/page-access.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
-import { LostPageError } from '../../vfs/backing/page-source.ts';
 import { checkCommitsPages } from '../ports/access.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
@@ -30,13 +29,8 @@ function handler<Request extends { readonly database: bigint }>(
     const open = session.database(request.database);
     if (open.follows || open.lost) throw DqliteError.of('notLeader');
     if (open.transaction.needsEnd) throw DqliteError.of('openTransaction');
-    try {
-      const response = respond(open, request, session);
-      session.reply('kind' in response ? response : yield* response);
-    } catch (error) {
-      if (!(error instanceof LostPageError)) throw error;
-      throw DqliteError.of(open.commits.hasProposed ? 'leadershipLost' : 'pageLost');
-    }
+    const response = respond(open, request, session);
+    session.reply('kind' in response ? response : yield* response);
   };
 }
 

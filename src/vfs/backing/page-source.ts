@@ -1,3 +1,4 @@
+import { DqliteError, errorTable } from '../../base/errors.ts';
 import { LogRuns } from './log-runs.ts';
 import { checkpointSourceId, noSource, type SlotTable } from './slot-table.ts';
 
@@ -38,12 +39,13 @@ export class PageFault extends Error {
   }
 }
 
-/** Thrown when a required page cannot be read. */
-export class LostPageError extends Error {
-  readonly code = 'DQL_LOST_PAGE';
-
+/**
+ * Thrown when a required page cannot be read. The page's source has already reported the damage, so
+ * only the request that needed the page fails.
+ */
+export class LostPageError extends DqliteError {
   constructor() {
-    super('a page of a database cannot be read from the disk');
+    super('pageLost', errorTable.pageLost.wire, errorTable.pageLost.message);
   }
 }
 

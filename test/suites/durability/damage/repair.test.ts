@@ -2,7 +2,7 @@
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { askControl } from '../../../../src/observe/control.ts';
 import { checkCheckpoint } from '../../../../src/storage/checkpoint/check-checkpoint.ts';
 import { readCommitNote } from '../../../../src/storage/directory/commit-note.ts';
@@ -11,62 +11,22 @@ import { NodeDisk } from '../../../../src/storage/disk/node-disk.ts';
 import { dqlited } from '../../../support/command-line.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../../support/daemon.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
-import { lastingPort } from '../../../support/ports.ts';
 import { launchServer } from '../../../support/server-process.ts';
-import { SqlConnection } from '../../../support/sql-connection.ts';
 import { TestCluster } from '../../../support/test-cluster.ts';
 import { until } from '../../../support/until.ts';
 import { imageOf } from './prepared.ts';
+import {
+  conditionsOf,
+  fillAndCompact,
+  flip,
+  named,
+  single,
+  small,
+  sql,
+  stacksIn,
+} from './single-server.ts';
 
 t.setTimeout(600_000);
-
-/** Makes a server keep a checkpoint, and little log, for a megabyte of data. */
-const small = ['--memory', '2MiB', '--snapshot-threshold', '4', '--snapshot-trailing', '4'];
-
-/** A single server that can be restarted on the same directory and port. */
-async function single(t: Test, flags: readonly string[]) {
-  const root = await temporaryDirectory(t);
-  const options = { directory: join(root, 'data'), port: await lastingPort(), flags };
-  const start = async (more: readonly string[] = []) => {
-    const server = await startDaemon({ ...options, flags: [...flags, ...more] });
-    t.teardown(() => server.kill());
-    return server;
-  };
-  return { ...options, root, start };
-}
-
-async function sql(port: number, database: string, ...statements: string[]): Promise<string> {
-  const connection = await SqlConnection.open(port, database);
-  try {
-    for (const statement of statements.slice(0, -1)) await connection.exec(statement);
-    return String(await connection.query(statements.at(-1)));
-  } finally {
-    connection.close();
-  }
-}
-
-async function conditionsOf(directory: string) {
-  const { conditions } = await askControl(directory, 'overview', 30_000);
-  return new Map(conditions.map((condition) => [condition.name, condition]));
-}
-
-/** Flips a byte wherever a file has this text. */
-function flip(path: string, text: string): void {
-  const bytes = readFileSync(path);
-  for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at)) bytes[at] ^= 0x55;
-  writeFileSync(path, bytes);
-}
-
-const named = (directory: string, pattern: RegExp) =>
-  readdirSync(directory)
-    .filter((name) => pattern.test(name))
-    .map((name) => join(directory, name));
-
-const stacksIn = (server) =>
-  server
-    .log()
-    .split('\n')
-    .filter((line) => /\bat .*:\d+:\d+/.test(line));
 
 const inserts = (count: number) =>
   Array.from({ length: count }, (_, i) => `INSERT INTO t VALUES (${i})`);
@@ -78,31 +38,6 @@ async function untilArchived(archive: string, rows: string): Promise<void> {
     async () =>
       (await dqlited(restore)).code === 0 && sqlite(path, 'SELECT count(*) FROM t').trim() === rows,
     () => 'the rows are archived',
-  );
-}
-
-/** Fills the table `lines`, and writes until only a snapshot and the checkpoint have its rows. */
-async function fillAndCompact(port: number, directory: string, rows = 1000): Promise<void> {
-  await sql(
-    port,
-    'logs',
-    'CREATE TABLE lines (text); CREATE TABLE filler (v); INSERT INTO filler VALUES (1)',
-    `INSERT INTO lines SELECT printf('line %d %.900c', value, 'x') FROM generate_series(1, ${rows})`,
-    "UPDATE lines SET text = 'Qz7#unique-marker' || text WHERE rowid = 500",
-    'SELECT 1',
-  );
-  const { lastIndex } = await askControl(directory, 'status', 30_000);
-  await until(
-    async () => {
-      await sql(port, 'logs', 'UPDATE filler SET v = randomblob(300000)', 'SELECT 1');
-      const firsts = readdirSync(directory).map((name) => Number.parseInt(name, 10));
-      return (
-        existsSync(join(directory, 'checkpoint')) &&
-        firsts.some(Boolean) &&
-        !firsts.some((first) => first <= lastIndex + 1)
-      );
-    },
-    () => `the log is compacted: ${readdirSync(directory)}`,
   );
 }
 

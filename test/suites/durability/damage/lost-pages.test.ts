@@ -1,0 +1,67 @@
+// Plan: long 40s, covers src/storage src/vfs/backing src/gateway/requests src/cluster/members
+
+/** A server that has lost every copy of a page stays up, whichever of its parts needs the page. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { fingerprintStep } from '../../../../src/protocol/report.ts';
+import { dqlited } from '../../../support/command-line.ts';
+import { until } from '../../../support/until.ts';
+import { ask } from '../../../support/web-client.ts';
+import { fillAndCompact, flip, named, single, small, sql } from './single-server.ts';
+
+t.setTimeout(600_000);
+
+/** Each page, by a text that compression leaves as it is, and that no other page has. */
+const pages = { 'a page of rows': 'Qz7#unique', 'the first page': 'Jw9@k%Vb' };
+const scan = 'SELECT sum(length(text)) FROM lines';
+
+for (const [page, text] of Object.entries(pages)) {
+  await t.test(`${page} is lost`, async (t) => {
+    const { directory, port, root, start } = await single(t, small);
+    const first = await start();
+    await sql(port, 'logs', `CREATE TABLE marked (v /* ${pages['the first page']} */)`, 'SELECT 1');
+    await fillAndCompact(port, directory);
+    // These writes push the last copy of the first page out of the log.
+    const writes = Array.from(
+      { length: 12 },
+      () => 'REPLACE INTO t VALUES (1, randomblob(300000))',
+    );
+    await sql(port, 'app', 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)', ...writes, 'SELECT 1');
+    await first.stop();
+    for (const path of named(directory, /^(checkpoint|snapshot-[\d-]+)$/)) flip(path, text);
+
+    const server = await start(['--fingerprint-interval', '10ms']);
+    await until(
+      async () => {
+        await sql(port, 'logs', scan).catch(() => {});
+        return !server.running || server.log().includes('a lost page was needed');
+      },
+      () => `the server has given up on the page: ${server.log()}`,
+    );
+    const address = `127.0.0.1:${port}`;
+    const command = (...args: string[]) => dqlited([...args, '--servers', address]);
+    const dumped = join(root, 'logs.db');
+    const readers = {
+      dump: ['dump', 'logs', dumped],
+      copy: ['database', 'copy', 'logs', 'copy'],
+      vacuum: ['database', 'vacuum', 'logs'],
+      transaction: ['sql', 'logs', 'BEGIN CONCURRENT; UPDATE lines SET text = 1; COMMIT'],
+    };
+    for (const [name, args] of Object.entries(readers)) {
+      t.equal((await command(...args)).code, 1, `${name} fails`);
+      t.equal(await sql(port, 'app', 'SELECT count(*) FROM t'), '1', `the server survives ${name}`);
+    }
+    t.notOk(existsSync(dumped), 'no partial dump is left');
+    t.match(
+      (await ask(`http://${address}/logs/live`, { body: scan })).body,
+      /I\/O error|cannot be read/,
+    );
+    t.match((await command('database', 'list')).out, /^app /m);
+    t.match((await command('status')).out, 'data_lost');
+
+    const rows = Array.from({ length: 2 * fingerprintStep }, () => 'INSERT INTO t (v) VALUES (1)');
+    t.equal(await sql(port, 'app', ...rows, 'SELECT count(*) FROM t'), String(rows.length + 1));
+    t.ok(server.running, 'the server survives its fingerprints');
+  });
+}
