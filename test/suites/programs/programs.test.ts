@@ -1,13 +1,12 @@
-// Plan: long 25s, nightly 220s, covers src/gateway src/sql src/frontends
+// Plan: long 25s, nightly 220s, covers src/gateway src/sql src/frontends, downloads
 
 /** Generated programs must do on a server what they do in native SQLite. */
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { numberSetting, textSetting } from '../../support/settings.ts';
-import { noNativeSqlite } from '../judge/native.ts';
 import { frontEndOf, frontEnds } from './front-ends.ts';
 import { programOf, shrink, textOf } from './program.ts';
-import { clauses, Reference } from './reference.ts';
+import { clauses, noReference, Reference } from './reference.ts';
 import { differences, divergesAtViolation, hasFailure } from './result.ts';
 import { forSeeds, Subject } from './subject.ts';
 
@@ -16,7 +15,7 @@ const seeds = numberSetting('PROGRAM_SEEDS', { short: 25, full: 100, nightly: 10
 const modes = textSetting('PROGRAM_MODES', 'auto on off').split(' ');
 /** A mode's run stops once this many programs have failed. */
 const maxFailures = numberSetting('PROGRAM_FAILURES', 3);
-const options = { skip: noNativeSqlite, timeout: 300_000 + seeds * 500 };
+const options = { skip: noReference, timeout: 300_000 + seeds * 500 };
 
 t.setTimeout(3 * options.timeout);
 // On a busy machine, moving statements to threads would take most of a long run's time.

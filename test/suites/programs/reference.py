@@ -8,8 +8,10 @@ import sqlite3
 import sys
 
 TABLES = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table'"
-IS_OLD = sqlite3.sqlite_version_info < (3, 51)
 KEY = re.compile(r'REFERENCES "?(\w+)"?([^,]*?)(?=,|\)$)')
+
+# Older releases ignore a count of violations that has fallen below zero, unlike the server's SQLite.
+assert sqlite3.sqlite_version_info >= (3, 51), f"Python has loaded SQLite {sqlite3.sqlite_version}"
 
 
 class Native:
@@ -17,7 +19,6 @@ class Native:
 
     is_covered = False
     # Whether SQLite's count of violations may be wrong, because of orphans that predate the transaction.
-    # For example, their removal can take it below zero, which only recent releases treat as a violation.
     may_miscount = False
 
     def __init__(self, setup, enforces):
@@ -39,16 +40,10 @@ class Native:
         return self.db.execute(sql, args).fetchall()
 
     def run(self, sql):
-        if IS_OLD and sql.startswith("DROP TABLE") and self.rows("PRAGMA foreign_keys")[0][0]:
-            self.note_orphans(sql.split()[-1])
         return self.rows(sql)
 
     def changes(self):
         return self.rows("SELECT changes()")[0][0]
-
-    def note_orphans(self, table):
-        with contextlib.suppress(sqlite3.Error):
-            self.may_miscount |= bool(self.rows(f"PRAGMA foreign_key_check({table})"))
 
 
 class Model(Native):

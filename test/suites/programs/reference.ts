@@ -1,6 +1,8 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { condaPrograms } from '../interop/tools.ts';
+import { noNativeSqlite } from '../judge/native.ts';
 import type { FrontEnd } from './front-ends.ts';
 import type { Program } from './program.ts';
 import { type Result, resultOf } from './result.ts';
@@ -20,12 +22,19 @@ export const clauses = {
   prefixes: 'the copies of Drizzle and Alembic turn foreign keys off',
 };
 
+/** The system's SQLite may be too old: see reference.py. */
+const recentSqlite = condaPrograms('sqlite');
+/** The reason to skip the comparisons with the reference, or false if they can run. */
+export const noReference = noNativeSqlite || (recentSqlite.missing ?? false);
+
 /** Runs programs on native SQLite, in a child process. See reference.py. */
 export class Reference {
   readonly #child = spawn(
     'python3',
     ['-X', 'faulthandler', join(import.meta.dirname, 'reference.py')],
     {
+      // biome-ignore lint/style/noProcessEnv: Python needs the environment of the test
+      env: { ...process.env, LD_LIBRARY_PATH: join(recentSqlite.command, '../lib') },
       stdio: ['pipe', 'pipe', 'inherit'],
     },
   );
