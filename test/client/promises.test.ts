@@ -1,4 +1,4 @@
-// Plan: long 35s, nightly 60s, covers packages/client
+// Plan: long 35s, nightly 60s, covers packages/client docs/guides
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -182,18 +182,19 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
     });
   },
 
-  'If the leader is lost during a transaction, the transaction fails with an error whose `retryable` property is true':
-    (open) =>
-      writing(open, 'drizzles', async (database, insert, number) => {
-        const transaction = await libsqlClient(database).transaction('write');
-        try {
-          await transaction.execute([insert, [number]]);
-        } catch (error) {
-          await transaction.rollback();
-          throw error;
-        }
-        await transaction.commit();
-      }),
+  'A transaction that loses its leader fails with an error whose `retryable` property is true': (
+    open,
+  ) =>
+    writing(open, 'drizzles', async (database, insert, number) => {
+      const transaction = await libsqlClient(database).transaction('write');
+      try {
+        await transaction.execute([insert, [number]]);
+      } catch (error) {
+        await transaction.rollback();
+        throw error;
+      }
+      await transaction.commit();
+    }),
 };
 
 /**
