@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import type { Clock } from '../../base/clock.ts';
+import { DqliteError } from '../../base/errors.ts';
 import { type Fingerprint, fingerprintStep } from '../../protocol/report.ts';
-import { LostPageError } from '../../vfs/backing/page-source.ts';
 
 /** A database whose committed version can be pinned and read while writes continue. */
 export interface FingerprintSource {
@@ -84,7 +84,7 @@ export class Fingerprints {
       this.#deps.onTaken(this.last);
     } catch (error) {
       // The page's source has reported the damage, so this interval only lacks a fingerprint.
-      if (!(error instanceof LostPageError)) throw error;
+      if (!(error instanceof DqliteError && error.code === 'pageLost')) throw error;
       for (const { image } of images) image.release();
     } finally {
       this.#isTaking = false;
