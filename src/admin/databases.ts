@@ -3,6 +3,7 @@ import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/error
 import { pageBytes } from '../protocol/commands.ts';
 import { problemOfSetting, withDefaults } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';
+import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
 import { type ListedDatabase, listDatabases } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
@@ -69,8 +70,10 @@ export class Databases {
     try {
       await this.#drop(name);
     } catch (error) {
-      if (!(error instanceof ClientError && isCorruptionCode(error.wire ?? 0))) throw error;
-      // SQLite cannot even lock a database whose header is corrupt, but a load does not involve it.
+      const code = error instanceof ClientError ? (error.wire ?? 0) : 0;
+      if (!isCorruptionCode(code) && code !== resultCode.ioErrorRead) throw error;
+      // SQLite cannot even lock a database whose header is corrupt or lost, but a load does not
+      // involve it.
       await this.load(name, { pageCount: 1, pages: () => [emptyDatabasePage()] }, false);
       await this.#drop(name);
     }

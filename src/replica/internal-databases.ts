@@ -3,6 +3,7 @@ import { encodeFrames, type Page } from '../protocol/commands.ts';
 import { isInternalFile, isInternalName } from '../protocol/internal-files.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { claimedPageCount } from '../vfs/page-one.ts';
+import { readablePageOne } from '../vfs/versions/readable-page-one.ts';
 import type { Replica } from './replica.ts';
 
 /** The part of the state machine through which internal databases are read and written. */
@@ -66,6 +67,6 @@ export function checkReserved({ replicas }: InternalStore, name: string): void {
 
 /** Returns true if the newest transaction, committed or not, drops the database. */
 export function isDropping({ database }: Replica): boolean {
-  const pageOne = database.page(1, database.head);
+  const pageOne = readablePageOne(database, database.head);
   return pageOne !== undefined && claimedPageCount(pageOne) === 0;
 }

@@ -4,6 +4,7 @@ import type { PagesDigest } from '../../protocol/pages-digest.ts';
 import { isPageOne, replacePageOne } from '../../vfs/page-one.ts';
 import { DraftSpiller } from '../../vfs/pool/draft-spiller.ts';
 import type { Database } from '../../vfs/versions/database.ts';
+import { readablePageOne } from '../../vfs/versions/readable-page-one.ts';
 
 /**
  * Collects the pages of an SQLite file that a client is uploading to replace the contents of a
@@ -86,7 +87,10 @@ export class NewContent {
     // Adjust the header on page 1. Modify a copy and then write it back, because the page may have
     // been spilled to disk.
     const pageOne = Buffer.from(memory.page(slot));
-    replacePageOne(pageOne, database.page(1, database.head), this.#pageCount);
+    const previous = readablePageOne(database, database.head);
+    // Without the old schema cookie, the new one may equal a cookie that a connection has cached.
+    if (previous === undefined) database.schemaEpoch++;
+    replacePageOne(pageOne, previous, this.#pageCount);
     memory.pageForOverwrite(slot).set(pageOne);
     return this.#slots;
   }

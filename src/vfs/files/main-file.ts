@@ -3,6 +3,7 @@ import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { LostPageError, PageFault } from '../backing/page-source.ts';
 import { changeCounterAt, presentToSqlite } from '../page-one.ts';
+import { readablePageOne } from '../versions/readable-page-one.ts';
 import { TouchedPages } from '../versions/touched-pages.ts';
 import type { Version } from '../versions/version.ts';
 import { WriteTransaction } from '../versions/write-transaction.ts';
@@ -240,13 +241,17 @@ export class MainFile {
 
   #readPage(memory: Uint8Array, pointer: number, length: number, offset: number): number {
     // Fall back to the committed version if no transaction has pinned one. This happens when SQLite
-    // opens the file, because it reads the header without taking a lock.
+    // opens the file, because it reads the header without taking a lock. It takes that header only
+    // as a hint, so a database that has lost it can still be opened, and then replaced.
     const version = this.#version ?? this.database.committed;
+    const isOpening = this.#version === undefined && offset === 0;
     const number = Math.floor(offset / pageBytes) + 1;
     this.#touched?.add(number);
     const own = this.#transaction?.page(number);
-    const content = own ?? this.database.page(number, version, !this.interruptsOnPageFault);
-    if (content === undefined || this.#appearsEmpty) {
+    const isBlank = this.#appearsEmpty || (isOpening && !readablePageOne(this.database, version));
+    const mayWait = !this.interruptsOnPageFault;
+    const content = isBlank ? undefined : (own ?? this.database.page(number, version, mayWait));
+    if (content === undefined) {
       memory.fill(0, pointer, pointer + length);
       return resultCode.shortRead;
     }

@@ -6,6 +6,7 @@ import type {
 } from '../files/paged-database.ts';
 import { claimedPageCount, schemaCookieOf } from '../page-one.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
+import { readablePageOne } from './readable-page-one.ts';
 import type { Version } from './version.ts';
 
 /** A transaction that refers to its pages in the page store's memory, without copying them. */
@@ -51,8 +52,8 @@ export class CapturedTransaction implements SpeculativeTransaction {
     const slot = this.slots[this.numbers.indexOf(1)];
     if (slot === undefined) return false;
     const cookie = schemaCookieOf(this.#memory.page(slot));
-    const old = this.database.page(1, this.before);
-    return old !== undefined && schemaCookieOf(old) !== cookie;
+    const old = readablePageOne(this.database, this.before);
+    return old === undefined || schemaCookieOf(old) !== cookie;
   }
 
   get pages(): readonly CapturedPage[] {

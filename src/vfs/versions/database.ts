@@ -20,6 +20,7 @@ import { ChangeCounter, type Counter } from './change-counter.ts';
 import type { SharedVersion } from './database-view.ts';
 import { type Image, imageOf } from './image.ts';
 import { slotOf, TreeChange, walk } from './page-map.ts';
+import { readablePageOne } from './readable-page-one.ts';
 import { PinnedVersions, Version } from './version.ts';
 import { VersionDraft } from './version-draft.ts';
 
@@ -138,7 +139,7 @@ export class Database implements PagedDatabase {
 
   /** The schema cookie of the newest version. See also `schemaEpoch`. */
   get schemaCookie(): number {
-    const pageOne = this.page(1, this.#head);
+    const pageOne = readablePageOne(this, this.#head);
     return pageOne === undefined ? 0 : schemaCookieOf(pageOne);
   }
 

@@ -63,5 +63,14 @@ for (const [page, text] of Object.entries(pages)) {
     const rows = Array.from({ length: 2 * fingerprintStep }, () => 'INSERT INTO t (v) VALUES (1)');
     t.equal(await sql(port, 'app', ...rows, 'SELECT count(*) FROM t'), String(rows.length + 1));
     t.ok(server.running, 'the server survives its fingerprints');
+
+    t.match(await command('database', 'drop', 'logs', '--yes'), { code: 0 }, 'it can be dropped');
+    t.notMatch((await command('database', 'list')).out, /^logs /m);
+    const objects = 'SELECT group_concat(name) FROM sqlite_schema';
+    t.equal(await sql(port, 'logs', 'CREATE TABLE anew (v)', objects), 'anew', 'its name is free');
+    await server.stop();
+    await start();
+    t.equal(await sql(port, 'logs', objects), 'anew', 'the drop outlasts a restart');
+    t.equal(await sql(port, 'app', 'SELECT count(*) FROM t'), String(rows.length + 1));
   });
 }
