@@ -21,6 +21,10 @@ export interface DumpedFile {
   readonly chunks: AsyncIterable<Buffer>;
 }
 
+/** A server cannot send an error in the middle of a file, so it can only close the connection. */
+const withinFile =
+  ' during the dump, which it also does if it has lost a page (see `dqlited status`)';
+
 /**
  * Reads responses from a socket. A response that carries files may not fit in memory, so it is
  * streamed.
@@ -84,7 +88,7 @@ export class DumpInput {
   async *#content(sizeBytes: number): AsyncGenerator<Buffer> {
     let left = sizeBytes;
     while (left > 0) {
-      if (this.#rest.length === 0) this.#rest = await this.#more();
+      if (this.#rest.length === 0) this.#rest = await this.#more(withinFile);
       const chunk = this.#rest.subarray(0, left);
       this.#rest = this.#rest.subarray(chunk.length);
       left -= chunk.length;
@@ -101,7 +105,8 @@ export class DumpInput {
     return taken;
   }
 
-  async #more(): Promise<Buffer> {
+  /** @param when completes the message of the error for a closed connection */
+  async #more(when = ''): Promise<Buffer> {
     try {
       const { value, done } = await this.#chunks.next();
       if (done !== true) return value;
@@ -110,7 +115,7 @@ export class DumpInput {
       // that error unchanged, and wrap any other as a connection error.
       throw error instanceof ClientError ? error : connectionError(this.#address, error as Error);
     }
-    throw new ClientError('connection', `${this.#address} closed the connection`);
+    throw new ClientError('connection', `${this.#address} closed the connection${when}`);
   }
 
   unexpected(): ClientError {

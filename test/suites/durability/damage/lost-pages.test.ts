@@ -52,6 +52,7 @@ for (const [page, text] of Object.entries(pages)) {
       t.equal((await command(...args)).code, 1, `${name} fails`);
       t.equal(await sql(port, 'app', 'SELECT count(*) FROM t'), '1', `the server survives ${name}`);
     }
+    t.match((await command(...readers.dump)).err, 'lost a page', 'the dump names the cause');
     t.notOk(existsSync(dumped), 'no partial dump is left');
     t.match(
       (await ask(`http://${address}/logs/live`, { body: scan })).body,
