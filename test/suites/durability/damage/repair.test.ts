@@ -41,6 +41,14 @@ async function untilArchived(archive: string, rows: string): Promise<void> {
   );
 }
 
+/** The doctor finds the archive through this file, which can appear seconds after the first upload. */
+function untilArchiveIsKnown(directory: string): Promise<void> {
+  return until(
+    () => existsSync(join(directory, 'archive.json')),
+    () => 'the server has recorded its archive',
+  );
+}
+
 await t.test(
   'one page that is damaged in both copies costs that page and nothing else',
   async (t) => {
@@ -157,6 +165,7 @@ await t.test(
     server = await start(archive);
     t.equal(await sql(port, 'app', 'SELECT count(*) FROM t'), '20');
     t.notOk((await conditionsOf(directory)).has('data_lost'));
+    await untilArchiveIsKnown(directory);
     await writeAndLose(server, '40');
 
     t.match(await dqlited(['doctor', directory]), {
@@ -196,6 +205,7 @@ await t.test('the doctor knows when a start would use the archive', async (t) =>
   const server = await start(archive);
   await sql(port, 'app', 'CREATE TABLE t (v)', ...inserts(20), 'SELECT 1');
   await untilArchived(archive[1], '20');
+  await untilArchiveIsKnown(directory);
   await server.stop();
   for (const path of named(directory, /^0/)) writeFileSync(path, '');
   t.match(await dqlited(['doctor', directory]), { code: 0, out: /The archive has what the files/ });
