@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/storage src/vfs/backing src/gateway/requests src/cluster/members
+// Plan: long 60s, covers src/storage src/vfs/backing src/gateway/requests src/cluster/members
 
 /** A server that has lost every copy of a page stays up, whichever of its parts needs the page. */
 import { existsSync } from 'node:fs';
@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { fingerprintStep } from '../../../../src/protocol/report.ts';
 import { dqlited } from '../../../support/command-line.ts';
+import { sqlite } from '../../../support/native-sqlite.ts';
 import { until } from '../../../support/until.ts';
 import { ask } from '../../../support/web-client.ts';
 import { fillAndCompact, flip, named, single, small, sql } from './single-server.ts';
@@ -16,36 +17,41 @@ t.setTimeout(600_000);
 const pages = { 'a page of rows': 'Qz7#unique', 'the first page': 'Jw9@k%Vb' };
 const scan = 'SELECT sum(length(text)) FROM lines';
 
+/** Starts a server that has lost the page of `logs` with this text, and has found that out. */
+async function afterLoss(t, text: string) {
+  const { directory, port, root, start } = await single(t, small);
+  const address = `127.0.0.1:${port}`;
+  const command = (...args: string[]) => dqlited([...args, '--servers', address]);
+  const first = await start();
+  await sql(port, 'logs', `CREATE TABLE marked (v /* ${pages['the first page']} */)`, 'SELECT 1');
+  t.match(await command('database', 'set', 'logs', 'changes', 'on'), { code: 0 });
+  await fillAndCompact(port, directory);
+  // These writes push the last copy of the first page out of the log.
+  const writes = Array.from({ length: 12 }, () => 'REPLACE INTO t VALUES (1, randomblob(300000))');
+  await sql(port, 'app', 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)', ...writes, 'SELECT 1');
+  await first.stop();
+  for (const path of named(directory, /^(checkpoint|snapshot-[\d-]+)$/)) flip(path, text);
+
+  const server = await start(['--fingerprint-interval', '10ms']);
+  await until(
+    async () => {
+      await sql(port, 'logs', scan).catch(() => {});
+      return !server.running || server.log().includes('a lost page was needed');
+    },
+    () => `the server has given up on the page: ${server.log()}`,
+  );
+  return { address, command, port, root, server, start };
+}
+
 for (const [page, text] of Object.entries(pages)) {
   await t.test(`${page} is lost`, async (t) => {
-    const { directory, port, root, start } = await single(t, small);
-    const first = await start();
-    await sql(port, 'logs', `CREATE TABLE marked (v /* ${pages['the first page']} */)`, 'SELECT 1');
-    await fillAndCompact(port, directory);
-    // These writes push the last copy of the first page out of the log.
-    const writes = Array.from(
-      { length: 12 },
-      () => 'REPLACE INTO t VALUES (1, randomblob(300000))',
-    );
-    await sql(port, 'app', 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)', ...writes, 'SELECT 1');
-    await first.stop();
-    for (const path of named(directory, /^(checkpoint|snapshot-[\d-]+)$/)) flip(path, text);
-
-    const server = await start(['--fingerprint-interval', '10ms']);
-    await until(
-      async () => {
-        await sql(port, 'logs', scan).catch(() => {});
-        return !server.running || server.log().includes('a lost page was needed');
-      },
-      () => `the server has given up on the page: ${server.log()}`,
-    );
-    const address = `127.0.0.1:${port}`;
-    const command = (...args: string[]) => dqlited([...args, '--servers', address]);
+    const { address, command, port, root, server, start } = await afterLoss(t, text);
     const dumped = join(root, 'logs.db');
     const readers = {
       dump: ['dump', 'logs', dumped],
       copy: ['database', 'copy', 'logs', 'copy'],
       vacuum: ['database', 'vacuum', 'logs'],
+      feed: ['watch', 'logs', '--initial', 'all'],
       transaction: ['sql', 'logs', 'BEGIN CONCURRENT; UPDATE lines SET text = 1; COMMIT'],
     };
     for (const [name, args] of Object.entries(readers)) {
@@ -75,3 +81,15 @@ for (const [page, text] of Object.entries(pages)) {
     t.equal(await sql(port, 'app', 'SELECT count(*) FROM t'), String(rows.length + 1));
   });
 }
+
+await t.test('an import replaces a database whose first page is lost', async (t) => {
+  const { command, port, root, server, start } = await afterLoss(t, pages['the first page']);
+  const file = join(root, 'new.db');
+  sqlite(file, "CREATE TABLE lines (text); INSERT INTO lines VALUES ('abc')");
+  t.match(await command('import', 'logs', file, '--yes'), { code: 0 });
+  t.equal(await sql(port, 'logs', "INSERT INTO lines VALUES ('d')", scan), '4');
+  await server.stop();
+  await start();
+  t.equal(await sql(port, 'logs', 'PRAGMA integrity_check'), 'ok');
+  t.equal(await sql(port, 'logs', scan), '4');
+});
