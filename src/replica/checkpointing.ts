@@ -78,7 +78,7 @@ export class Checkpointing {
   #retry: Timer | undefined;
   #retryDelayMs = retryDelayMs.first;
 
-  /** @param onCapacity called when writers no longer have to wait for a checkpoint */
+  /** @param onCapacity called whenever writers may no longer have to wait for a checkpoint */
   constructor(deps: CheckpointingDependencies, freed: FreedPages, onCapacity: () => void) {
     this.#deps = deps;
     this.#freed = freed;
@@ -126,16 +126,16 @@ export class Checkpointing {
 
   /**
    * Call this when a snapshot starts, and call the returned function when it ends. That function
-   * unblocks any writers that were waiting for the snapshot to shorten the log that a restart would
-   * replay. It does so even if the snapshot could not be written.
+   * always wakes the waiting writers, even if the snapshot could not be written. They may have been
+   * blocked by the log that a restart would replay, or by pages that the snapshot or a reader had
+   * pinned, whose release nothing else reports.
    */
   snapshotBegins(): () => void {
     const { repeatedLog } = this.#deps.store;
     const { bytes } = repeatedLog;
     return () => {
-      const hadToWait = repeatedLog.isTooLong;
       repeatedLog.stored(bytes);
-      if (hadToWait) this.#onCapacity();
+      this.#onCapacity();
     };
   }
 
