@@ -17,6 +17,22 @@ t.setTimeout(600_000);
 const pages = { 'a page of rows': 'Qz7#unique', 'the first page': 'Jw9@k%Vb' };
 const scan = 'SELECT sum(length(text)) FROM lines';
 
+/**
+ * Returns the first answer to a query. A server that meets a lost page restarts itself once, and the
+ * change feed can meet one without a request, as it replays the log.
+ */
+async function onceServing(port: number, database: string, query: string) {
+  let answer: string | Error;
+  await until(
+    async () => {
+      answer = await sql(port, database, query).catch((error) => error);
+      return typeof answer === 'string';
+    },
+    () => `the server answers: ${answer}`,
+  );
+  return answer;
+}
+
 /** Starts a server that has lost the page of `logs` with this text, and has found that out. */
 async function afterLoss(t, text: string) {
   const { directory, port, root, start } = await single(t, small);
@@ -40,6 +56,7 @@ async function afterLoss(t, text: string) {
     },
     () => `the server has given up on the page: ${server.log()}`,
   );
+  await onceServing(port, 'app', 'SELECT count(*) FROM t');
   return { address, command, port, root, server, start };
 }
 
@@ -77,8 +94,8 @@ for (const [page, text] of Object.entries(pages)) {
     t.equal(await sql(port, 'logs', 'CREATE TABLE anew (v)', objects), 'anew', 'its name is free');
     await server.stop();
     await start();
-    t.equal(await sql(port, 'logs', objects), 'anew', 'the drop outlasts a restart');
-    t.equal(await sql(port, 'app', 'SELECT count(*) FROM t'), String(rows.length + 1));
+    t.equal(await onceServing(port, 'logs', objects), 'anew', 'the drop outlasts a restart');
+    t.equal(await onceServing(port, 'app', 'SELECT count(*) FROM t'), String(rows.length + 1));
   });
 }
 
@@ -90,6 +107,6 @@ await t.test('an import replaces a database whose first page is lost', async (t)
   t.equal(await sql(port, 'logs', "INSERT INTO lines VALUES ('d')", scan), '4');
   await server.stop();
   await start();
-  t.equal(await sql(port, 'logs', 'PRAGMA integrity_check'), 'ok');
-  t.equal(await sql(port, 'logs', scan), '4');
+  t.equal(await onceServing(port, 'logs', 'PRAGMA integrity_check'), 'ok');
+  t.equal(await onceServing(port, 'logs', scan), '4');
 });
