@@ -74,7 +74,7 @@ export class Checkpointing {
   #restores = 0;
   readonly #freed: FreedPages;
   readonly #onCapacity: () => void;
-  #isWaiting = false;
+  #timeout: Timer | undefined;
   #retry: Timer | undefined;
   #retryDelayMs = retryDelayMs.first;
 
@@ -92,14 +92,19 @@ export class Checkpointing {
    */
   watch(): void {
     const { clock, store } = this.#deps;
-    if (this.#isWaiting || !store.awaitsCheckpoint) return;
-    this.#isWaiting = true;
-    clock.after(maxWaitMs, () => {
-      this.#isWaiting = false;
+    if (this.#timeout !== undefined || !store.awaitsCheckpoint) return;
+    this.#timeout = clock.after(maxWaitMs, () => {
+      this.#timeout = undefined;
       if (!store.awaitsCheckpoint) return;
       store.repeatedLog.stored(store.repeatedLog.bytes);
       this.#unblockWriters(store.changedPages);
     });
+  }
+
+  /** Cancels the timers, which would keep the process alive after a shutdown. */
+  cancelTimers(): void {
+    this.#timeout?.cancel();
+    this.#retry?.cancel();
   }
 
   /**

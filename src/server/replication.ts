@@ -178,12 +178,14 @@ export async function createReplication(
 /** Stops the Raft thread and the feeds, and closes the page files. */
 export async function stopReplication({
   feeds,
+  machine,
   raftState,
   raft,
   store,
 }: Replication): Promise<void> {
   await raft.stop();
   await feeds.stop();
+  machine.endCheckpoints();
   store.memory.checkpoint?.closeAtEnd();
   await raftState.written();
 }
