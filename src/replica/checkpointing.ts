@@ -101,12 +101,6 @@ export class Checkpointing {
     });
   }
 
-  /** Cancels the timers, which would keep the process alive after a shutdown. */
-  cancelTimers(): void {
-    this.#timeout?.cancel();
-    this.#retry?.cancel();
-  }
-
   /**
    * Lets writers that are waiting for a checkpoint continue.
    * @param changedPages the value of the running counter `PageStore.changedPages` that now counts

@@ -265,11 +265,6 @@ export class SqlStateMachine implements CheckpointedMachine {
     await this.#restorer.restore(snapshot, checkpoint);
   }
 
-  /** Call this at shutdown, once Raft has stopped. */
-  endCheckpoints(): void {
-    this.#checkpointing.cancelTimers();
-  }
-
   /** Stops applying entries and serving databases. */
   stop(reason: string): void {
     this.#leadership.stop(reason);

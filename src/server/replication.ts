@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import { archivedEndAfterCrash } from '../admin/offline/archived-end.ts';
+import { type StoppableClock, stoppableClock } from '../base/stoppable-clock.ts';
 import type { Trace } from '../base/trace.ts';
 import { Feeds } from '../changes/feed/feeds.ts';
 import {
@@ -39,6 +40,7 @@ const rescuePauseMs = 5000;
 export interface Replication {
   readonly store: PageStore;
   readonly machine: SqlStateMachine;
+  readonly machineClock: StoppableClock;
   readonly feeds: Feeds;
   readonly raft: RaftThread;
   readonly raftState: RaftStateTracker;
@@ -87,8 +89,9 @@ export async function createReplication(
   } as const;
   const trace = openTrace(raftOptions.trace);
   const store = createPageStore(config, directory.path, fatal);
+  const machineClock = stoppableClock(nodeClock);
   const machine = new SqlStateMachine({
-    clock: nodeClock,
+    clock: machineClock,
     store,
     openPageFile: async (path) => ({
       ...timed(await openPageFile(disk.disk, directory.path, path, onLostPage), nodeClock),
@@ -142,7 +145,7 @@ export async function createReplication(
   tls?.changes.add(updatePeerTls);
   let hasWithdrawn = false;
   let rescuesFrom = 0;
-  return { store, machine, feeds, raft, raftState, scrub, trace, log: log?.port2 };
+  return { store, machine, machineClock, feeds, raft, raftState, scrub, trace, log: log?.port2 };
 
   function onTransition(transition: Transition): void {
     const { configuration, contradiction } = transition;
@@ -178,14 +181,14 @@ export async function createReplication(
 /** Stops the Raft thread and the feeds, and closes the page files. */
 export async function stopReplication({
   feeds,
-  machine,
+  machineClock,
   raftState,
   raft,
   store,
 }: Replication): Promise<void> {
   await raft.stop();
   await feeds.stop();
-  machine.endCheckpoints();
+  machineClock.stop();
   store.memory.checkpoint?.closeAtEnd();
   await raftState.written();
 }

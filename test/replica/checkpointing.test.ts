@@ -323,18 +323,6 @@ t.test("writers that a snapshot's pinned pages have blocked resume when it ends"
   t.end();
 });
 
-t.test('a shutdown leaves no timer for blocked writers or a failed checkpoint', (t) => {
-  const server = new Server();
-  const { checkpointing, clock } = server;
-  checkpointing.cancelTimers();
-  checkpointing.watch();
-  server.snapshot().release();
-  t.equal(clock.timers, 2);
-  checkpointing.cancelTimers();
-  t.notOk(clock.runNext(60_000));
-  t.end();
-});
-
 t.test('a snapshot relieves writers of the log that was replayed before it began', (t) => {
   for (const [before, during, wakeUps, waits] of [
     [10, 0, 1, false],

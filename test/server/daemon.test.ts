@@ -8,10 +8,12 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { askControl } from '../../src/observe/control.ts';
+import { fewPages } from '../../src/replica/freed-pages.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, type ServerProcess, startServer } from '../support/server-process.ts';
+import { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
@@ -130,6 +132,16 @@ t.test('a stopping server answers the requests under way, and closes its log', a
   t.teardown(() => again.kill());
   const row = await database.query('SELECT count(*) AS c FROM a').first();
   t.ok(Number(row?.c) >= acknowledged, `${row?.c} rows, ${acknowledged} acknowledged`);
+});
+
+t.test('the timer that a mass deletion starts does not delay a shutdown', async (t) => {
+  const daemon = await daemonFor(t);
+  const connection = await SqlConnection.open(daemon.port, 'app');
+  await connection.exec(`CREATE TABLE t AS SELECT zeroblob(${(fewPages + 100) * 4096})`);
+  await connection.exec('DROP TABLE t');
+  connection.close();
+  await daemon.stop();
+  t.match(daemon.log(), /"msg":"stopped"}\n$/, 'no warning about open resources follows');
 });
 
 t.test('a second server in the same data directory refuses to start', async (t) => {

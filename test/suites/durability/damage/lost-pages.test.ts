@@ -42,7 +42,7 @@ async function afterLoss(t, text: string) {
   await sql(port, 'logs', `CREATE TABLE marked (v /* ${pages['the first page']} */)`, 'SELECT 1');
   t.match(await command('database', 'set', 'logs', 'changes', 'on'), { code: 0 });
   await fillAndCompact(port, directory);
-  // These writes push the last copy of the first page out of the log.
+  // Write enough to push the last copy of the first page out of the log.
   const writes = Array.from({ length: 12 }, () => 'REPLACE INTO t VALUES (1, randomblob(300000))');
   await sql(port, 'app', 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)', ...writes, 'SELECT 1');
   await first.stop();
