@@ -9,24 +9,15 @@ export const supersededFiles = {};
  * accept a changed result: the repaired test must still hold for its own release.
  */
 export const repairs = [
-  ...['0.3.0', '0.4.0'].flatMap((release) =>
-    [
-      { before: 't.strictSame(', after: 't.has(' },
-      { before: 'reserved\\n$/', after: 'reserved\\n/' },
-    ].map((edit) => ({
-      release,
-      file: 'cli/database-settings.test.ts',
-      why: 'The test expects no settings but its own, and later releases add some.',
-      ...edit,
-    })),
-  ),
-  {
-    release: '0.3.0',
-    file: 'cli/failures.test.ts',
-    why: "This checks the test's own tables, which cannot name the commands of later releases.",
-    before: 'names.sort(), known.sort()',
-    after: 'names.filter((name) => known.includes(name)).sort(), known.sort()',
-  },
+  ...[
+    { before: 't.strictSame(', after: 't.has(' },
+    { before: 'reserved\\n$/', after: 'reserved\\n/' },
+  ].map((edit) => ({
+    release: '0.4.0',
+    file: 'cli/database-settings.test.ts',
+    why: 'The test expects no settings but its own, and later releases add some.',
+    ...edit,
+  })),
   {
     release: '0.4.0',
     file: 'cli/failures.test.ts',
