@@ -42,6 +42,7 @@ import { enforceForeignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
+import { isRecording, runRecorded } from './provisional-drops.ts';
 import { reservableTable } from './reservable-table.ts';
 import { SchemaLog } from './schema-log.ts';
 import { ServerStatement } from './server-statement.ts';
@@ -311,7 +312,16 @@ export class SqliteConnection implements CoreConnection {
     this.core.finalize(pointer);
     const text = Buffer.from(sql.subarray(offset, tail));
     const create = (): void => createVectorIndex(this, text.toString());
-    return { statement: new ServerStatement(text, result ?? create), tail };
+    return { statement: new ServerStatement(text, result ?? this.#recorded(text, create)), tail };
+  }
+
+  /** Wraps a write that the server executes, so that a rebuild can repeat it like any other. */
+  #recorded(sql: Uint8Array, write: () => void): () => void {
+    const run = (): boolean => {
+      write();
+      return false;
+    };
+    return () => void (isRecording(this) ? runRecorded(this, { sql }, run) : run());
   }
 
   /**
@@ -334,7 +344,10 @@ export class SqliteConnection implements CoreConnection {
     if (change === undefined) throw failure;
     const text = Buffer.from(sql.subarray(offset, change.tail));
     return {
-      statement: new ServerStatement(text, () => alterColumn(this, change)),
+      statement: new ServerStatement(
+        text,
+        this.#recorded(text, () => alterColumn(this, change)),
+      ),
       tail: change.tail,
     };
   }

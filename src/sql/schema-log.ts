@@ -1,5 +1,5 @@
 import { leadingTokens, type TransactionControl } from '../base/sql-kinds.ts';
-import type { DropReport } from './engine.ts';
+import type { Connection, Counts, DropReport } from './engine.ts';
 
 /** What a CREATE, ALTER or DROP statement does to a table. Names are in upper case. */
 export interface SchemaChange {
@@ -40,12 +40,57 @@ export interface PostponedActions {
   readonly isApplied?: boolean;
 }
 
+/** A table that predates the transaction, and that the transaction has inserted into. */
+export interface Fill {
+  readonly table: string;
+  /** The tables that had been read by the last insert, including those dropped since. */
+  readonly read: readonly string[];
+  /** The other tables that the inserts themselves selected from. */
+  readonly selected: readonly string[];
+}
+
+/** A drop that becomes part of a rebuild if one of `copies` is renamed to `table`. */
+export interface ProvisionalDrop {
+  readonly table: string;
+  readonly copies: readonly string[];
+  /** `SchemaLog.depth` at the time of the drop. */
+  readonly depth: number;
+  readonly before: History;
+}
+
+/** A call that has bound a statement's parameter. */
+export type Binding = readonly [
+  method: `bind${'Integer' | 'Float' | 'Text' | 'Blob' | 'Null'}`,
+  index: number,
+  value?: bigint | number | Uint8Array,
+];
+
+/** A statement, with all that is needed to repeat it. */
+export interface RecordedWrite {
+  readonly sql: Uint8Array;
+  readonly bindings: readonly Binding[];
+  readonly bytes: number;
+  readonly isControl: boolean;
+  readonly hasFailed?: boolean;
+  readonly settings: Connection['settings'];
+  readonly counts: Counts;
+  readonly seed: ReturnType<Connection['fixSeed']> | undefined;
+  /** The part of the history before it that depends on queries, which are not repeated. */
+  readonly tables: Pick<History, 'copied' | 'read' | 'saved'>;
+}
+
 /** What a transaction has done so far. Tables go by their current names, in upper case. */
 class History {
   created: readonly string[] = [];
   read: readonly string[] = [];
+  /** The tables that a statement has read without writing them, and so may have saved. */
+  saved: readonly string[] = [];
   /** The tables that had been read when a table in `created` was filled. */
   copied: readonly string[] = [];
+  fills: readonly Fill[] = [];
+  provisional: readonly ProvisionalDrop[] = [];
+  /** The writes since the first provisional drop, which is one of them. */
+  writes: readonly RecordedWrite[] = [];
   postponed: readonly PostponedActions[] = [];
   /** Whether SQLite has counted a deferred violation while actions were postponed. */
   hasViolated = false;
@@ -63,18 +108,40 @@ export class SchemaLog {
   /** The open savepoints, each with the history before it. BEGIN is an unnamed one. */
   readonly #savepoints: { readonly name: string | undefined; readonly history: History }[] = [];
 
-  /** @param isQuery whether the client has received the rows, which ROLLBACK TO cannot undo */
-  addReads(tables: readonly string[], isQuery: boolean): void {
+  /** The number of open savepoints. */
+  get depth(): number {
+    return this.#savepoints.length;
+  }
+
+  /** Returns the number of savepoints around the one with this name, or -1 if it is not open. */
+  depthOf(name: string | undefined): number {
+    return this.#savepoints.findLastIndex((one) => one.name === name);
+  }
+
+  /** Forgets a drop, and all that has followed it. */
+  returnTo({ before, depth }: ProvisionalDrop): void {
+    this.history = { ...before };
+    this.#savepoints.length = depth;
+  }
+
+  /**
+   * @param isQuery whether the client has received the rows, which ROLLBACK TO cannot undo
+   * @param written the table that the statement writes
+   */
+  addReads(tables: readonly string[], isQuery: boolean, written?: string): void {
     for (const { history } of isQuery ? [this, ...this.#savepoints] : [this]) {
-      for (const table of tables)
+      for (const table of tables) {
         if (!history.read.includes(table)) history.read = [...history.read, table];
+        if (table !== written && !history.saved.includes(table))
+          history.saved = [...history.saved, table];
+      }
     }
   }
 
   /** Returns true if the statement would commit the open transaction. */
   commits(control: TransactionControl): boolean {
     if (control.action !== 'release') return control.action === 'commit';
-    return this.#savepoints.findLastIndex(({ name }) => name === control.name) === 0;
+    return this.depthOf(control.name) === 0;
   }
 
   /** Call this after a transaction control statement has succeeded. */
@@ -82,7 +149,7 @@ export class SchemaLog {
     const name = 'name' in control ? control.name : undefined;
     if (!wasInTransaction) this.history = new History();
     const open = this.#savepoints;
-    const index = wasInTransaction ? open.findLastIndex((one) => one.name === name) : 0;
+    const index = wasInTransaction ? this.depthOf(name) : 0;
     if (control.action === 'rollback-to') this.history = open[index]?.history ?? this.history;
     if (control.action !== 'savepoint' || !wasInTransaction) open.length = Math.max(index, 0);
     if (control.action !== 'release') open.push({ name, history: { ...this.history } });

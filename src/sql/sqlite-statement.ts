@@ -13,7 +13,8 @@ import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
-import { type SchemaChange, schemaChangeOf } from './schema-log.ts';
+import { isRecording, runRecorded } from './provisional-drops.ts';
+import { type Binding, type SchemaChange, schemaChangeOf } from './schema-log.ts';
 import {
   refreshFullTextIndexes,
   refreshSchemaPragmas,
@@ -76,6 +77,8 @@ export class SqliteStatement implements Statement {
   #reported: readonly TableRead[];
   #reportedOf = 0;
   #reads: readonly string[] | undefined;
+  /** The parameters of the next run, if that will be recorded. */
+  #bindings: Binding[] | undefined;
   /** True while the statement is partway through its rows. */
   #hasBegun = false;
   readonly #changesSchema: boolean;
@@ -200,14 +203,17 @@ export class SqliteStatement implements Statement {
   }
 
   bindInteger(index: number, value: bigint): void {
+    this.#recordedBindings()?.push(['bindInteger', index, value]);
     this.#bound(this.#connection.core.build.bindInteger(this.#live(), index, value));
   }
 
   bindFloat(index: number, value: number): void {
+    this.#recordedBindings()?.push(['bindFloat', index, value]);
     this.#bound(this.#api().sqlite3_bind_double(this.#live(), index, value));
   }
 
   bindText(index: number, value: Uint8Array): void {
+    this.#recordedBindings()?.push(['bindText', index, new Uint8Array(value)]);
     const { core } = this.#connection;
     const pointer = core.text.place(value, 0);
     if (pointer === 0) throw outOfMemory(core);
@@ -217,6 +223,7 @@ export class SqliteStatement implements Statement {
   }
 
   bindBlob(index: number, value: Uint8Array): void {
+    this.#recordedBindings()?.push(['bindBlob', index, new Uint8Array(value)]);
     const { core } = this.#connection;
     const pointer = core.text.place(value, 0);
     if (pointer === 0) throw outOfMemory(core);
@@ -226,10 +233,26 @@ export class SqliteStatement implements Statement {
   }
 
   bindNull(index: number): void {
+    this.#recordedBindings()?.push(['bindNull', index]);
     this.#bound(this.#api().sqlite3_bind_null(this.#live(), index));
   }
 
+  #recordedBindings(): Binding[] | undefined {
+    if (!this.#isRecorded()) return undefined;
+    this.#bindings ??= [];
+    return this.#bindings;
+  }
+
+  /** Returns true if a rebuild may have to repeat this statement. See provisional-drops.ts. */
+  #isRecorded(): boolean {
+    if ((this.readOnly && !this.controls) || !this.#usesTables || this.#hasBegun) return false;
+    return (
+      isRecording(this.#connection) || (this.schemaChange?.action === 'drop' && this.#isTracked())
+    );
+  }
+
   clearBindings(): void {
+    this.#bindings = undefined;
     this.#api().sqlite3_clear_bindings(this.#live());
   }
 
@@ -239,6 +262,14 @@ export class SqliteStatement implements Statement {
     // while any statement is active. So first end any internal statement that an R*Tree has left
     // active (see like-pragma.ts).
     if (this.#setsLike) endHiddenStatements(this.#connection);
+    if (!this.#isRecorded()) return this.#stepTracked();
+    const { schemaChange: change, sql } = this;
+    const write = { sql, bindings: this.#bindings, control: this.#control, change };
+    this.#bindings = undefined;
+    return runRecorded(this.#connection, write, () => this.#stepTracked());
+  }
+
+  #stepTracked(): boolean {
     if (this.#control !== undefined) return this.#stepControl(this.#control);
     if (!this.#isTracked()) return this.#run();
     const filled = this.#insertsInto.map((name) => foldCase(textOfName(name)));

@@ -1,12 +1,13 @@
 import { hasHint, keepChildRowsHint } from '../base/sql-hints.ts';
 import { foldCase, isSameName } from '../base/sql-kinds.ts';
+import { textOfName } from '../protocol/kinds.ts';
 import { applyActions, hasOrphans, orphansOf, postpone } from './drop-actions.ts';
 import { reportActions } from './drop-report.ts';
 import type { DropReport, Statement } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { countOrphans, foreignKeyError, foreignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { atomically, findTable, quotedName, runOwn } from './own-sql.ts';
-import type { PostponedActions, SchemaChange } from './schema-log.ts';
+import type { PostponedActions, SchemaChange, SchemaLog } from './schema-log.ts';
 import { isDeterministic, isForeignKeyError } from './sqlite-failures.ts';
 
 /*
@@ -14,9 +15,12 @@ import { isDeterministic, isForeignKeyError } from './sqlite-failures.ts';
  * that foreign keys are off. With `foreign-keys auto`, a transaction that drops a table that it has
  * copied therefore postpones the drop's ON DELETE actions, for each child table:
  *
- * - until it inserts into the child table, if it has read that table before the drop. It is then
- *   restoring rows that it expects the drop to have deleted, so the actions apply to all rows.
+ * - until it inserts into the child table, if the key cascades and it has saved that table's rows
+ *   before the drop. It is then restoring rows that it expects the drop to have deleted, so the
+ *   actions apply to all rows.
  * - otherwise until COMMIT, when they apply to the rows whose parent has not come back.
+ *
+ * provisional-drops.ts recognizes a copy that the transaction has not created.
  */
 
 /** Older programs rely on these (Drizzle's and Alembic's) to disable foreign keys. Add no others. */
@@ -54,7 +58,10 @@ export function dropTable(
     else if (history.postponed.length === 0 && canDefer(connection))
       history.oldOrphans = orphansOf(connection, foreignKeys(connection));
     const kept = isExempt ? [] : children;
-    const added = kept.map((key) => postpone(connection, key, restorers(connection, key.child)));
+    const added = kept.map((key) => {
+      const cascades = kept.some((one) => one.child === key.child && one.onDelete === 'CASCADE');
+      return postpone(connection, key, cascades ? restorers(connection, key.child) : []);
+    });
     withoutForeignKeys(connection, step);
     history.postponed = [...history.postponed, ...added];
     return [{ table }];
@@ -68,15 +75,15 @@ function canDefer(connection: CoreConnection): boolean {
   return connection.holds('PRAGMA defer_foreign_keys') || connection.holds(deferred);
 }
 
-/** Returns a child table if it has been read, and likewise the tables to which its rows cascade. */
+/** Returns a child table if it has been saved, and likewise the tables to which its rows cascade. */
 function restorers(connection: CoreConnection, child: string): string[] {
-  const { read } = connection.schemaLog.history;
+  const { saved } = connection.schemaLog.history;
   const tables = new Set([foldCase(child)]);
   for (const table of tables) {
-    for (const key of read.includes(table) ? foreignKeys(connection, table) : [])
+    for (const key of saved.includes(table) ? foreignKeys(connection, table) : [])
       if (key.onDelete === 'CASCADE') tables.add(foldCase(key.child));
   }
-  return [...tables].filter((table) => read.includes(table));
+  return [...tables].filter((table) => saved.includes(table));
 }
 
 /**
@@ -96,8 +103,16 @@ export function runInTransaction(
   const isQuery = statement.columnCount > 0;
   const isRefill = !isQuery && history.postponed.some(({ parent }) => parent === filled[0]);
   const more = isRefill ? refill(connection, filled[0] ?? '', step) : step();
-  connection.schemaLog.addReads(statement.reads ?? [], isQuery);
-  if (isNew) history.created = [...history.created, table];
+  const { reads = [], readOnly, writesTemporaryOnly } = statement;
+  const writesMain = !readOnly && !writesTemporaryOnly;
+  const target = writesMain && reads.length > 0 ? statement.table : undefined;
+  connection.schemaLog.addReads(reads, isQuery, target && foldCase(textOfName(target)));
+  if (writesMain && action === undefined && filled[0] !== undefined)
+    addFill(connection.schemaLog, filled[0], reads);
+  if (isNew) {
+    history.created = [...history.created, table];
+    if (writesMain) renameSources(connection.schemaLog, undefined, table);
+  }
   if ((isNew && action === 'fill') || filled.some((one) => history.created.includes(one)))
     history.copied = history.read;
   history.hasViolated ||= history.postponed.length > 0 && connection.violatesForeignKeys;
@@ -105,6 +120,27 @@ export function runInTransaction(
   if ((action === 'rename' || action === 'drop') && !findTable(connection, table))
     renameTable(connection, table, newName);
   return more;
+}
+
+function addFill({ history }: SchemaLog, table: string, reads: readonly string[]): void {
+  const { fills, read } = history;
+  if (read.length === 0) return;
+  const last = fills.find((fill) => fill.table === table);
+  if (last?.read === read && reads.length === 0) return;
+  const { selected: known = [] } = last ?? {};
+  const selected = [...known, ...reads.filter((one) => one !== table && !known.includes(one))];
+  history.fills = [...fills.filter((fill) => fill !== last), { table, read, selected }];
+}
+
+/** Notes that a new table, or the table `from`, has taken the name `to`. */
+function renameSources({ history }: SchemaLog, from: string | undefined, to: string): void {
+  const renamed = (tables: readonly string[]): string[] =>
+    tables.filter((one) => one !== to).map((one) => (one === from ? to : one));
+  history.fills = history.fills.map(({ read, selected, table }) => ({
+    table: table === from ? to : table,
+    read: renamed(read),
+    selected: renamed(selected),
+  }));
 }
 
 /** Applies the postponed actions that are due before COMMIT. */
@@ -122,12 +158,19 @@ function settle(
 }
 
 /** Makes the history follow a table to its new name, or forget the table if it was dropped. */
-function renameTable({ schemaLog: { history } }: CoreConnection, from: string, to?: string): void {
+function renameTable({ schemaLog }: CoreConnection, from: string, to?: string): void {
+  const { history } = schemaLog;
   const renamed = (tables: readonly string[]): string[] =>
     tables.flatMap((table) => (table === from ? (to ?? []) : table));
   // A copy that takes a table's place is a new table, which has not been read.
   if (history.created.includes(from)) history.read = history.read.filter((one) => one !== from);
-  for (const list of ['created', 'read', 'copied'] as const) history[list] = renamed(history[list]);
+  const fill = history.fills.find(({ table }) => table === from);
+  if (history.created.includes(from) || fill?.read.some((one) => one === to))
+    history.saved = history.saved.filter((one) => one !== from);
+  if (to === undefined) history.fills = history.fills.filter((one) => one !== fill);
+  else renameSources(schemaLog, from, to);
+  for (const list of ['created', 'read', 'saved', 'copied'] as const)
+    history[list] = renamed(history[list]);
   history.postponed = history.postponed.flatMap((actions) => {
     const [child] = renamed([actions.child]);
     const [parent = from] = renamed([actions.parent]);

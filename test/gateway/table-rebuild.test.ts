@@ -56,8 +56,55 @@ const disguised = (to, from) =>
   `CREATE TABLE ${to} (id INTEGER PRIMARY KEY, code); INSERT INTO ${to} SELECT id, hex(name) FROM ${from}`;
 const converted = `${disguised('x', 'users')}; ${swap('x')}`;
 
-/** Each migration, with the number of posts that it leaves or the error of its transaction. */
+const fillAndDrop = 'INSERT INTO x SELECT * FROM users; DROP TABLE users';
+const rename = 'ALTER TABLE x RENAME TO users';
+const older = users('x');
+const forbidding = `${older}; CREATE TABLE likes (user REFERENCES users); INSERT INTO likes VALUES (1)`;
+
+/**
+ * Each migration, with the number of posts that it leaves or the error of its transaction, and the
+ * statements that precede the transaction.
+ */
 const migrations = {
+  'an older copy': [`${fillAndDrop}; ${rename}`, 2, older],
+  'an older copy, where a key forbids the drop': [`${fillAndDrop}; ${rename}`, 2, forbidding],
+  'an older archive': [`${fillAndDrop}; ${copy('users', "1, 'Cy'")}`, 0, older],
+  'an older archive, where a key forbids the drop': [
+    `${fillAndDrop}; ${copy('users', "1, 'Cy'")}`,
+    /^failure 787/,
+    forbidding,
+  ],
+  'an older archive, and another table in its place': [
+    `${fillAndDrop}; ALTER TABLE y RENAME TO users`,
+    0,
+    `${older}; ${copy('y', "1, 'Cy'")}`,
+  ],
+  'an older copy, with a savepoint around each statement': [
+    `SAVEPOINT a; ${fillAndDrop}; RELEASE a; SAVEPOINT a; ${rename}; RELEASE a`,
+    2,
+    older,
+  ],
+  'an older copy whose rename is undone': [
+    `${fillAndDrop}; SAVEPOINT a; ${rename}; ROLLBACK TO a`,
+    0,
+    older,
+  ],
+  'an older copy that is altered after the drop': [
+    `${fillAndDrop}; ALTER TABLE x ALTER COLUMN name TO name DEFAULT 'Cy'; ${rename};
+      INSERT INTO users (id) VALUES (3); INSERT INTO posts SELECT 3, id FROM users WHERE name = 'Cy'`,
+    3,
+    older,
+  ],
+  'older copies of two parents, renamed in the opposite order': [
+    `INSERT INTO y SELECT * FROM teams; DROP TABLE teams; ${fillAndDrop}; ${rename}; ALTER TABLE y RENAME TO teams`,
+    2,
+    `${older}; ${users('y')}; ${copy('teams')}; ALTER TABLE posts ADD team REFERENCES teams ON DELETE CASCADE; UPDATE posts SET team = 1`,
+  ],
+  'children that are saved in a temporary table of the same name': [
+    `CREATE TEMP TABLE posts (id, user); INSERT INTO temp.posts SELECT * FROM main.posts; ${copy('x')}; ${swap('x')};
+      INSERT INTO main.posts SELECT * FROM temp.posts; DROP TABLE temp.posts`,
+    2,
+  ],
   'renamed and retyped columns': [
     `CREATE TABLE x (k TEXT PRIMARY KEY, added, label); INSERT INTO x SELECT id, 0, name FROM users; ${swap('x')}`,
     2,
@@ -218,14 +265,14 @@ for (const [moving, otherEngine] of [['none'], ['some'], ['all'], ['all', true]]
     `a rebuild keeps the child rows, and other drops cascade: ${moving} ${otherEngine ?? ''}`,
     async (t) => {
       const harness = new Harness({ moving, otherEngine });
-      for (const [name, [sql, outcome]] of Object.entries(migrations)) {
+      for (const [name, [sql, outcome, before = '']] of Object.entries(migrations)) {
         const fails = outcome instanceof RegExp;
         for (const [i, script] of [
           `BEGIN; ${sql}; COMMIT`,
           `SAVEPOINT m; ${sql}; RELEASE m`,
         ].entries()) {
           const client = await harness.open(`${name} ${i}`);
-          await client.exec(blog);
+          t.match(await client.exec(`${blog}; ${before}`), /^result/);
           t.match(await client.exec(script), fails ? outcome : /^result/, `${name} ${i}`);
           t.equal(
             await client.query('SELECT count(*) FROM posts'),

@@ -57,6 +57,10 @@ export class RepeatableHost implements EngineHost {
     this.#host = host;
   }
 
+  get seed(): ReplaySeed | undefined {
+    return this.#repeated;
+  }
+
   /** Returns a seed for the next statement. */
   next(): ReplaySeed {
     if (this.#key === undefined) {

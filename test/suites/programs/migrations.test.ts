@@ -28,6 +28,23 @@ const refill = `DROP TABLE users; ${users('users')}; INSERT INTO users SELECT * 
 
 /** Each migration, with its setup and the number of posts that it leaves. */
 const migrations = {
+  'the copy is created before the transaction': [
+    `${blog()}; ${users('next')}`,
+    'BEGIN; INSERT INTO next SELECT * FROM users; DROP TABLE users; ALTER TABLE next RENAME TO users; COMMIT',
+    2,
+  ],
+  'child rows are derived from others before a rebuild, and seeded after it': [
+    blog(),
+    `BEGIN; INSERT INTO posts SELECT 3, user FROM posts WHERE id = 2; ${rebuild()};
+      INSERT OR IGNORE INTO posts VALUES (1, 1); COMMIT`,
+    3,
+  ],
+  'an insert does not restore what SET NULL would have unlinked': [
+    blog('ON DELETE SET NULL'),
+    `BEGIN; SELECT count(*) FROM posts; ${rebuild()}; INSERT INTO posts VALUES (3, 1); COMMIT;
+      DELETE FROM posts WHERE user IS NULL`,
+    3,
+  ],
   'parent and child are renamed and copied, outside a transaction': [
     blog(),
     `ALTER TABLE users RENAME TO users_old; ALTER TABLE posts RENAME TO posts_old; ${users('users')}; ${posts()};
@@ -152,6 +169,21 @@ t.test('a program holds the child rows during a rebuild, and inserts them again'
     await database.exec('INSERT INTO posts VALUES (?, ?)', [id, user]);
   await database.exec('COMMIT');
   t.equal(await count('held', 'posts'), 2);
+});
+
+t.test('the writes between a drop and the rename of an older copy keep their values', async (t) => {
+  await plain('between', `${blog()}; ${users('next')}; CREATE TABLE log (a, b, c, d, e)`);
+  const database = await connect(`dqlite://${address}/between?connections=1`);
+  t.teardown(() => database.close());
+  await database.exec('BEGIN; INSERT INTO next SELECT * FROM users; DROP TABLE users');
+  const insert = 'INSERT INTO log VALUES (?, ?, ?, ?, hex(randomblob(8))) RETURNING *';
+  const rows = [
+    ...(await database.query(insert, [1, 0.1 + 0.2, 'één', Uint8Array.of(0, 1)])),
+    ...(await database.query(insert, [2, null, 'two', Uint8Array.of(2)])),
+  ];
+  await database.exec('ALTER TABLE next RENAME TO users; COMMIT');
+  t.strictSame(await database.query('SELECT * FROM log'), rows);
+  t.equal(await count('between', 'posts'), 2);
 });
 
 t.test('a COMMIT that fails in place of the drop ends the transaction', async (t) => {

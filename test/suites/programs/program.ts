@@ -49,6 +49,8 @@ class Generator {
   /** The first rows of each table, as a VALUES list. */
   readonly #rows = new Map<string, string>();
   #viewed: string | undefined;
+  /** The statements that the current script runs before its transaction. */
+  #prelude: string[] = [];
   /** Makes names and ids unique. */
   #next = 10;
 
@@ -126,6 +128,8 @@ class Generator {
     // The query keeps the server from remembering the pragma for later scripts.
     if (this.#chance(15))
       script.push(`PRAGMA foreign_keys = ${this.#pick(['ON', 'ON', 'OFF'])}`, 'SELECT 1');
+    const preludeAt = script.length;
+    this.#prelude = [];
     const begin = this.#pick([
       'BEGIN',
       'BEGIN',
@@ -142,7 +146,7 @@ class Generator {
     for (let count = this.#pick([1, 1, 2, 2, 3]); count > 0; count--) script.push(...this.#step());
     if (begin === 'SAVEPOINT whole') script.push('RELEASE whole');
     else if (begin !== undefined) script.push(this.#chance(4) ? 'ROLLBACK' : 'COMMIT');
-    return script;
+    return script.toSpliced(preludeAt, 0, ...this.#prelude);
   }
 
   #step(): string[] {
@@ -204,6 +208,7 @@ class Generator {
 
   #backup(table: string): { save: string[]; restore: string[] } {
     const query = `SELECT * FROM ${this.#viewed === table ? 'shown' : table}`;
+    if (this.#chance(25)) return { save: [this.#seed(table)], restore: [this.#seed(table)] };
     if (this.#chance(30)) {
       const restore = [`INSERT INTO ${table} VALUES ${this.#rows.get(table)}`];
       return { save: [`${query} ORDER BY id`], restore };
@@ -217,6 +222,24 @@ class Generator {
     return { save, restore: [`INSERT INTO ${table} SELECT * FROM ${name}`, `DROP TABLE ${name}`] };
   }
 
+  /** Returns an insert that may read its own table, but saves none of its rows. */
+  #seed(table: string): string {
+    const id = this.#next++;
+    return this.#pick([
+      `INSERT INTO ${table} SELECT ${id}, 'derived', up, side FROM ${table} WHERE id = 1`,
+      `INSERT INTO ${table} SELECT ${id}, 'seed', 1, NULL WHERE NOT EXISTS (SELECT 1 FROM ${table} WHERE name = 'seed')`,
+      `INSERT INTO ${table} SELECT * FROM ${table} WHERE id = 2 ON CONFLICT DO UPDATE SET name = 'again'`,
+      `INSERT OR IGNORE INTO ${table} VALUES (1, 'seed', 1, NULL)`,
+    ]);
+  }
+
+  /** Returns a CREATE TABLE statement, or moves it ahead of the transaction, as some drivers do. */
+  #maybeEarly(create: string): string[] {
+    if (!this.#chance(35)) return [create];
+    this.#prelude.push(create);
+    return [];
+  }
+
   #rebuild(table: string): string[] {
     const create = (name) => `CREATE TABLE ${name} ${this.#definitions.get(table)}`;
     const filter = this.#chance(20) ? ` WHERE id <> ${this.#random.int(1, 3)}` : '';
@@ -227,15 +250,22 @@ class Generator {
       : `copy_${this.#next++}`;
     const drop = `DROP TABLE ${this.#chance(20) ? 'IF EXISTS ' : ''}${table}`;
     const swap = [drop, `ALTER TABLE ${other} RENAME TO ${table}`];
+    if (this.#chance(10)) swap.splice(1, 0, this.#statement());
     const archive = `CREATE ${this.#chance(40) ? 'TEMP ' : ''}TABLE ${other} AS SELECT * FROM ${table}`;
     const kind = this.#random.int(1, 100);
-    if (kind <= 50) return [create(other), copy(other, table), ...swap];
+    if (kind <= 50) return [...this.#maybeEarly(create(other)), copy(other, table), ...swap];
     if (kind <= 75)
       return [archive, drop, create(table), copy(table, other), `DROP TABLE ${other}`];
-    if (kind <= 83) return [archive, drop];
+    if (kind <= 79) return [archive, drop];
+    if (kind <= 83) return [...this.#maybeEarly(create(other)), copy(other, table), drop];
     if (kind <= 91) {
       const held = `INSERT INTO ${other} VALUES ${this.#rows.get(table)}`;
-      return [`SELECT * FROM ${table} ORDER BY id`, create(other), held, ...swap];
+      return [
+        `SELECT * FROM ${table} ORDER BY id`,
+        ...this.#maybeEarly(create(other)),
+        held,
+        ...swap,
+      ];
     }
     return [
       `ALTER TABLE ${table} RENAME TO ${other}`,

@@ -9,6 +9,8 @@ import sys
 
 TABLES = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table'"
 KEY = re.compile(r'REFERENCES "?(\w+)"?([^,]*?)(?=,|\)$)')
+# The attributes of the model that ROLLBACK TO restores.
+HISTORY = ("created", "read", "saved", "copied", "fills", "dropped", "refusal", "owed", "violations")
 
 # Older releases ignore a count of violations that has fallen below zero, unlike the server's SQLite.
 assert sqlite3.sqlite_version_info >= (3, 51), f"Python has loaded SQLite {sqlite3.sqlite_version}"
@@ -36,6 +38,9 @@ class Native:
         copy.backup(self.db)
         self.db.execute(f"PRAGMA foreign_keys = {self.enforces:d}")
 
+    def next_script(self):
+        self.reconnect()
+
     def rows(self, sql, *args):
         return self.db.execute(sql, args).fetchall()
 
@@ -54,14 +59,57 @@ class Model(Native):
 
     def __init__(self, setup, without):
         super().__init__([*setup, "CREATE TABLE ghost (id INTEGER PRIMARY KEY)"], True)
-        self.without = without
+        self.setup, self.without = setup, without
+        # The statements so far, each with whether it failed and whether it changed rows. None is a new connection.
+        self.log = []
+        # The positions in the log of the drops whose table has since been replaced by an older one.
+        self.replaced = set()
+
+    def has(self, correction):
+        return self.without not in (correction, "corrections")
+
+    def next_script(self):
+        self.log.append((None, False, False))
+        self.reconnect()
 
     def run(self, sql):
+        """Runs a statement. If it shows that an earlier drop was part of a rebuild, starts the program again with that knowledge."""
+        known = self.replaced
+        rows = self.run_logged(sql)
+        if self.replaced != known:
+            log, replaced = self.log, self.replaced
+            self.__init__(self.setup, self.without)
+            self.replaced = replaced
+            for at, (one, has_failed, has_changed) in enumerate(log):
+                try:
+                    if one is None:
+                        self.next_script()
+                    elif has_failed and not has_changed and at > min(replaced - known):
+                        self.log.append(("VALUES (1)", False, False))
+                    else:
+                        self.run_logged(one)
+                except sqlite3.Error:
+                    if not has_failed:
+                        self.run_logged("ROLLBACK")
+                        raise
+        return rows
+
+    def run_logged(self, sql):
+        before = self.db.total_changes
+        try:
+            rows = self.run_once(sql)
+        except sqlite3.Error:
+            self.log.append((sql, True, "OR FAIL" in sql and self.db.total_changes > before))
+            raise
+        self.log.append((sql, False, False))
+        return rows
+
+    def run_once(self, sql):
         verb, *words = sql.split()
         self.refilled = None
         if not self.db.in_transaction:
             self.created, self.read, self.copied, self.owed, self.savepoints = set(), set(), set(), [], []
-            self.violations = set()
+            self.violations, self.saved, self.fills, self.dropped, self.refusal = set(), set(), set(), set(), None
             self.has_acted = False
             self.old_orphans = {one[1:] for one in self.orphans()} if verb in ("BEGIN", "SAVEPOINT") else set()
         names = [name for name, _ in self.savepoints]
@@ -77,13 +125,13 @@ class Model(Native):
         else:
             rows = self.write(sql) if verb in ("INSERT", "UPDATE", "DELETE") else self.rows(sql)
         if verb in ("BEGIN", "SAVEPOINT"):
-            self.savepoints.append((words[0] if verb == "SAVEPOINT" else None, (self.created, self.read, self.copied, self.owed, self.violations)))
+            self.savepoints.append((words[0] if verb == "SAVEPOINT" else None, {name: getattr(self, name) for name in HISTORY}))
         elif verb == "RELEASE":
             del self.savepoints[names.index(words[0]) :]
         elif verb == "ROLLBACK":
             self.rows("PRAGMA writable_schema = RESET")
             if words and self.without != "savepoints":
-                self.created, self.read, self.copied, self.owed, self.violations = self.savepoints[names.index(words[1])][1]
+                vars(self).update(self.savepoints[names.index(words[1])][1])
         elif verb == "ALTER":
             self.rename(words[1], words[-1])
         elif not sql.startswith("CREATE VIEW"):
@@ -130,11 +178,16 @@ class Model(Native):
         if "shown" in read:
             read = {self.rows("SELECT sql FROM sqlite_schema WHERE name = 'shown'")[0][0].split()[-1].strip('"')}
         self.read = self.read | read
-        if sql.startswith("SELECT"):
-            self.savepoints = [(name, (made, seen | read, *rest)) for name, (made, seen, *rest) in self.savepoints]
+        for _, history in self.savepoints if sql.startswith("SELECT") else ():
+            history.update(read=history["read"] | read, saved=history["saved"] | read)
         created = re.match(r"CREATE (?:TEMP )?TABLE (\w+)( AS)?", sql)
         inserted = re.match(r"INSERT .*?INTO (\w+)", sql)
+        self.saved = self.saved | (read - {inserted[1]} if inserted and self.has("saves") else read)
+        if inserted and self.has("renames"):
+            self.fills = self.fills | {(inserted[1], source, source in read) for source in self.read - {inserted[1]}}
         if created:
+            self.fills = {one for one in self.fills if one[1] != created[1]}
+            self.dropped = {one for one in self.dropped if one[1] != created[1]}
             self.created = self.created | {created[1]}
         if (created and (created[2] or self.without == "fills")) or (inserted and (inserted[1] in self.created or self.without == "created")):
             self.copied = self.copied | (set(dict(self.rows(TABLES))) if self.without == "reads" else self.read)
@@ -143,7 +196,14 @@ class Model(Native):
         def follow(tables):
             return {new if table == old else table for table in tables} - {None}
 
-        self.read = follow(self.read - (self.created & {old})) | (self.read if self.without == "rebuilt child" else set())
+        is_copy = old in self.created or any(one[:2] == (old, new) for one in self.fills)
+        self.saved = follow(self.saved - {old} if is_copy else self.saved) | (self.saved if self.without == "rebuilt child" else set())
+        self.read = follow(self.read - (self.created & {old}))
+        self.replaced = self.replaced | {at for copy, table, at in self.dropped if (copy, table) == (old, new)}
+        self.fills, self.dropped = (
+            {(name, new or old if table == old else table, rest) for copy, table, rest in pairs for name in follow({copy}) if table != new}
+            for pairs in (self.fills, self.dropped)
+        )
         self.created, self.copied = follow(self.created), follow(self.copied)
         self.violations = {(new if table == old else table, *rest) for table, *rest in self.violations}
         self.owed = [
@@ -157,32 +217,46 @@ class Model(Native):
         return [name for name, sql in self.rows(TABLES) if name != parent and key.search(sql)]
 
     def restorers(self, child, seen=()):
-        if child in seen or (child not in self.read and self.without != "reads child"):
+        if child in seen or (child not in self.saved and self.without != "reads child"):
             return set()
         return {child}.union(*(self.restorers(one, (*seen, child)) for one in self.children(child, "CASCADE")))
 
     def drop(self, table, sql):
+        is_copied = (table in self.copied or len(self.log) in self.replaced) and self.without != "keeps"
+        fills = [] if is_copied else [one for one in self.fills if one[1] == table]
+        is_parent = self.rows("PRAGMA foreign_keys")[0][0] and any(key[1] == table for _, one in self.rows(TABLES) for key in KEY.finditer(one))
+        try:
+            self.drop_as(table, sql, is_copied)
+        except sqlite3.Error as error:
+            if not (is_parent and any(is_selected for *_, is_selected in fills)):
+                raise
+            self.drop_as(table, sql, True)
+            self.refusal = self.refusal or error
+        if is_parent:
+            self.dropped = self.dropped | {(copy, table, len(self.log)) for copy, *_ in fills}
+        return []
+
+    def drop_as(self, table, sql, is_copied):
         tables = dict(self.rows(TABLES))
         enforces = self.rows("PRAGMA foreign_keys")[0][0] and table in tables
         is_exempt = self.without != "prefixes" and any(prefix + table in tables for prefix in ("__new_", "_alembic_tmp_"))
         is_parent = any(key[1] == table for one in tables.values() for key in KEY.finditer(one))
-        is_copied = table in self.copied and self.without != "keeps"
         if enforces and is_parent and (is_exempt or is_copied):
             self.is_covered = True
             ids = [id for id, in self.rows(f"SELECT id FROM main.{table}")]
-            owed = [] if is_exempt else [(child, table, ids, self.restorers(child)) for child in self.children(table)]
+            restorable = self.children(table, "CASCADE" if self.has("cascades") else "")
+            owed = [] if is_exempt else [(child, table, ids, self.restorers(child) if child in restorable else set()) for child in self.children(table)]
             with self.pointing(lambda child, parent: None if table in (child, parent) else parent):
                 self.rows(sql)
             self.owed = self.owed + owed
             if self.without == "inserts":
-                for child in sorted(self.read):
+                for child in sorted(self.saved):
                     self.restore(child)
         elif enforces and is_parent and any(child == table for child, *_ in self.owed):
             self.drop_owing(table, sql)
         else:
             self.write(sql)
         self.rename(table, None)
-        return []
 
     def drop_owing(self, table, sql):
         """Drops a child table that is also a parent, once its rows without a parent are dealt with."""
@@ -246,7 +320,7 @@ class Model(Native):
             write(original)
 
     def commit(self, sql):
-        if not (self.owed or self.has_acted):
+        if not (self.owed or self.has_acted or self.refusal):
             return self.rows(sql)
         failure = sqlite3.IntegrityError("FOREIGN KEY constraint failed")
         if self.violations.intersection(self.orphans()):
@@ -254,8 +328,11 @@ class Model(Native):
         for child, parent, ids, _ in self.owed if self.without != "commit" else ():
             self.act_on_orphans(child, parent, ids)
         if self.violations.intersection(self.orphans()):
-            self.run("ROLLBACK")
+            self.run_once("ROLLBACK")
             raise failure
+        if refusal := self.refusal:
+            self.run_once("ROLLBACK")
+            raise refusal
         try:
             return self.rows(sql)
         except sqlite3.IntegrityError:
@@ -288,7 +365,7 @@ def answer(setup, scripts, mode, without, is_session, stops_at_error):
     outcomes = []
     for script in scripts:
         if outcomes and not is_session:
-            database.reconnect()
+            database.next_script()
         outcomes.append([])
         for sql in script:
             outcomes[-1].append(outcome_of(database, sql))

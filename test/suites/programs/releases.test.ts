@@ -12,20 +12,22 @@ import { numberSetting } from '../../support/settings.ts';
 import { frontEndOf } from './front-ends.ts';
 import { programOf, shrink, textOf } from './program.ts';
 import { noReference, Reference } from './reference.ts';
-import { differences, hasFailure } from './result.ts';
+import { differences, divergesAtViolation, hasFailure } from './result.ts';
 import { forSeeds, Subject } from './subject.ts';
 
 const first = numberSetting('PROGRAM_SEED', 1);
 const seeds = numberSetting('PROGRAM_SEEDS', 1000);
 const options = { skip: noReference, timeout: 600_000 + seeds * 500 };
 const broken = 'ran as in SQLite with foreign keys on or off, and now fails';
+const changed = 'ran correctly, and now has another result';
 const failsOnKeptRows = 'cascaded as in SQLite, and now fails on the rows that are kept';
 
 t.setTimeout(2 * options.timeout);
 
+const isSame = (one, other) => differences(one, other).length === 0;
+
 /** Says how a program's result has changed, by comparing both results with that of SQLite. */
 function classOf(before, now, inSqlite): string | undefined {
-  const isSame = (one, other) => differences(one, other).length === 0;
   if (isSame(before, now)) return undefined;
   if (isSame(before, inSqlite)) {
     if (!hasFailure(before))
@@ -49,7 +51,7 @@ function edited({ scripts, setup }, pattern: RegExp, replacement: string) {
 }
 
 for (const { commit, version } of releases().slice(-2)) {
-  t.test(`no program that ${version} ran correctly fails`, options, async (t) => {
+  t.test(`no program that ${version} ran correctly changes`, options, async (t) => {
     const directory = await temporaryDirectory(t);
     const server = await startDaemon({
       directory,
@@ -71,7 +73,15 @@ for (const { commit, version } of releases().slice(-2)) {
         const inSqlite = now.isCovered ? await reference.run(program, frontEnd, 'on') : now;
         const before = await subject.run(program, frontEnd);
         const name = classOf(before, now.result, inSqlite.result);
-        if (name !== failsOnKeptRows) return name;
+        if (name === undefined) return name;
+        const uncorrected = await reference.run(program, frontEnd, 'auto', 'corrections');
+        const isCorrected = !isSame(now.result, uncorrected.result);
+        if (!isCorrected && version !== '0.4.0')
+          return now.mayMiscount && divergesAtViolation(now.result, before)
+            ? 'cannot be judged'
+            : changed;
+        // What remains for 0.4.0 are the changes that 0.5.0 announced.
+        if (!isCorrected && name !== failsOnKeptRows) return name;
         // A program whose cascade loses child rows has not run correctly, even if it rolled back.
         const committed = edited(program, /^ROLLBACK$/, 'COMMIT');
         const on = await reference.run(committed, frontEnd, 'on');
@@ -80,6 +90,13 @@ for (const { commit, version } of releases().slice(-2)) {
           frontEnd,
           'off',
         );
+        if (isCorrected) {
+          if (hasFailure(before))
+            return `failed, and now ${hasFailure(now.result) ? 'fails in another way' : 'succeeds'}`;
+          if (!isSame(before, uncorrected.result)) return name;
+          if (isSame(before, off.result)) return changed;
+          return `lost child rows, and now ${hasFailure(now.result) ? 'fails on' : 'keeps'} them`;
+        }
         const isIntact =
           !hasFailure(off.result) && `${on.result.contents}` === `${off.result.contents}`;
         return isIntact ? broken : name;
@@ -90,15 +107,15 @@ for (const { commit, version } of releases().slice(-2)) {
         t.comment(
           `seed ${seed}: ${[...classes].map(([one, all]) => `${one}: ${all.length}`).join('; ')}`,
         );
-      if (classes.get(name).push(seed) <= 3 && name === broken)
+      if (classes.get(name).push(seed) <= 3 && [broken, changed].includes(name))
         t.comment(
-          textOf(await shrink(programOf(seed), async (one) => (await classify(one)) === broken)),
+          textOf(await shrink(programOf(seed), async (one) => (await classify(one)) === name)),
         );
       return true;
     });
     for (const [name, all] of classes)
       t.comment(`told: ${version}: ${name}: ${all.length}, such as seeds ${all.slice(0, 5)}`);
     t.ok(classes.has('is unchanged'));
-    t.strictSame(classes.get(broken) ?? [], [], broken);
+    for (const name of [broken, changed]) t.strictSame(classes.get(name) ?? [], [], name);
   });
 }
