@@ -60,6 +60,10 @@ export interface Report {
   readonly newCluster?: boolean | undefined;
   /** Whether the server was started with --witness. */
   readonly isWitness?: boolean | undefined;
+  /** A random id that changes whenever the server restarts. Releases up to 0.5.0 omit this. */
+  readonly run?: string | undefined;
+  /** Whether the server stays out of its cluster because it has seen its own id alive elsewhere. */
+  readonly isClone?: boolean | undefined;
   /** Details about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
   /**
@@ -199,6 +203,8 @@ export function readReport(text: string): Report {
     list: found.list === undefined ? undefined : arrayOf(found.list).map(textOf),
     newCluster: found.newCluster === true,
     ...(found.isWitness === true && { isWitness: true }),
+    ...(found.run !== undefined && { run: textOf(found.run) }),
+    ...(found.isClone === true && { isClone: true }),
     ...(found.pageAccess === true && { pageAccess: true }),
     ...(found.leases === true && { leases: true }),
     ...(found.defaultSettings === true && { defaultSettings: true }),

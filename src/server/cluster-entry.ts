@@ -3,6 +3,7 @@ import {
   ClusterSearch,
   type ClusterSearchDependencies,
 } from '../cluster/forming/cluster-search.ts';
+import { CloneGuard } from '../cluster/members/clone-guard.ts';
 import { silentMembers } from '../cluster/members/follower-monitor.ts';
 import { joinCluster } from '../cluster/members/join.ts';
 import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
@@ -21,6 +22,7 @@ interface ClusterEntryDependencies extends ClusterSearchDependencies {
   readonly raft: RaftThread;
   readonly raftState: RaftStateTracker;
   readonly machine: Replication['machine'];
+  readonly fatal: DaemonDependencies['fatal'];
 }
 
 /** Creates or joins this server's cluster, and reports its membership to other servers. */
@@ -31,6 +33,7 @@ export class ClusterEntry {
    */
   loaded: Promise<void> = Promise.resolve();
   readonly #deps: ClusterEntryDependencies;
+  readonly #guard: CloneGuard;
   /** Undefined once this server has a cluster. */
   #search: ClusterSearch | undefined;
   #founding: Founding | undefined;
@@ -42,7 +45,7 @@ export class ClusterEntry {
    * afterwards.
    */
   static async prepare(
-    { config, logger, onWaiting, version }: DaemonDependencies,
+    { config, fatal, logger, onWaiting, version }: DaemonDependencies,
     { dial, directory, disk: { disk }, identity }: Resources,
     { machine, raftState, raft }: Replication,
   ): Promise<ClusterEntry> {
@@ -58,20 +61,24 @@ export class ClusterEntry {
       machine,
       logger,
       onWaiting,
+      fatal,
     };
     const entry = new ClusterEntry(deps, await ClusterSearch.of(deps));
-    if (entry.#search === undefined) await entry.#begin();
+    await entry.#guard.checkAtStart();
+    if (entry.#guard.because !== undefined) entry.#founding = await directory.founding();
+    else if (entry.#search === undefined) await entry.#begin();
     return entry;
   }
 
   private constructor(deps: ClusterEntryDependencies, search: ClusterSearch | undefined) {
     this.#deps = deps;
+    this.#guard = new CloneGuard(deps);
     this.#search = search;
   }
 
   /** Why this server is still waiting for its cluster, or undefined if it is not waiting. */
   get waitsBecause(): string | undefined {
-    return this.#search?.because ?? this.#refusal;
+    return this.#guard.because ?? this.#search?.because ?? this.#refusal;
   }
 
   /** The name of the directory in which the cluster keeps its archive. */
@@ -81,7 +88,8 @@ export class ClusterEntry {
 
   /** Builds the report that this server gives to other servers about itself. */
   async report(proposal: Founding | undefined): Promise<Report> {
-    if (this.#search !== undefined) return this.#search.report(proposal);
+    const search = this.#guard.because === undefined ? this.#search : undefined;
+    if (search !== undefined) return search.report(proposal);
     const { config, directory, identity, raft, version } = this.#deps;
     const { id, address } = identity;
     const founding = this.#founding;
@@ -117,7 +125,8 @@ export class ClusterEntry {
     };
     const cluster = founding?.cluster;
     const isWitness = config.witness;
-    return { version, id, address, isWitness, state: 'member', cluster, founding, leader, member };
+    const self = { version, id, address, isWitness, ...this.#guard.report };
+    return { ...self, state: 'member', cluster, founding, leader, member };
   }
 
   /**
@@ -127,12 +136,14 @@ export class ClusterEntry {
    */
   async enter(signal: AbortSignal): Promise<void> {
     const { config, dial, directory, identity, logger, raftState, raft } = this.#deps;
-    if (this.#search !== undefined) {
-      await this.#search.run(signal);
+    if (this.#search !== undefined || this.#guard.because !== undefined) {
+      await this.#guard.untilCleared(signal);
+      await this.#search?.run(signal);
       await this.#begin();
       await this.loaded;
       this.#search = undefined;
     }
+    this.#guard.watch(signal).catch(this.#deps.fatal);
     const servers = config.join ?? config.cluster?.filter((one) => one !== identity.address);
     if (servers !== undefined && (await directory.joining())) {
       const refused = (because: string): void => {

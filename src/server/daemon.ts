@@ -117,6 +117,7 @@ export class Daemon {
     const cluster = clusterView({
       config,
       self: identity.id,
+      address: identity.address,
       raft,
       machine,
       dial,

@@ -11,6 +11,7 @@ import { archiveNameOf } from '../../protocol/report.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { newClusterName } from '../../storage/directory/bootstrap.ts';
+import { clearClone, readOriginal } from '../../storage/directory/clone-marker.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
 import { removeLogNotes } from '../../storage/directory/log-notes.ts';
 import { recordLoss } from '../../storage/directory/losses.ts';
@@ -139,6 +140,13 @@ async function plan(
       `${directory.path} belongs to server ${identity.id}: name it with --member ${identity.id}=${identity.address}`,
     );
   }
+  const original = await readOriginal(directory.path);
+  if (after.some(({ address }) => address === original)) {
+    throw new UsageError(
+      `${directory.path} is a clone of the server at ${original}, and would send its clients there: give it its own address with --member ${identity?.id ?? 'ID'}=ADDRESS`,
+    );
+  }
+  const hasOwnArchive = isAside || original !== undefined;
   return {
     directory: directory.path,
     identity,
@@ -148,7 +156,7 @@ async function plan(
     lastTerm,
     index: (lastIndex + 1) as Index,
     term: (term + 1) as Term,
-    archive: isAside ? undefined : archiveNameOf(await directory.founding()),
+    archive: hasOwnArchive ? undefined : archiveNameOf(await directory.founding()),
     archivedEntries: 0,
     loss: report.missingEnd,
   };
@@ -223,6 +231,7 @@ async function applyRecovery(directory: DataDirectory, recovery: Recovery): Prom
   await directory.markJoining(false);
   // This log is the new cluster's history, whatever it may have lost.
   await removeLogNotes(new NodeDisk(), directory.path);
+  await clearClone(directory.path);
   await clearUnadmitted(new NodeDisk(), directory.path);
 }
 

@@ -23,6 +23,8 @@ export interface ClusterViewDependencies
   extends Pick<ClusterView, 'archiveHeartbeat' | 'backupSnapshot' | 'feedPiece' | 'report'> {
   readonly config: Config;
   readonly self: ServerId;
+  /** This server's address. */
+  readonly address: string;
   readonly raft: RaftThread;
   readonly machine: SqlStateMachine;
   /** Connects to the other servers. */
@@ -33,11 +35,17 @@ export interface ClusterViewDependencies
 
 /** Creates the object that answers queries about this cluster from clients and other servers. */
 export function clusterView(deps: ClusterViewDependencies): ClusterView {
-  const { config, dial, raft, report, self, signal } = deps;
+  const { address, config, dial, raft, report, self, signal } = deps;
   const { consensus } = raft;
-  const inquiry = new LeaderInquiry({ self, consensus, clock: nodeClock, dial, signal });
+  const inquiry = new LeaderInquiry({ self, address, consensus, clock: nodeClock, dial, signal });
   const newestEntry = new NewestEntryQueries({ consensus, dial, signal });
-  const stopListening = deps.machine.listen({ transition: () => newestEntry.leaveSilentLeader() });
+  inquiry.raftStateChanged();
+  const stopListening = deps.machine.listen({
+    transition: () => {
+      inquiry.raftStateChanged();
+      newestEntry.leaveSilentLeader();
+    },
+  });
   signal.addEventListener('abort', stopListening);
   const age = watchDataAge(deps);
   return {

@@ -32,6 +32,11 @@ export class MovedMembers {
    * member is contacted at `to` for as long as the configuration still lists it at `from`.
    */
   readonly #moved = new Map<ServerId, { readonly from: string; readonly to: string }>();
+  /**
+   * For each member, the address at which a clone was last seen while the member itself responded.
+   * The clone stays refused while its original restarts, until a leader records that address.
+   */
+  readonly #clones = new Map<ServerId, string>();
   #members: readonly Server[] = [];
   #isLed = false;
   #searching = false;
@@ -77,25 +82,28 @@ export class MovedMembers {
     const member = this.#members.find((one) => one.id === id);
     if (member === undefined || cluster === undefined || cluster !== this.cluster) return false;
     if (this.#isAnother(sender, member)) return false;
-    const [here, isThere] = await Promise.all([this.#ask(address), this.#mayRun(member)]);
+    if (this.#clones.get(id) === address) return false;
+    const [here, there] = await Promise.all([this.#ask(address), this.#stateOf(member)]);
+    if (here?.id !== id || here.cluster !== cluster) return false;
     // The old address must no longer respond. If both do, two servers are running on copies of one
     // data directory, and would vote under the same id.
-    return !isThere && here?.id === id && here.cluster === cluster;
+    if (there === 'running' && address !== member.address) this.#clones.set(id, address);
+    return there === 'gone';
   }
 
   /**
-   * Returns whether the member may still be running at its configured address. That is the case if
-   * it responds there, or if some process accepts connections there but is too slow to identify
-   * itself.
+   * Looks for the member at its configured address. `stalled` means that some process accepts
+   * connections there, but is too slow to identify itself.
    */
-  async #mayRun({ address, id }: Server): Promise<boolean> {
+  async #stateOf({ address, id }: Server): Promise<'running' | 'stalled' | 'gone'> {
     const { clock, limits, queries } = this.#deps;
     const askedAt = clock.now();
     const there = await this.#ask(address);
-    if (there !== undefined) return there.id === id && there.address === address;
-    if (clock.now() - askedAt < limits.askTimeoutMs / 2) return false;
+    if (there !== undefined)
+      return there.id === id && there.address === address ? 'running' : 'gone';
+    if (clock.now() - askedAt < limits.askTimeoutMs / 2) return 'gone';
     const listens = (signal: AbortSignal) => queries.listens(address, signal);
-    return (await queryWithTimeout(clock, limits.askTimeoutMs, listens)) === true;
+    return (await queryWithTimeout(clock, limits.askTimeoutMs, listens)) ? 'stalled' : 'gone';
   }
 
   /**
@@ -109,6 +117,9 @@ export class MovedMembers {
   #followConfiguration(servers: readonly Server[]): void {
     const before = this.#members;
     this.#members = servers;
+    for (const { address, id } of servers) {
+      if (this.#clones.get(id) === address) this.#clones.delete(id);
+    }
     for (const [id, { from, to }] of this.#moved) {
       const address = servers.find((member) => member.id === id)?.address;
       if (address === from) continue;

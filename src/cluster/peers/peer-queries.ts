@@ -19,7 +19,7 @@ export interface PeerQueries {
   leader(address: string, signal: AbortSignal): Promise<Sender | undefined>;
   /**
    * Returns the server's identity and cluster name. Rejects for a C dqlite server, which does not
-   * support this request.
+   * support this request, and for a clone that stays out of the cluster.
    */
   identity(address: string, signal: AbortSignal): Promise<Introduction>;
   /**
@@ -63,6 +63,7 @@ export function peerQueriesWith(dial: Dial): PeerQueries {
     },
     identity: async (address, signal) => {
       const report = await reportOf(address, undefined, signal, dial);
+      if (report.isClone) throw new Error(`${address} is a clone`);
       return { id: report.id, address: report.address, cluster: report.cluster };
     },
     listens: isListening,

@@ -113,9 +113,7 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
       async () => {
         const overview = await askControl(directory, 'overview', 10_000).catch(() => undefined);
         advice = overview?.advice ?? [];
-        return advice.includes(
-          `this server is waiting for its cluster: server ID already in use: ${because}`,
-        );
+        return advice.some((line) => line.includes(`server ID already in use: ${because}`));
       },
       () => `the copy says why it waits, not ${advice}\n${copy.server.log()}`,
     );
@@ -124,6 +122,6 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
     `a process at ${servers.addresses[2]} is listening but not responding: stop it first`,
   );
   process.kill(original, 'SIGCONT');
-  await untilItWaits(`it is responding at ${servers.addresses[2]}`);
+  await untilItWaits(`it was seen responding at ${servers.addresses[2]}`);
   t.strictSame((await untilThreeVoters(servers)).members, before.members);
 });
