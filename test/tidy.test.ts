@@ -13,7 +13,7 @@ const imports = {
   protocol: '',
   raft: 'protocol',
   'vfs/checkpoint': 'protocol raft',
-  'runtime/native': '',
+  'runtime/native': 'client',
   'runtime/rpc': '',
   storage: 'protocol raft vfs/checkpoint runtime/native',
   vfs: 'protocol vfs/checkpoint',

@@ -1,8 +1,10 @@
 /**
  * A socket address in the form that `net.connect` and `Server.listen` accept. A path that starts
- * with a NUL byte is a Linux abstract Unix socket.
+ * with a NUL byte is a Linux abstract Unix socket. `ip` selects one of the host's addresses.
  */
-export type Endpoint = { readonly host: string; readonly port: number } | { readonly path: string };
+export type Endpoint =
+  | { readonly host: string; readonly port: number; readonly ip?: string }
+  | { readonly path: string };
 
 /** The port for an address that does not specify one. The C dqlite tools use the same default. */
 const defaultPort = 8080;
@@ -29,6 +31,12 @@ export function parseAddress(address: string): Endpoint | undefined {
   const host = match[1] ?? match[2] ?? '';
   const port = match[3] === undefined ? defaultPort : Number(match[3]);
   return port >= 1 && port <= 65535 ? { host, port } : undefined;
+}
+
+/** Returns the host name or IP address in an address, if it has one. */
+export function hostOf(address: string): string | undefined {
+  const endpoint = parseAddress(address);
+  return endpoint !== undefined && 'host' in endpoint ? endpoint.host : undefined;
 }
 
 /** Returns true if the address is reachable only from this machine. */

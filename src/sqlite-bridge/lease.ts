@@ -186,6 +186,10 @@ class WaryServerList extends ServerList {
     return this.#servers.connect(address, signal);
   }
 
+  override behind(address: string, signal: AbortSignal): Promise<string[]> {
+    return this.#servers.behind(address, signal);
+  }
+
   override learn(...news: Parameters<ServerList['learn']>): void {
     this.#servers.learn(...news);
   }

@@ -34,7 +34,7 @@ import { SeparateCalls } from './separate-calls.ts';
 import { SharedReads } from './shared-reads.ts';
 import type { Loan, Sharing } from './sharing.ts';
 import { SilenceMonitor } from './silence-monitor.ts';
-import { type Dial, dialWithLogin, dialWithNode } from './socket.ts';
+import { type Dial, dialWithLogin, dialWithNode, whenReady } from './socket.ts';
 import type { Sql } from './sql.ts';
 import type { Statement } from './statement.ts';
 import { Subscriptions } from './subscriptions.ts';
@@ -105,7 +105,11 @@ export class Database extends Queries {
     const { password = '', user } =
       authToken === undefined ? options : { user: '', password: authToken };
     const remote = tls === undefined ? dialWithNode : dialWithTls(dialWithNode, tls);
-    const any: Dial = (endpoint, how) => inProcess?.(endpoint) ?? remote(endpoint, how);
+    const nearest: Dial = (endpoint, how) => {
+      const socket = inProcess?.(endpoint);
+      return socket === undefined ? remote(endpoint, how) : whenReady(socket, how.signal);
+    };
+    const any = inProcess === undefined ? remote : nearest;
     const dial = user === undefined ? any : dialWithLogin(any, { user, password });
     const servers = new ServerList(options.servers, dial);
     const newLeader = (address: string) => void this.#events.emit('leader', address);
@@ -123,7 +127,9 @@ export class Database extends Queries {
     // Start at a random server, so that clients spread their subscriptions across the cluster.
     const first = Math.floor(Math.random() * options.servers.length);
     this.#subscriptions = new Subscriptions({
-      addresses: () => [...new Set([...options.servers.slice(first), ...servers.addresses])],
+      addresses: () => [
+        ...new Set([...options.servers.slice(first), ...servers.addresses, ...servers.pinned]),
+      ],
       database,
       dial,
       timeoutMs: this.#timeoutMs,

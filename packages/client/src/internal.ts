@@ -14,6 +14,10 @@ export {
   signalOf,
   untilAborted,
 } from './deadline.ts';
+export { type DialError, type DialStep, dialErrorOf, failedAt } from './dialing/dial-error.ts';
+export { Resolver } from './dialing/resolver.ts';
+export { serversBehind } from './dialing/shared-names.ts';
+export { systemLookup } from './dialing/system-lookup.ts';
 export { type Effects, effectsOf, effectsOfText } from './effects.ts';
 export { ClientError, type ClientErrorCode } from './errors.ts';
 export { type FeedLine, type FeedValue, feedLines, type JsonChange } from './feed.ts';
@@ -26,10 +30,11 @@ export {
   connectionError,
   type Dial,
   dialWithLogin,
+  dialWithResolver,
   type Login,
   openSocket,
-  readyEventOf,
   useAbstractDial,
+  whenReady,
 } from './socket.ts';
 export { basicAuthorization, type Source } from './subscription.ts';
 export { dialWithTls, type TlsDialSettings } from './tls.ts';

@@ -1,9 +1,11 @@
+import { hostOf } from '../../../src/base/address.ts';
 import { anySignal } from '../../../src/base/signals.ts';
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { Connection } from './connection.ts';
 import { pause, untilAborted } from './deadline.ts';
+import { knownServersBehind, serversBehind } from './dialing/shared-names.ts';
 import { ClientError, NoLeaderError } from './errors.ts';
-import { type Dial, refusalOf } from './socket.ts';
+import { type Dial, dialWithNode, refusalOf } from './socket.ts';
 
 /**
  * The initial backoff between rounds of leader discovery. It doubles each round, up to
@@ -46,12 +48,12 @@ const noAddress = 'the option `servers` needs at least one address';
  */
 export class ServerList {
   readonly #given: readonly string[];
-  readonly #dial: Dial | undefined;
+  readonly #dial: Dial;
   #members: readonly string[] = [];
   #lastLeader: string | undefined;
 
   /** @param dial see `openSocket` */
-  constructor(given: readonly string[], dial?: Dial) {
+  constructor(given: readonly string[], dial: Dial = dialWithNode) {
     this.#given = given;
     this.#dial = dial;
   }
@@ -65,6 +67,18 @@ export class ServerList {
     return [...new Set([...last, ...this.#members, ...this.#given])];
   }
 
+  /** The pinned addresses of the servers behind the caller's names, as of their last lookups. */
+  get pinned(): string[] {
+    const shared = this.#given.filter((address) => !this.#members.includes(address));
+    return shared.flatMap((address) => knownServersBehind(address, this.#dial.resolver));
+  }
+
+  /** Returns the pinned addresses behind `address`, if it may stand for several servers. */
+  async behind(address: string, signal: AbortSignal): Promise<string[]> {
+    if (this.#members.includes(address)) return [];
+    return serversBehind(address, this.#dial.resolver, signal);
+  }
+
   /** Connects to one server. */
   connect(address: string, signal: AbortSignal): Promise<Connection> {
     return Connection.open(address, signal, this.#dial);
@@ -76,6 +90,10 @@ export class ServerList {
     const voters = members.filter(({ role }) => role === 'voter');
     const others = members.filter(({ role }) => role !== 'voter');
     this.#members = [...voters, ...others].map(({ address }) => address);
+    // Resolve the members' names now, in case DNS is down when the leader fails.
+    for (const host of this.#members.flatMap((address) => hostOf(address) ?? [])) {
+      this.#dial.resolver?.refresh(host);
+    }
   }
 }
 
@@ -153,15 +171,24 @@ async function askAll(
   const ended = anySignal([found.signal, attempt, ...(signal === undefined ? [] : [signal])]);
   const { addresses } = servers;
   for (const address of addresses) responses.set(address, 'no response');
-  const attempts = addresses.map((address) => askOne(servers, address, responses, ended));
   let again: NodeJS.Timeout | undefined;
   const failed = (): void => {
     if (!found.signal.aborted) again ??= setTimeout(() => found.abort(), askAgainMs);
   };
-  for (const one of attempts) one.catch(failed);
+  const attempts: Promise<Connection>[] = [];
+  const ask = (address: string, replies: LeaderReplies): Promise<Connection> => {
+    const one = askOne(servers, address, replies, ended);
+    attempts.push(one);
+    one.catch(failed);
+    return one;
+  };
+  // The response under a name speaks for all servers behind it, so theirs are not recorded.
+  const askBehind = async (address: string): Promise<Connection> =>
+    Promise.any((await servers.behind(address, ended)).map((pinned) => ask(pinned, new Map())));
+  const searches = addresses.flatMap((address) => [ask(address, responses), askBehind(address)]);
   let winner: Connection | undefined;
   try {
-    winner = await untilAborted(Promise.any(attempts), signal);
+    winner = await untilAborted(Promise.any(searches), signal);
   } catch (error) {
     if (!(error instanceof AggregateError)) throw noLeader(responses, error);
   } finally {

@@ -59,7 +59,7 @@ export function onAnyServer(
   options: OpenOptions,
 ): OpenConnection {
   return async (signal) => {
-    const { addresses } = servers;
+    const addresses = [...servers.addresses, ...servers.pinned];
     const address = addresses[Math.floor(Math.random() * addresses.length)];
     if (address === undefined) throw new ClientError('noLeader', 'no server is known');
     const limit = eitherOf(signal, AbortSignal.timeout(openMs));

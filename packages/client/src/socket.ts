@@ -1,27 +1,36 @@
 import { connect, type OnReadOpts, type Socket } from 'node:net';
-import { type Endpoint, parseAddress } from '../../../src/base/address.ts';
+import type { Endpoint } from '../../../src/base/address.ts';
 import { errorOfSignal } from './deadline.ts';
+import { connectToHost } from './dialing/connect-to-host.ts';
+import { abandonedAt, dialErrorOf, failedAt } from './dialing/dial-error.ts';
+import { Resolver } from './dialing/resolver.ts';
+import { parsePinnedAddress } from './dialing/shared-names.ts';
+import { systemLookup } from './dialing/system-lookup.ts';
 import { ClientError } from './errors.ts';
 import { tlsProblemOf } from './tls-errors.ts';
 
+/** The options for one connection. Except for `signal`, they apply only to TCP. */
+export interface DialOptions {
+  readonly noDelay?: boolean;
+  readonly keepAlive?: boolean;
+  readonly keepAliveInitialDelay?: number;
+  /**
+   * Reads into a caller-supplied buffer instead of emitting `data` events. Not every socket
+   * supports this.
+   */
+  readonly onread?: OnReadOpts;
+  /** Abandons the attempt. It has no effect on an established connection. */
+  readonly signal?: AbortSignal | undefined;
+}
+
 /**
- * Starts connecting to a server. The returned socket emits `error` on failure, or `connect`
- * (`secureConnect` with TLS) when it is ready. The options apply to TCP.
+ * Connects to a server, and resolves when the socket is ready for use. Rejects with a `DialError`
+ * if the attempt fails or is abandoned. Any other error means that the endpoint is unusable.
  */
 export interface Dial {
-  (
-    endpoint: Endpoint,
-    options: {
-      readonly noDelay: boolean;
-      readonly keepAlive: boolean;
-      readonly keepAliveInitialDelay?: number;
-      /**
-       * Reads into a caller-supplied buffer instead of emitting `data` events. Not every socket
-       * supports this.
-       */
-      readonly onread?: OnReadOpts;
-    },
-  ): Socket;
+  (endpoint: Endpoint, options: DialOptions): Promise<Socket>;
+  /** The resolver that this dialer uses, if it connects through the network. */
+  readonly resolver?: Resolver | undefined;
   /** The credentials to send at the start of each connection. */
   readonly login?: Login;
 }
@@ -38,7 +47,7 @@ export type Login =
 
 /** Returns a dialer that connects with `dial` and then logs in. */
 export function dialWithLogin(dial: Dial, login: Login): Dial {
-  return Object.assign((...how: Parameters<Dial>) => dial(...how), { login });
+  return Object.assign((...how: Parameters<Dial>) => dial(...how), { ...dial, login });
 }
 
 /**
@@ -57,15 +66,61 @@ export function useAbstractDial(dial: Dial): void {
   abstractDial = dial;
 }
 
-/** Connects without TLS. */
-export const dialWithNode: Dial = (endpoint, options) => {
-  if (!('path' in endpoint)) return connect({ ...endpoint, ...options });
-  if (!changesNames) return connect({ ...endpoint, onread: options.onread });
+/** Returns a dialer without TLS, which leaves Unix sockets to `dialPath`. */
+export function dialWithResolver(
+  resolver: Resolver,
+  dialPath: (endpoint: { readonly path: string }, options: DialOptions) => Promise<Socket>,
+): Dial {
+  const dial: Dial = async (endpoint, options) => {
+    if ('path' in endpoint) return dialPath(endpoint, options);
+    const { signal, ...tcpOptions } = options;
+    const open = (host: string): Socket => connect({ host, port: endpoint.port, ...tcpOptions });
+    return connectToHost(endpoint.ip ?? endpoint.host, resolver, open, signal);
+  };
+  return Object.assign(dial, { resolver });
+}
+
+/** Connects without TLS, and without the addon. */
+export const dialWithNode = dialWithResolver(new Resolver(systemLookup()), (endpoint, options) => {
+  const { onread, signal } = options;
+  if (!changesNames) return whenReady(connect({ ...endpoint, onread }), signal);
   if (abstractDial !== undefined) return abstractDial(endpoint, options);
   throw new Error(
     'an address that starts with @ needs Node.js 22 or newer: update Node.js, or use an address HOST:PORT',
   );
-};
+});
+
+/**
+ * Waits until a new socket has connected or, with TLS, has finished its handshake.
+ * @throws DialError, after destroying the socket
+ */
+export function whenReady<S extends Socket>(socket: S, signal?: AbortSignal): Promise<S> {
+  const isSecure = 'encrypted' in socket;
+  return new Promise((resolve, reject) => {
+    const settle = (): void => {
+      signal?.removeEventListener('abort', abort);
+      socket.off('error', fail).on('error', () => {});
+    };
+    const fail = (error: NodeJS.ErrnoException): void => {
+      settle();
+      socket.destroy();
+      // Errors of the system, such as ECONNRESET, say nothing about the certificates.
+      const isOfTls = isSecure && !/^E[A-Z]+$/.test(error.code ?? '');
+      reject(failedAt(isOfTls ? 'certificate' : 'connection', error));
+    };
+    const abort = (): void =>
+      fail(abandonedAt('connection', `no response${isSecure ? ' to the TLS handshake' : ''}`));
+    socket.on('error', fail).once(isSecure ? 'secureConnect' : 'connect', () => {
+      settle();
+      resolve(socket);
+    });
+    signal?.addEventListener('abort', abort);
+    if (signal?.aborted) abort();
+  });
+}
+
+/** The idle time before TCP keepalive probes start. It is shorter than the timeouts of NATs. */
+const keepAliveAfterMs = 15_000;
 
 /** A callback for received data. */
 export type Receive = (bytes: Buffer) => void;
@@ -90,10 +145,11 @@ function readInto(received: Receive): OnReadOpts {
 
 /**
  * Connects to a server, with Nagle's algorithm disabled.
- * @param dial opens the socket. The default uses `net.connect`
+ * @param dial opens the socket. The default uses no TLS
  * @param received receives data unless the socket is paused. If omitted, the socket emits `data`
  * events
- * @throws ClientError, which is retryable if the server refused the connection
+ * @throws ClientError, which is retryable if the server refused the connection. `dialErrorOf`
+ * finds the step that failed or timed out
  */
 export async function openSocket(
   address: string,
@@ -101,43 +157,28 @@ export async function openSocket(
   dial: Dial = dialWithNode,
   received?: Receive,
 ): Promise<Socket> {
-  const socket = startDialling(address, dial, received);
-  const ready = readyEventOf(socket);
-  return new Promise((resolve, reject) => {
-    const settle = (): void => {
-      signal?.removeEventListener('abort', abort);
-      socket.off('error', fail).off(ready, succeed);
-    };
-    const succeed = (): void => {
-      settle();
-      resolve(socket);
-    };
-    const fail = (error: Error): void => {
-      settle();
-      socket.on('error', () => {}).destroy();
-      reject(error instanceof ClientError ? error : connectionError(address, error));
-    };
-    const abort = (): void => {
-      if (signal !== undefined) fail(errorOfSignal(signal));
-    };
-    socket.on('error', fail).on(ready, succeed);
-    signal?.addEventListener('abort', abort);
-    if (signal?.aborted) abort();
-  });
-}
-
-function startDialling(address: string, dial: Dial, received: Receive | undefined): Socket {
-  const endpoint = parseAddress(address);
+  const endpoint = parsePinnedAddress(address);
   if (endpoint === undefined) {
     throw new ClientError('misuse', `"${address}" is not an address: write HOST:PORT or @NAME`);
   }
   try {
-    const options = { noDelay: true, keepAlive: true };
-    if (received === undefined) return dial(endpoint, options);
-    const socket = dial(endpoint, { ...options, onread: readInto(received) });
+    const options = {
+      noDelay: true,
+      keepAlive: true,
+      keepAliveInitialDelay: keepAliveAfterMs,
+      signal,
+    };
+    if (received === undefined) return await dial(endpoint, options);
+    const socket = await dial(endpoint, { ...options, onread: readInto(received) });
     return socket.on('data', received);
   } catch (error) {
-    throw new ClientError('misuse', `${address}: ${(error as Error).message}`, { cause: error });
+    const cause = dialErrorOf(error);
+    if (cause === undefined) {
+      throw new ClientError('misuse', `${address}: ${(error as Error).message}`, { cause: error });
+    }
+    if (!signal?.aborted) throw connectionError(address, cause);
+    const ended = errorOfSignal(signal);
+    throw ended.code === 'timeout' ? new ClientError('timeout', ended.message, { cause }) : ended;
   }
 }
 
@@ -147,6 +188,7 @@ const refusals: { readonly [code: string]: string } = {
   ENOENT: 'there is no such socket',
   ENOTFOUND: 'the name does not resolve',
   EAI_AGAIN: 'the name does not resolve',
+  EAI_FAIL: 'the name does not resolve',
   EHOSTUNREACH: 'the host is unreachable',
   ENETUNREACH: 'the network is unreachable',
 };
@@ -173,9 +215,4 @@ export function connectionError(address: string, cause: NodeJS.ErrnoException): 
   const refusal = refusals[cause.code ?? ''];
   const message = `connection to ${address}: ${refusal ?? cause.message}`;
   return new ClientError('connection', message, { retryable: refusal !== undefined, cause });
-}
-
-/** Returns the name of the event that the socket emits when it is ready. */
-export function readyEventOf(socket: object): 'connect' | 'secureConnect' {
-  return 'encrypted' in socket ? 'secureConnect' : 'connect';
 }

@@ -1,10 +1,9 @@
 import type { X509Certificate } from 'node:crypto';
 import type { SecureContext } from 'node:tls';
-import type { Endpoint } from '../../../src/base/address.ts';
 import { textOfFile } from '../../../src/base/text-file.ts';
 import { ClientError } from './errors.ts';
 import type { TlsOptions, TlsPaths } from './options.ts';
-import type { Dial } from './socket.ts';
+import { type Dial, whenReady } from './socket.ts';
 
 /** Loads Node's TLS and crypto modules on demand, because they cost startup time and memory. */
 const load = () => ({
@@ -16,10 +15,12 @@ const load = () => ({
 export interface TlsDialSettings {
   /** The application protocol to negotiate through ALPN. */
   readonly protocol?: string;
+  /** Whether a server behind a shared name may have a certificate for its IP address instead. */
+  readonly acceptsPinnedIp?: boolean;
 }
 
 /**
- * Returns a dialer that wraps `dial` in TLS. Its sockets emit `secureConnect` when they are ready.
+ * Returns a dialer that wraps `dial` in TLS.
  *
  * The server's certificate must be signed by a CA in `options.ca`. It must also be valid for one of
  * two names: the host in the server's address, or the first DNS name in the client's own
@@ -30,18 +31,22 @@ export interface TlsDialSettings {
 export function dialWithTls(
   dial: Dial,
   options: TlsOptions,
-  { protocol }: TlsDialSettings = {},
+  { acceptsPinnedIp, protocol }: TlsDialSettings = {},
 ): Dial {
   const { tls } = load();
   let credentials = credentialsOf(options);
   // Drop `onread`, because the TLS layer reads from the socket itself.
-  return (endpoint, { onread: _, ...tcpOptions }) => {
+  const dialSecure: Dial = async (endpoint, { onread: _, ...tcpOptions }) => {
+    const socket = await dial(endpoint, tcpOptions);
     credentials = renewed(credentials);
     const { commonName, secureContext } = credentials;
-    const names = [commonName, hostOf(endpoint)].filter((name) => name !== undefined);
+    const { host, ip } = 'host' in endpoint ? endpoint : {};
+    const names = [commonName, host, acceptsPinnedIp ? ip : undefined].filter(
+      (name) => name !== undefined,
+    );
     const servername = names.find((name) => /[^\d.:]/.test(name) && !name.includes(':'));
-    return tls.connect({
-      socket: dial(endpoint, tcpOptions),
+    const secure = tls.connect({
+      socket,
       secureContext,
       ...(servername === undefined ? {} : { servername }),
       ...(protocol === undefined ? {} : { ALPNProtocols: [protocol] }),
@@ -52,7 +57,9 @@ export function dialWithTls(
         return Object.assign(new Error(message), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
       },
     });
+    return whenReady(secure, tcpOptions.signal);
   };
+  return Object.assign(dialSecure, { resolver: dial.resolver });
 }
 
 /** Reads the PEM files for `dialWithTls`, which will pick up later changes to them. */
@@ -109,8 +116,4 @@ function renewed(previous: Credentials): Credentials {
 /** Returns the first DNS name in a certificate's subjectAltName. */
 function firstDnsName({ subjectAltName }: X509Certificate): string | undefined {
   return /(?:^|, )DNS:([^,]+)/.exec(subjectAltName ?? '')?.[1];
-}
-
-function hostOf(endpoint: Endpoint): string | undefined {
-  return 'host' in endpoint ? endpoint.host : undefined;
 }

@@ -15,12 +15,18 @@ const protocolVersion = 1n;
  */
 const keepAliveAfterMs = 3000;
 
+/** An attempt to connect, which has no stream until one of the peer's addresses has accepted. */
+export interface Dialing {
+  readonly connected: Promise<Duplex>;
+  /** Makes `connected` reject with the step that the attempt had reached. */
+  abandon(): void;
+}
+
 /**
- * Starts connecting to the server at `address`. The stream emits `connect` (or `secureConnect` with
- * TLS), and eventually `close`. Throws if `address` is malformed, or of a kind that this host
- * cannot connect to.
+ * Starts connecting to the server at `address`. A simulated network returns its stream at once,
+ * which later emits `connect`. Throws if `address` is malformed.
  */
-export type Dial = (address: string) => Duplex;
+export type Dial = (address: string) => Dialing | Duplex;
 
 /**
  * Dials over TCP (host name, IPv4 or IPv6) or to an abstract Unix socket (`@name`), using `connect`
@@ -30,11 +36,14 @@ export function peerDial(connect: ClientDial): Dial {
   return (address) => {
     const endpoint = parseAddress(address);
     if (endpoint === undefined) throw new Error(`not an address: ${address}`);
-    return connect(endpoint, {
+    const attempt = new AbortController();
+    const connected = connect(endpoint, {
       noDelay: true,
       keepAlive: true,
       keepAliveInitialDelay: keepAliveAfterMs,
+      signal: attempt.signal,
     });
+    return { connected, abandon: () => attempt.abort() };
   };
 }
 

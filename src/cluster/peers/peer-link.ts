@@ -229,7 +229,7 @@ export class PeerLink {
     }
     this.#outlet = outlet;
     this.#timer = clock.after(limits.connectTimeoutMs, () => {
-      outlet.fail(new Error(`no connection within ${limits.connectTimeoutMs} ms`));
+      outlet.timeOut(new Error(`no connection within ${limits.connectTimeoutMs} ms`));
     });
   }
 

@@ -1,9 +1,9 @@
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { readyEventOf } from '../../../packages/client/src/internal.ts';
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { canWriteDirectly, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
+import type { Dialing } from './peer-dial.ts';
 import type { PeerLimits } from './peer-limits.ts';
 
 /** The callbacks through which a `PeerOutlet` reports to its `PeerLink`. */
@@ -24,7 +24,8 @@ export interface OutletEvents {
  * would take fifteen minutes to notice a dead peer.
  */
 export class PeerOutlet {
-  readonly #stream: Duplex;
+  #dialing: Dialing | undefined;
+  #stream: Duplex | undefined;
   readonly #limits: PeerLimits;
   readonly #clock: Clock;
   readonly #events: OutletEvents;
@@ -38,21 +39,22 @@ export class PeerOutlet {
   #done: ((error: Error | undefined) => void) | undefined;
   #whenIdle: (() => void)[] = [];
 
-  constructor(stream: Duplex, limits: PeerLimits, clock: Clock, events: OutletEvents) {
-    this.#stream = stream;
+  constructor(source: Dialing | Duplex, limits: PeerLimits, clock: Clock, events: OutletEvents) {
     this.#limits = limits;
     this.#clock = clock;
     this.#events = events;
-    stream.once(readyEventOf(stream), () => {
-      if (this.#over) return;
-      this.#writer = this.#directWriter();
-      this.#events.opened();
-      this.#check();
-    });
-    stream.on('error', (error) => this.fail(error));
-    stream.on('close', () => this.fail(new Error('closed by peer')));
-    // The peer never sends on this connection, but we must read in order to notice when it closes.
-    stream.resume();
+    if (!('abandon' in source)) {
+      this.#attach(source.once('connect', () => this.#open()));
+      return;
+    }
+    this.#dialing = source;
+    source.connected.then(
+      (stream) => {
+        this.#attach(stream);
+        this.#open();
+      },
+      (error) => this.fail(error),
+    );
   }
 
   get writing(): boolean {
@@ -86,6 +88,12 @@ export class PeerOutlet {
     }
   }
 
+  /** Gives up connecting. Reports the step that took too long if it is known, or else `error`. */
+  timeOut(error: Error): void {
+    if (this.#dialing === undefined) this.fail(error);
+    else this.#dialing.abandon();
+  }
+
   /** Closes the connection and reports `error`. */
   fail(error: Error): void {
     if (this.#over) return;
@@ -98,8 +106,26 @@ export class PeerOutlet {
     if (this.#over) return;
     this.#over = true;
     this.#watch?.cancel();
-    this.#stream.destroy();
+    this.#dialing?.abandon();
+    this.#stream?.destroy();
     this.#finishWrite(error);
+  }
+
+  #attach(stream: Duplex): void {
+    this.#dialing = undefined;
+    this.#stream = stream;
+    stream.on('error', (error) => this.fail(error));
+    stream.on('close', () => this.fail(new Error('closed by peer')));
+    if (this.#over) stream.destroy();
+    // The peer never sends on this connection, but we must read in order to notice when it closes.
+    else stream.resume();
+  }
+
+  #open(): void {
+    if (this.#over) return;
+    this.#writer = this.#directWriter();
+    this.#events.opened();
+    this.#check();
   }
 
   #writeOnce(buffers: readonly Uint8Array[], done: (error: Error | undefined) => void): void {
@@ -113,7 +139,7 @@ export class PeerOutlet {
     if (this.#writer === undefined) this.#writeToStream(buffers);
     // Report the write as complete only if the stream is still writable. If it has ended or failed,
     // nothing was written, and the stream's own events will report the failure.
-    else if (this.#writer.writeAll(buffers) && this.#stream.writable) this.#finishNow();
+    else if (this.#writer.writeAll(buffers) && this.#stream?.writable) this.#finishNow();
   }
 
   #directWriter(): SocketWriter | undefined {
@@ -124,6 +150,7 @@ export class PeerOutlet {
   }
 
   #writeToStream(buffers: readonly Uint8Array[]): void {
+    assert(this.#stream !== undefined, 'writes start once the connection is open');
     let left = buffers.length;
     this.#stream.cork();
     for (const buffer of buffers) {

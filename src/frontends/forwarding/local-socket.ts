@@ -40,6 +40,5 @@ export function localSocket(links: Links, identity: Identity): Socket {
       return socket.readableLength;
     },
   });
-  setImmediate(() => socket.emit('connect'));
   return socket as Socket;
 }

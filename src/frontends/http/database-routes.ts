@@ -163,7 +163,9 @@ function databasesFor(
   const { address, gateway } = deps;
   const own = parseAddress(address);
   const asServer: Dial = (endpoint, how) =>
-    isDeepStrictEqual(endpoint, own) ? localSocket(deps.links, anybody) : deps.dial(endpoint, how);
+    isDeepStrictEqual(endpoint, own)
+      ? Promise.resolve(localSocket(deps.links, anybody))
+      : deps.dial(endpoint, how);
   const { grant, name } = identity;
   const login: Login =
     grant === undefined ? { kind: 'actFor', user: name } : { kind: 'actForToken', grant };

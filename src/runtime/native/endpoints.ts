@@ -1,7 +1,9 @@
-import { connect, type Server, Socket, type TcpNetConnectOpts } from 'node:net';
+import { connect, type Server, Socket } from 'node:net';
 import { getSystemErrorName } from 'node:util';
+import { type Dial, dialWithResolver, whenReady } from '../../../packages/client/src/internal.ts';
 import type { Endpoint } from '../../base/address.ts';
 import { loadNativeAddon, type NativeAddon } from './addon.ts';
+import { resolver } from './resolver.ts';
 import { testNetwork } from './test-network.ts';
 
 /**
@@ -11,21 +13,20 @@ import { testNetwork } from './test-network.ts';
  */
 const needsAddon = Number(process.versions.node.split('.')[0]) < 22;
 
-type TcpOptions = Omit<TcpNetConnectOpts, 'host' | 'port'>;
+const dial = dialWithResolver(resolver, (endpoint, { signal }) =>
+  whenReady(openAbstractSocket(endpoint), signal),
+);
 
-/**
- * Connects to a server, like `net.connect`. `options` apply only to TCP.
- * @throws if the endpoint is an abstract Unix socket that requires the addon, and the addon is
- * missing
- */
-export function connectTo(endpoint: Endpoint, options: TcpOptions): Socket {
-  const network = testNetwork();
-  const connect = (): Socket => openSocket(endpoint, options);
-  return network === undefined ? connect() : network.connect(endpoint, connect);
-}
+/** The dialer of servers and commands, without TLS. Unlike the client's, it uses the addon. */
+export const connectTo: Dial = Object.assign(
+  (...[endpoint, options]: Parameters<Dial>) => {
+    const connect = (): Promise<Socket> => dial(endpoint, options);
+    return testNetwork()?.connect(endpoint, connect) ?? connect();
+  },
+  { resolver },
+);
 
-function openSocket(endpoint: Endpoint, options: TcpOptions): Socket {
-  if (!('path' in endpoint)) return connect({ ...endpoint, ...options });
+function openAbstractSocket(endpoint: { readonly path: string }): Socket {
   expectLinux();
   if (!needsAddon) return connect(endpoint);
   const result = addonForSockets().connectAbstractSocket(endpoint.path.slice(1));

@@ -1,5 +1,6 @@
-import { Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
+import { failedAt } from '../../../packages/client/src/internal.ts';
 import type { Endpoint } from '../../base/address.ts';
 
 /**
@@ -50,11 +51,11 @@ class TestNetwork {
     this.#cut = new Uint8Array(cut);
   }
 
-  connect(endpoint: Endpoint, connect: () => Socket): Socket {
+  async connect(endpoint: Endpoint, connect: () => Promise<Socket>): Promise<Socket> {
     const server = 'port' in endpoint ? this.#ports.indexOf(endpoint.port) : -1;
     if (server < 0) return connect();
-    if (this.#cut[server] === 1) return new Socket().destroy(failure('EHOSTUNREACH'));
-    const socket = connect();
+    if (this.#cut[server] === 1) throw failedAt('connection', failure('EHOSTUNREACH'));
+    const socket = await connect();
     this.#open.set(socket, server);
     socket.once('close', () => this.#open.delete(socket));
     this.#timer ??= setInterval(() => this.#closeCut(), checkMs).unref();

@@ -26,8 +26,8 @@ export class TlsDialer {
   readonly #withoutTls = new Set<string>();
 
   constructor(credentials: TlsCredentials, options: TlsDialerOptions) {
-    this.#options = options;
-    this.#dialSecure = dialWithTls(connectTo, credentials, options);
+    this.#options = { ...options, acceptsPinnedIp: true };
+    this.#dialSecure = dialWithTls(connectTo, credentials, this.#options);
   }
 
   /** Switches to new credentials for future connections. */
@@ -35,21 +35,20 @@ export class TlsDialer {
     this.#dialSecure = dialWithTls(connectTo, credentials, this.#options);
   }
 
-  /** Starts connecting. See `Dial` in the client library. */
-  readonly dial: Dial = (endpoint, options) => {
+  /** See `Dial` in the client library. */
+  readonly dial: Dial = Object.assign(this.#connect.bind(this), { resolver: connectTo.resolver });
+
+  async #connect(...[endpoint, options]: Parameters<Dial>): ReturnType<Dial> {
     const server = JSON.stringify(endpoint);
-    if (this.#withoutTls.has(server)) {
-      const socket = connectTo(endpoint, options);
-      // The server may have been restarted with TLS required, so try TLS again next time.
-      const forget = (): void => void this.#withoutTls.delete(server);
-      return socket.once('end', forget).once('error', forget);
+    // The server may have been restarted with TLS required, so try TLS again next time.
+    const forget = (): void => void this.#withoutTls.delete(server);
+    try {
+      if (!this.#withoutTls.has(server)) return await this.#dialSecure(endpoint, options);
+      return (await connectTo(endpoint, options)).once('end', forget).once('error', forget);
+    } catch (error) {
+      if (!this.#options.required && refusesTls(error as Error)) this.#withoutTls.add(server);
+      else if (!options.signal?.aborted) forget();
+      throw error;
     }
-    const socket = this.#dialSecure(endpoint, options);
-    if (!this.#options.required) {
-      socket.once('error', (error) => {
-        if (refusesTls(error)) this.#withoutTls.add(server);
-      });
-    }
-    return socket;
-  };
+  }
 }

@@ -287,7 +287,7 @@ t.test('a socket moves to another thread without losing bytes', async (t) => {
     const endpoint = host.startsWith('@')
       ? { path: `\0${host.slice(1)}` }
       : { host, port: Number(peer.address.split(':')[1]) };
-    const client = connectTo(endpoint, {});
+    const client = await connectTo(endpoint, {});
     t.teardown(() => client.destroy());
     client.write('before ');
     await until(() => peer.sockets.length === 1);

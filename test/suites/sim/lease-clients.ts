@@ -1,5 +1,6 @@
 import { pause } from '../../../packages/client/src/deadline.ts';
 import { ServerList } from '../../../packages/client/src/leader.ts';
+import { whenReady } from '../../../packages/client/src/socket.ts';
 import { isExpected } from '../../../src/base/errors.ts';
 import type { Random } from '../../../src/base/random.ts';
 import { minLeaseMs } from '../../../src/protocol/leases.ts';
@@ -169,13 +170,13 @@ export class LeaseClients implements Clients {
     const dial = dialIn(this.#clock, this.#random, this.#hosts, () => (this.#calm ? 0 : 1));
     return new ServerList(
       this.#hosts.map(({ address }) => address),
-      (endpoint) => {
+      (endpoint, { signal }) => {
         // Simulated servers do not poll each other for their versions.
         for (const { life } of this.#hosts) {
           const support = life?.service.gateway?.shared.machine.leaseSupport;
           for (const { id } of this.#hosts) support?.set(id, true);
         }
-        return dial(endpoint);
+        return whenReady(dial(endpoint), signal);
       },
     );
   }

@@ -1,0 +1,166 @@
+import { isIP } from 'node:net';
+import { abandonedAt, type DialError, failedAt } from './dial-error.ts';
+import { type Lookup, lookupError } from './system-lookup.ts';
+
+/** How long the outcome of a lookup is reused. This limits the rate of lookups during retries. */
+const freshForMs = 1000;
+/** How long a lookup may take before the last good addresses are used in its place. */
+const patienceMs = 150;
+/** The maximum number of names that are remembered, and thus of lookups in progress. */
+const maxNames = 256;
+
+const maxTimerMs = 2 ** 31 - 1;
+
+/** The source of time for dialing. A pending timer keeps the process alive. */
+export interface DialClock {
+  now(): number;
+  after(delayMs: number, run: () => void): { cancel(): void };
+}
+
+const realClock: DialClock = {
+  now: () => performance.now(),
+  after(delayMs, run) {
+    const timer = setTimeout(run, delayMs);
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
+
+/** What is known about one host name. */
+interface Name {
+  /** The last good addresses, in the order in which to try them. */
+  addresses: readonly string[];
+  /** Why the latest lookup failed, if it did. */
+  failure?: DialError | undefined;
+  answeredAt: number;
+  /** When the lookup in progress started, if there is one. */
+  askedAt?: number | undefined;
+  readonly listeners: Set<() => void>;
+}
+
+/**
+ * Resolves host names, and remembers their last good addresses. Each name has at most one lookup in
+ * progress, which outlives its callers, so that a late answer serves their next attempt.
+ */
+export class Resolver {
+  readonly clock: DialClock;
+  readonly #lookup: Lookup;
+  /** The most recently used name is last. */
+  readonly #names = new Map<string, Name>();
+
+  constructor(lookup: Lookup, clock = realClock) {
+    this.#lookup = lookup;
+    this.clock = clock;
+  }
+
+  /**
+   * Returns a host's current addresses or, if the lookup fails or is slow, its last good ones.
+   * @throws DialError if the name has never resolved, and the lookup fails or `signal` aborts
+   */
+  async resolve(host: string, signal?: AbortSignal): Promise<readonly string[]> {
+    if (isIP(host) !== 0) return [host];
+    this.refresh(host);
+    const name = this.#names.get(host);
+    if (name === undefined) throw failedAt('lookup', lookupError(host, 'EAI_AGAIN'));
+    if (name.askedAt !== undefined && !signal?.aborted) {
+      const leftMs = name.askedAt + patienceMs - this.clock.now();
+      // A lookup does not keep the process alive, so even an unlimited wait needs a timer.
+      const waitMs = name.addresses.length === 0 ? maxTimerMs : leftMs;
+      if (waitMs > 0) await this.#answer(host, waitMs, signal);
+    }
+    if (name.addresses.length > 0) return name.addresses;
+    throw name.failure ?? abandonedAt('lookup', `the lookup of ${host} has not been answered`);
+  }
+
+  /** Starts a lookup in the background, unless one is in progress or has just finished. */
+  refresh(host: string): void {
+    const name = isIP(host) === 0 ? this.#use(host) : undefined;
+    if (name === undefined || name.askedAt !== undefined) return;
+    if (this.clock.now() - name.answeredAt >= freshForMs) void this.#ask(host, name);
+  }
+
+  /** Returns a name's last good addresses, without a lookup. */
+  known(host: string): readonly string[] {
+    return this.#names.get(host)?.addresses ?? [];
+  }
+
+  /** Returns the error of a name's latest lookup, if it failed. */
+  failureOf(host: string): DialError | undefined {
+    return this.#names.get(host)?.failure;
+  }
+
+  /** Calls `run` after each lookup of a name in use. Returns a function that unsubscribes. */
+  listen(host: string, run: () => void): () => void {
+    const listeners = this.#names.get(host)?.listeners.add(run);
+    return () => void listeners?.delete(run);
+  }
+
+  /** Moves an address that did not connect behind the name's other addresses. */
+  demote(host: string, ip: string): void {
+    const name = this.#names.get(host);
+    if (!name?.addresses.includes(ip)) return;
+    name.addresses = [...name.addresses.filter((other) => other !== ip), ip];
+  }
+
+  /** Records a name's addresses. If they have not changed, they keep the order that has worked. */
+  learn(host: string, addresses: readonly string[]): void {
+    const name = this.#use(host);
+    if (name === undefined) return;
+    const found = new Set(addresses);
+    const isSame =
+      found.size === name.addresses.length && name.addresses.every((ip) => found.has(ip));
+    if (!isSame) name.addresses = interleaveFamilies([...found]);
+    name.failure = undefined;
+  }
+
+  async #ask(host: string, name: Name): Promise<void> {
+    name.askedAt = this.clock.now();
+    try {
+      this.learn(host, await this.#lookup(host));
+    } catch (error) {
+      // Keep the addresses whatever the error: some systems report an outage as an unknown name.
+      name.failure = failedAt('lookup', error as Error);
+    }
+    name.askedAt = undefined;
+    name.answeredAt = this.clock.now();
+    for (const run of [...name.listeners]) run();
+  }
+
+  #answer(host: string, waitMs: number, signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        timer.cancel();
+        stopListening();
+        signal?.removeEventListener('abort', end);
+        resolve();
+      };
+      const timer = this.clock.after(waitMs, end);
+      const stopListening = this.listen(host, end);
+      signal?.addEventListener('abort', end);
+    });
+  }
+
+  /** Returns a name's record, or undefined if lookups in progress leave no room for a new one. */
+  #use(host: string): Name | undefined {
+    const name = this.#names.get(host) ?? {
+      addresses: [],
+      answeredAt: Number.NEGATIVE_INFINITY,
+      listeners: new Set(),
+    };
+    this.#names.delete(host);
+    if (this.#names.size === maxNames) {
+      const [oldest] = [...this.#names].find(([, { askedAt }]) => askedAt === undefined) ?? [];
+      if (oldest === undefined) return undefined;
+      this.#names.delete(oldest);
+    }
+    this.#names.set(host, name);
+    return name;
+  }
+}
+
+/** Alternates between IPv4 and IPv6, starting with the system's choice (RFC 8305, section 4). */
+function interleaveFamilies(addresses: readonly string[]): string[] {
+  const family = isIP(addresses[0] ?? '');
+  const preferred = addresses.filter((ip) => isIP(ip) === family);
+  const others = addresses.filter((ip) => isIP(ip) !== family);
+  return addresses.flatMap((_, at) => [preferred[at], others[at]].filter((ip) => ip !== undefined));
+}
