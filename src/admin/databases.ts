@@ -1,7 +1,7 @@
 import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { problemOfSetting, withDefaults } from '../protocol/database-settings.ts';
+import { inheritedValue, problemOfSetting, withDefaults } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
@@ -102,6 +102,20 @@ export class Databases {
     const settings = await askForSettings(this.#leader, database, { name, value });
     if (settings === undefined) throw doesNotExist(database);
     return settings;
+  }
+
+  /** Returns a warning if a running member would ignore this value of a setting. */
+  async warningAbout(name: string, value: string): Promise<string | undefined> {
+    const builtIn: Settings = withDefaults(new Map());
+    if (value === inheritedValue || value === builtIn[name]) return undefined;
+    // The setting has been changed by now, so a leader that cannot tell must not fail the command.
+    const older = await askForSettings(this.#leader, '', { name, value }, 'ignoredBy').catch(
+      () => undefined,
+    );
+    const [release] = Object.values(older ?? {});
+    if (release === undefined) return undefined;
+    const members = Object.keys(older ?? {}).join(', ');
+    return `a member older than ${release} ignores ${name} while it is the leader: upgrade ${members}`;
   }
 
   /**

@@ -1,3 +1,4 @@
+import { compareVersions } from '../base/compare-versions.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 
 /**
@@ -181,12 +182,3 @@ function obstacleOf(
   }
   return undefined;
 }
-
-/** Returns a negative number if `a` is older than `b`. */
-function compareVersions(a: string, b: string): number {
-  // Append "~", which sorts after "-", so that a prerelease such as 1.0.0-rc.1 compares as older
-  // than 1.0.0.
-  return collator.compare(`${a}~`, `${b}~`);
-}
-
-const collator = new Intl.Collator('en', { numeric: true });

@@ -21,24 +21,36 @@ export const settingsFormats = {
   defaults: 1n,
   /** The values that have been set for a database. This is for SETTINGS only. */
   own: 2n,
+  /**
+   * Changes nothing, and lists the running members that would ignore the setting, each with its
+   * address as the name and the release that it needs as the value. This is for CHANGE_SETTING only.
+   */
+  ignoredBy: 3n,
 } as const;
 
-/** The per-database settings and their allowed values. The first value is the built-in default. */
+/**
+ * The per-database settings, their allowed values, and the first release that obeys each. The first
+ * value is the built-in default.
+ */
 export const databaseSettingTable = {
   transactions: {
     values: ['locking', 'concurrent'],
+    since: '0.2.0',
     doc: 'concurrent: BEGIN and BEGIN IMMEDIATE mean BEGIN CONCURRENT',
   },
   changes: {
     values: ['off', 'on'],
+    since: '0.2.0',
     doc: 'on: servers keep a feed of the changed rows',
   },
   ids: {
     values: ['ordered', 'reserved'],
+    since: '0.3.0',
     doc: 'reserved: concurrent INSERTs take no lock, and ids may have gaps',
   },
   'foreign-keys': {
     values: ['auto', 'on', 'off'],
+    since: '0.5.0',
     doc: 'off: as in plain SQLite; on: even a table rebuild cascades',
   },
 } as const;

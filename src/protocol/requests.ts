@@ -343,7 +343,7 @@ export const requestTable = {
   changeSetting: {
     type: 18,
     schemas: [settingsSchema + 1],
-    doc: 'Changes one setting of a database, or its default if the format is 1, and then responds like `settings`. The value `default` removes a value.',
+    doc: 'Changes one setting of a database, or its default if the format is 1, and then responds like `settings`. The value `default` removes a value. Format 3 changes nothing, and lists the members that would ignore the setting.',
     fields: { format: uint64, filename: nameText, name: text, value: text },
   },
   changes: {

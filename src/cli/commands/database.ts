@@ -167,6 +167,8 @@ async function changeSetting(
     ? cluster.defaults({ name, value })
     : cluster.set(database, name, value));
   say(terminal, `${subject} has ${name} ${after[name]} now`);
+  const warning = await cluster.warningAbout(name, value);
+  if (warning !== undefined) say(terminal, `warning: ${warning}`);
 }
 
 async function endsFeed(

@@ -95,7 +95,10 @@ function settingsRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
     if (typeof value !== 'string' || others.length > 0) {
       throw malformed('send one setting, such as {"changes":"on"}');
     }
-    const set = (databases: Databases) => databases.set(name, setting, value);
+    const set = async (databases: Databases): Promise<object> => ({
+      ...(await databases.set(name, setting, value)),
+      warning: await databases.warningAbout(setting, value),
+    });
     exchange.json(await withDatabases(exchange, deps, set));
   };
   return [

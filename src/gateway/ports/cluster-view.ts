@@ -42,7 +42,9 @@ export interface ClusterView {
    */
   serverAt(
     address: string,
-  ): Promise<(Pick<Report, 'id' | 'address'> & CapabilityReport) | 'stalled' | undefined>;
+  ): Promise<
+    (Pick<Report, 'id' | 'address' | 'version'> & CapabilityReport) | 'stalled' | undefined
+  >;
   /**
    * Returns whether the member `id` currently has a connection open to this server. A follower
    * needs such a connection to send its Raft responses to the leader.

@@ -1,7 +1,9 @@
+import { compareVersions } from '../../base/compare-versions.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { supports } from '../../protocol/capabilities.ts';
 import {
   type DatabaseSettingName,
+  databaseSettingTable,
   defaultsOwner,
   inheritedValue,
   problemOfSetting,
@@ -32,9 +34,11 @@ export function* settings(session: Session, { filename, format }: RequestOf<'set
 export function* changeSetting(session: Session, request: RequestOf<'changeSetting'>): Steps {
   const { filename, format, name, value } = request;
   const { machine } = session.shared;
-  if (format > settingsFormats.defaults) throw DqliteError.of('badFormatVersion');
+  const isCheck = format === settingsFormats.ignoredBy;
+  if (format > settingsFormats.defaults && !isCheck) throw DqliteError.of('badFormatVersion');
   const problem = problemOfSetting(name, value);
   if (problem !== undefined) throw DqliteError.of('badSetting', problem);
+  if (isCheck) return yield* listOlderMembers(session, name as DatabaseSettingName);
   if (format === settingsFormats.defaults && value !== inheritedValue) yield* checkMembers(session);
   yield* untilProvenLeader(session);
   if (machine.transferring) throw DqliteError.of('notLeader');
@@ -64,6 +68,24 @@ function* checkMembers({ shared: { cluster, consensus, server }, task }: Session
     if (typeof report === 'object' && !supports(report, 'defaultSettings'))
       throw DqliteError.of('noDefaultSettings', `upgrade ${report.address}`);
   }
+}
+
+/** Responds with the running members that predate a setting. */
+function* listOlderMembers(session: Session, name: DatabaseSettingName): Steps {
+  const { cluster, consensus, server } = session.shared;
+  const { since } = databaseSettingTable[name];
+  const others = consensus.latest.configuration.servers.filter(({ id }) => id !== server.id);
+  const checks = others.map(async ({ address, id }) => {
+    const report = await cluster.serverAt(address);
+    // C servers replicate, but have no report.
+    if (report === undefined) return cluster.isConnected(id);
+    return report !== 'stalled' && compareVersions(report.version, since) < 0;
+  });
+  const isOlder = yield* resultOf(session.task, Promise.all(checks));
+  respond(
+    session,
+    others.filter((_, at) => isOlder[at]).map(({ address }) => [address, since]),
+  );
 }
 
 /** @throws DqliteError `notLeader` */

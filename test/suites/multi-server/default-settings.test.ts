@@ -98,6 +98,12 @@ t.test('0.4.0 blocks new defaults, and preserves the stored ones', nightlyOnly, 
   cluster.command = builtRelease('6974d6b0');
   await cluster.start(old);
   t.match(await setDefault(), { code: 1, err: `upgrade ${old.address}` });
+  const warning = `ignores foreign-keys while it is the leader: upgrade ${old.address}`;
+  t.match(await run('database', 'set', 'app', 'foreign-keys', 'off'), { code: 0, err: warning });
+  const url = `http://${cluster.addresses[0]}/v1/namespaces/app/settings`;
+  const post = async (body) => JSON.parse((await ask(url, { body })).body);
+  t.match(await post({ 'foreign-keys': 'on' }), { 'foreign-keys': 'on', warning });
+  t.strictSame(Object.keys(await post({ transactions: 'concurrent' })), Object.keys(builtIn));
   await cluster.untilApplied();
   t.match(await run('cluster', 'transfer', old.address), { code: 0 });
   t.match(await setDefault(), { code: 1, err: /does not support default settings/ });
