@@ -33,6 +33,7 @@ const currentModules = [
   'src/admin/',
   'src/base/errors.ts',
   'src/native/endpoints.ts',
+  'src/runtime/native/endpoints.ts',
   'packages/client/',
   // These share the ports and the CPUs with the tests that run at the same time.
   'test/support/ports.ts',

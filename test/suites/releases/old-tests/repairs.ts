@@ -18,18 +18,20 @@ export const repairs = [
     why: 'The test expects no settings but its own, and later releases add some.',
     ...edit,
   })),
-  {
-    release: '0.4.0',
-    file: 'cli/failures.test.ts',
-    why: "This checks the test's own tables, which cannot name the commands of later releases.",
-    before: 'names.sort(), [...new Set(known)]',
-    after: 'names.filter((name) => known.includes(name)).sort(), [...new Set(known)]',
-  },
-  {
-    release: '0.4.0',
-    file: 'cli/table-import/stable-results.test.ts',
-    why: "This checks the test's own table against 0.2.0, which today's copy of the test does too.",
-    before: "t.test('0.2.0 itself",
-    after: "void ('0.2.0 itself",
-  },
+  ...['0.4.0', '0.5.0'].flatMap((release) => [
+    {
+      release,
+      file: 'cli/failures.test.ts',
+      why: "This checks the test's own tables, which cannot name the commands of later releases.",
+      before: 'names.sort(), [...new Set(known)]',
+      after: 'names.filter((name) => known.includes(name)).sort(), [...new Set(known)]',
+    },
+    {
+      release,
+      file: 'cli/table-import/stable-results.test.ts',
+      why: "This checks the test's own table against 0.2.0, which today's copy of the test does too.",
+      before: "t.test('0.2.0 itself",
+      after: "void ('0.2.0 itself",
+    },
+  ]),
 ];

@@ -11,7 +11,7 @@ const areas = {
   import: /^cli\/.*(import|export|dump|moving-data)/,
   cli: /^cli\//,
   client: /^client\//,
-  http: /^frontends\/http\/|^(server|sessions|cluster|multi-server)\/(http|libsql|websocket)/,
+  http: /^frontends\/http\/|^(server|sessions|cluster|(suites\/)?multi-server|frontends\/forwarding)\/(http|libsql|websocket)/,
 };
 
 /**
