@@ -48,11 +48,11 @@ export function explain(
   );
   const onlyInserts = keyword === 'INSERT' && !replaces;
   const copy = new SchemaCopy(engine, { ...schema, objects }, !onlyInserts);
-  if (planOf(copy, given).length === 0)
+  const bodies = objects.filter(({ type }) => type === 'view' || type === 'trigger');
+  if (planOf(copy, given, bodies).length === 0)
     return { ...nothing, summary: 'The statement searches no table.' };
   const { indexes: assumed, sql } = withAssumedValues(copy, given, objects);
   const plan = copy.plan(sql);
-  const bodies = objects.filter(({ type }) => type === 'view' || type === 'trigger');
   const allTokens = [...tokensOf(sql), ...bodies.flatMap((object) => tokensOf(object.sql))];
   const candidates = copy
     .tablesOf(sql)
@@ -76,6 +76,10 @@ export function explain(
           objects.filter(({ name }) => !assumed.includes(name)),
         )),
   ];
+  if (copy.stubs.names.size > 0) {
+    const names = [...copy.stubs.names].join(', ');
+    notes.push(`The plan and any new index are for a connection that defines ${names}.`);
+  }
   if (advice.indexes.some(({ terms }) => terms.some((term) => term.isExpression))) {
     notes.push(
       'An index on an expression makes a write fail if the expression does, as on malformed JSON.',
@@ -93,11 +97,14 @@ function statementIn(text: string): string {
   return text.slice(first.start);
 }
 
-function planOf(copy: SchemaCopy, sql: string): PlanStep[] {
+/** @param bodies the views and triggers, whose names SQLite resolves only when they are used */
+function planOf(copy: SchemaCopy, sql: string, bodies: readonly SchemaObject[]): PlanStep[] {
   try {
     return copy.plan(sql);
   } catch (error) {
     if (!(error instanceof DqliteError)) throw error;
+    const definitions = bodies.map((body) => body.sql);
+    if (copy.stubs.addFor(error.message, definitions)) return planOf(copy, sql, bodies);
     const table = /^no such table: (?:main\.)?(.*)$/s.exec(error.message)?.[1];
     const cause = table === undefined ? undefined : copy.failures.get(folded(table));
     throw cause === undefined ? error : new Failure(`${table} cannot be used: ${cause}`);
@@ -158,7 +165,7 @@ function weaknessNotes({ before }: Advice, { statistics }: Schema): string[] {
   });
 }
 
-/** Names the indexes that could not be copied, such as one on a function that a program defines. */
+/** Names the indexes that could not be copied. */
 function missingIndexNotes(copy: SchemaCopy, objects: readonly SchemaObject[]): string[] {
   return objects.flatMap(({ name, type }) => {
     const failure = type === 'index' ? copy.failures.get(folded(name)) : undefined;

@@ -6,6 +6,7 @@ import { ownRows, quotedName, runOwn, type SqlValue } from '../../sql/own-sql.ts
 import { scratchDatabase } from '../../sql/schema-queries.ts';
 import type { PlanStep } from './explanation.ts';
 import type { Schema } from './schema.ts';
+import { Stubs } from './stubs.ts';
 import { folded } from './tokens.ts';
 
 /** One column or expression of an index. */
@@ -49,12 +50,14 @@ const triggerPlans = 1008;
 export class SchemaCopy {
   /** Why objects could not be created, by their folded names. */
   readonly failures = new Map<string, string>();
+  readonly stubs: Stubs;
   readonly #connection: SqliteConnection;
 
   constructor(engine: Engine, { objects, statistics }: Schema, foreignKeys: boolean) {
     const connection = engine.connect(scratchDatabase());
     assert(connection instanceof SqliteConnection, 'an engine has one kind of connection');
     this.#connection = connection;
+    this.stubs = new Stubs(connection);
     connection.core.build.configure(connection.pointer, triggerPlans, 1);
     this.#run(`PRAGMA foreign_keys=${foreignKeys}`);
     this.#run('BEGIN');
@@ -62,7 +65,9 @@ export class SchemaCopy {
     const rank = ({ sql, type }: (typeof objects)[number]): number =>
       sql.startsWith('CREATE VIRTUAL') ? -1 : ['table', 'view', 'index', 'trigger'].indexOf(type);
     for (const { name, sql } of objects.toSorted((a, b) => rank(a) - rank(b))) {
-      const failure = this.attempt(sql);
+      let failure = this.attempt(sql);
+      while (failure !== undefined && this.stubs.addFor(failure, [sql]))
+        failure = this.attempt(sql);
       if (failure !== undefined) this.failures.set(folded(name), failure);
     }
     if (statistics.length === 0) return;

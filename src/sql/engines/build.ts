@@ -72,6 +72,7 @@ export type SqliteApi = Readonly<
 
 /** The C API functions that this server uses to add SQL functions and table-valued functions. */
 export const extensionNames = [
+  'sqlite3_create_collation',
   'sqlite3_create_function',
   'sqlite3_create_window_function',
   'sqlite3__wasm_vtab_config',

@@ -243,18 +243,40 @@ t.test('the plan uses the indexes that need certain values, or says why not', as
       filter,
     );
   }
-  const own = {
-    type: 'index',
-    name: 'own',
-    table: 't',
-    sql: 'CREATE INDEX own ON t (due COLLATE mine)',
-  };
-  const { notes } = explain(
-    engine,
-    { objects: [...schema.objects, own], statistics: [] },
-    'SELECT * FROM t',
-  );
-  t.match(notes, [/lacks the index own: no such collation/]);
+});
+
+t.test('the functions and collations of an application are planned with', async (t) => {
+  const objects = [
+    [
+      'table',
+      'p',
+      'CREATE TABLE p (team, name COLLATE mine, age CHECK (valid(age)), s AS (slug(name)), x)',
+    ],
+    ['index', 'by_team', 'CREATE INDEX by_team ON p (team, Fold(name))'],
+    ['index', 'by_name', 'CREATE INDEX by_name ON p (name)'],
+    ['index', 'by_slug', 'CREATE INDEX by_slug ON p (s COLLATE "an other")'],
+    ['index', 'by_lower', "CREATE INDEX by_lower ON p (lower(name, 'tr'))"],
+    ['index', 'adults', 'CREATE INDEX adults ON p (age) WHERE "is adult"(age)'],
+    ['view', 'v', 'CREATE VIEW v AS SELECT * FROM p WHERE x = team COLLATE third'],
+  ].map(([type, name, sql]) => ({ type, name, table: type === 'view' ? name : 'p', sql }));
+  const of = (rest) => explain(engine, { objects, statistics: [] }, `SELECT * FROM ${rest}`);
+  for (const [rest, step] of [
+    ['p WHERE team = ?', 'by_team (team=?)'],
+    ['p WHERE team = ? AND fold(name) = ?', 'by_team (team=? AND <expr>=?)'],
+    ['p WHERE name = ?', 'by_name (name=?)'],
+    ['p WHERE s = ? COLLATE "an other"', 'by_slug (s=?)'],
+    ["p WHERE lower(name, 'tr') = ?", 'by_lower (<expr>=?)'],
+    ['p WHERE age = ? AND "is adult"(age)', 'adults (age=?)'],
+    ['v WHERE name = ?', 'by_name (name=?)'],
+  ]) {
+    const { indexes, plan } = of(rest);
+    t.same([plan[0].detail, indexes], [`SEARCH p USING INDEX ${step}`, []], rest);
+  }
+  t.match(of('p WHERE x = ?'), {
+    indexes: [{ sql: /\(x\)/ }],
+    notes: [/by_lower/, /defines mine, .*fold\(\)/],
+  });
+  t.throws(() => of('p ORDER BY x COLLATE typo'), /no such collation sequence: typo/);
 });
 
 t.test('the plan follows the statistics from ANALYZE', async (t) => {
@@ -289,11 +311,6 @@ t.test('virtual tables and the functions that servers add are planned', async (t
   t.match(creates(explain(engine, schema, sql)), /^CREATE INDEX \w+ ON notes \(word_id\);$/);
   t.equal(creates(explain(engine, schema, 'SELECT * FROM words_content WHERE c0 = ?')), '');
   t.throws(() => explain(engine, schema, 'SELECT * FROM old'), /no such module: fts4/);
-  const table = { type: 'table', name: 't', table: 't', sql: 'CREATE TABLE t (a COLLATE own)' };
-  t.throws(
-    () => explain(engine, { objects: [table], statistics: [] }, 'SELECT * FROM t'),
-    /t cannot be used: no such collation sequence: own/,
-  );
 });
 
 t.test('the search does not grow with the columns that an ORM lists', async (t) => {
