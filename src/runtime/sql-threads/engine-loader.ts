@@ -9,6 +9,7 @@ import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { instantiateSqliteWasm } from '../../sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../sql/engines/wasm-engine.ts';
+import { localZone } from '../process/local-zone.ts';
 import { wallClockMs } from '../process/wall-clock.ts';
 
 /** The available builds of SQLite. */
@@ -67,11 +68,11 @@ export function loadEngine(
   onQuotedString?: EngineHost['onQuotedString'],
 ): () => Engine {
   const { module, glue } = typeof engine === 'string' ? compileEngine(engine) : engine;
+  const whole = { ...host, openScratchFile, zoneOffsetSeconds: localZone() };
   const instantiate = (): SqliteBuild =>
     glue === undefined
-      ? instantiateSqliteWasm(module, { ...host, onQuotedString })
-      : instantiateWaSqlite(module, glue, host);
-  const whole = { ...host, openScratchFile };
+      ? instantiateSqliteWasm(module, { ...whole, onQuotedString })
+      : instantiateWaSqlite(module, glue, whole);
   return () => new WasmEngine(instantiate(), { host: whole, limits });
 }
 

@@ -5,6 +5,8 @@ import { clockPage, type TouchedPages } from '../../vfs/versions/touched-pages.t
 export interface EngineHost {
   /** Returns the milliseconds since the Unix epoch, for `datetime('now')`. */
   wallClockMs(): number;
+  /** Returns how far local time is ahead of UTC at a Unix time. If undefined, it is UTC. */
+  readonly zoneOffsetSeconds?: (seconds: number) => number;
   /** Fills `target` with random bytes, for `random()`. */
   randomBytes(target: Uint8Array): void;
   /** Returns the hash of the concatenated pieces. */

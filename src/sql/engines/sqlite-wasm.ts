@@ -147,7 +147,7 @@ function importsFor(
   const known: Record<string, SystemImport> = {
     ...systemImports(host, () => memory),
     _localtime_js: (seconds: bigint, target: number) =>
-      writeLocalTime(memory, Number(seconds), target),
+      writeLocalTime(host, memory, Number(seconds), target),
     clock_time_get: (_clock: number, _precision: bigint, target: number) => {
       memory.view.setBigUint64(target, BigInt(host.wallClockMs()) * 1_000_000n, true);
       return 0;

@@ -45,22 +45,21 @@ export const refuse: SystemImport = () => notImplemented;
 /**
  * Writes the local time as a C `struct tm`, for the `localtime` modifier of the SQL date functions.
  */
-export function writeLocalTime(memory: WasmMemory, seconds: number, target: number): void {
-  const date = new Date(seconds * 1000);
-  const startOfYear = Date.UTC(date.getFullYear(), 0, 1);
-  const today = Date.UTC(date.getFullYear(), date.getMonth(), date.getDate());
+export function writeLocalTime(
+  host: EngineHost,
+  memory: WasmMemory,
+  seconds: number,
+  target: number,
+): void {
+  const date = new Date((seconds + (host.zoneOffsetSeconds?.(seconds) ?? 0)) * 1000);
+  // SQLite reads only these leading fields.
   const fields = [
-    date.getSeconds(),
-    date.getMinutes(),
-    date.getHours(),
-    date.getDate(),
-    date.getMonth(),
-    date.getFullYear() - 1900,
-    date.getDay(),
-    (today - startOfYear) / 86_400_000,
-    // SQLite does not read the daylight saving time field.
-    0,
-    -date.getTimezoneOffset() * 60,
+    date.getUTCSeconds(),
+    date.getUTCMinutes(),
+    date.getUTCHours(),
+    date.getUTCDate(),
+    date.getUTCMonth(),
+    date.getUTCFullYear() - 1900,
   ];
   for (const [i, field] of fields.entries()) memory.writeInt32(target + 4 * i, field);
 }

@@ -186,7 +186,7 @@ function importsFor(
   const known: Record<string, SystemImport> = {
     ...systemImports(host, memory),
     _localtime_js: (low: number, high: number, target: number) =>
-      writeLocalTime(memory(), high * 0x1_0000_0000 + (low >>> 0), target),
+      writeLocalTime(host, memory(), high * 0x1_0000_0000 + (low >>> 0), target),
   };
   const names = importNames(glue);
   const group: Record<string, SystemImport> = {};
