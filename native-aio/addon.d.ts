@@ -115,6 +115,12 @@ export declare function discardMemory(bytes: Uint8Array): void;
 export declare function limitRetainedMemory(bytes: number): void;
 
 /**
+ * Starts `getaddrinfo` for `host`. Returns a negative errno, or a socket that the caller must close. The
+ * socket delivers the IP addresses, separated by spaces, or else `ENOTFOUND` or `EAI_AGAIN`, and then ends.
+ */
+export declare function startLookup(host: string): number;
+
+/**
  * Diverts every signal that can be caught to a pipe, unless this process has caused it. Returns the pipe's
  * descriptor, from which each signal can be read as three 32-bit integers: its number, `si_pid` and `si_code`.
  * Call this again after anything has installed a handler.

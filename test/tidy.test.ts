@@ -45,7 +45,7 @@ const imports = {
   formats: 'protocol',
   'cluster/catch-up': 'protocol raft',
   'runtime/sockets': 'runtime/native runtime/process',
-  'security/certificates': '',
+  'security/certificates': 'runtime/native',
   settings: 'security/certificates',
   'runtime/process': 'runtime/native',
   'security/tls': 'runtime/native client security/certificates settings runtime/process',
@@ -68,13 +68,13 @@ const imports = {
   'sqlite-bridge': 'protocol runtime/native client admin',
   undo: 'protocol vfs storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',
   cli: 'undo changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
-  'cluster/forming': 'protocol storage client admin settings runtime/process',
+  'cluster/forming': 'runtime/native protocol storage client admin settings runtime/process',
   'cluster/scrub':
     'protocol runtime/rpc runtime/process runtime/native storage vfs replica client admin observe',
   'cluster/raft-thread':
     'protocol raft vfs/checkpoint runtime/rpc replica runtime/native storage runtime/sockets runtime/process cluster/peers cluster/consensus observe cluster/scrub',
   'cluster/members':
-    'protocol raft storage replica gateway/ports client admin settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
+    'protocol raft storage replica gateway/ports client admin settings runtime/process cluster/consensus cluster/forming cluster/scrub cluster/raft-thread',
   console: 'protocol observe/explain formats observe',
   embedded: 'runtime/native client',
   'observe/metrics': 'gateway/ports runtime/process cluster/consensus observe',

@@ -9,6 +9,7 @@ pub mod datagram;
 pub mod durable_writer;
 pub mod file_lock;
 pub mod free_memory;
+pub mod lookup;
 pub mod signals;
 pub mod socket_reader;
 pub mod tls_records;

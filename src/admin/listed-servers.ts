@@ -1,54 +1,75 @@
-import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { parseAddress } from '../base/address.ts';
+import { type Resolver, serversBehind } from '../../packages/client/src/internal.ts';
+import { hostOf } from '../base/address.ts';
+import type { Report } from '../protocol/report.ts';
+import { resolver as systemResolver } from '../runtime/native/resolver.ts';
 
-/** The servers that --cluster currently resolves to. */
-export interface ListedServers {
-  readonly entries: readonly string[];
-  /**
-   * Whether --cluster is a single DNS name that resolves to all servers. If so, the final size of
-   * the cluster is unknown, because the name may not resolve to all of them yet.
-   */
-  readonly isOneName: boolean;
+/** How long a slow name, or a silent address, may hold up the others. */
+export const stragglerMs = 250;
+
+/** A server's own address, and its --cluster or --join. */
+interface Listing {
+  readonly address: string;
+  readonly cluster?: readonly string[] | undefined;
+}
+
+/** An address, with the report of the server there, or undefined if it did not respond. */
+export interface Sighting {
+  readonly entry: string;
+  readonly report: Report | undefined;
 }
 
 /**
- * Resolves the --cluster option to a list of server addresses. If the option is a single host name
- * other than this server's own address, the name is expanded to all the IP addresses that it
- * resolves to.
+ * Returns whether the list is a single name for all servers. If so, the final size of the cluster
+ * is unknown, because the name may not resolve to all of them yet.
  */
-export async function listedServers(
-  {
-    address,
-    cluster = [],
-  }: { readonly address: string; readonly cluster?: readonly string[] | undefined },
-  resolve = resolveHost,
-): Promise<ListedServers> {
+export function isOneName({ address, cluster = [] }: Listing): boolean {
   const [only = ''] = cluster;
-  const endpoint = parseAddress(only);
-  const isOneName =
-    cluster.length === 1 &&
-    only !== address &&
-    endpoint !== undefined &&
-    'host' in endpoint &&
-    isIP(endpoint.host) === 0;
-  if (!isOneName) return { entries: cluster, isOneName };
-  const hosts = await resolve(endpoint.host);
-  return { entries: hosts.map((host) => withPort(host, endpoint.port)), isOneName };
+  const host = hostOf(only);
+  return cluster.length === 1 && only !== address && host !== undefined && isIP(host) === 0;
+}
+
+/** Returns the list, with pinned addresses in place of each name that has several IP addresses. */
+export async function listedServers(
+  { address, cluster = [] }: Listing,
+  resolver = systemResolver,
+): Promise<{ readonly entries: readonly string[] }> {
+  const expand = async (entry: string): Promise<string[]> => {
+    if (entry === address) return [entry];
+    const pinned = await serversBehind(entry, resolver, AbortSignal.timeout(stragglerMs));
+    return pinned.length > 0 ? pinned : [entry];
+  };
+  return { entries: (await Promise.all(cluster.map(expand))).flat() };
 }
 
 /**
- * Returns a host's IP addresses in sorted order, or an empty list if the name does not resolve yet.
+ * Finds out which servers a name with several addresses stands for, and returns one sighting for
+ * each. Returns undefined for any other entry.
+ * @param ask resolves to undefined if no server responds in time
+ * @param signal limits the wait for the lookup
  */
-export async function resolveHost(host: string): Promise<readonly string[]> {
-  const found = await lookup(host, { all: true }).catch(() => []);
-  const ipv4 = found.filter(({ family }) => family === 4);
-  // Use only one address family, so that a dual-stack server is not counted twice.
-  const used = ipv4.length > 0 ? ipv4 : found;
-  return [...new Set(used.map(({ address }) => address))].sort();
-}
-
-/** Formats a host and a port as an address, with brackets around an IPv6 host. */
-export function withPort(host: string, port: number): string {
-  return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`;
+export async function sightingsBehind(
+  entry: string,
+  ask: (address: string) => Promise<Report | undefined>,
+  resolver: Resolver | undefined,
+  signal: AbortSignal,
+): Promise<Sighting[] | undefined> {
+  const pinned = (await serversBehind(entry, resolver, signal)).sort();
+  if (pinned.length === 0) return undefined;
+  const all = await Promise.all(
+    pinned.map(async (one) => ({ entry: one, report: await ask(one) })),
+  );
+  const found = all.filter(
+    ({ report }, at) => report && at === all.findIndex((other) => other.report?.id === report.id),
+  );
+  // A server's own name stands for that server alone, wherever its other addresses lead.
+  const owners = found.filter(({ report }) => report?.address === entry);
+  if (owners.length > 0) return owners;
+  // A silent address may be a server that is down. But a dual-stack server has two addresses, and
+  // may listen on only one, so only the more complete family counts.
+  const silentIn = (family: Sighting[]) => family.filter(({ report }) => report === undefined);
+  const [family = []] = [4, 6]
+    .map((version) => all.filter((one) => isIP(one.entry.slice(entry.length + 1)) === version))
+    .sort((a, b) => b.length - a.length || silentIn(a).length - silentIn(b).length);
+  return [...found, ...silentIn(family)];
 }

@@ -1,4 +1,4 @@
-import { parseAddress } from '../base/address.ts';
+import { parsePinnedAddress } from '../../packages/client/src/internal.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
 
 /**
@@ -7,7 +7,7 @@ import { connectTo } from '../runtime/native/endpoints.ts';
  * running, and must not be replaced by a copy of its data directory.
  */
 export async function isListening(address: string, signal: AbortSignal): Promise<boolean> {
-  const endpoint = parseAddress(address);
+  const endpoint = parsePinnedAddress(address);
   if (endpoint === undefined) return false;
   const socket = await connectTo(endpoint, { signal }).catch(() => undefined);
   socket?.destroy();

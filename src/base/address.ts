@@ -33,6 +33,11 @@ export function parseAddress(address: string): Endpoint | undefined {
   return port >= 1 && port <= 65535 ? { host, port } : undefined;
 }
 
+/** Formats a host and a port as an address, with brackets around an IPv6 host. */
+export function withPort(host: string, port: number): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
 /** Returns the host name or IP address in an address, if it has one. */
 export function hostOf(address: string): string | undefined {
   const endpoint = parseAddress(address);

@@ -1,8 +1,12 @@
 import { type Command, Option } from 'commander';
-import { ClientError } from '../../packages/client/src/internal.ts';
+import { ClientError, type Dial } from '../../packages/client/src/internal.ts';
+import { reportOf } from '../admin/cluster.ts';
+import { sightingsBehind, stragglerMs } from '../admin/listed-servers.ts';
 import { Failure, UsageError } from '../base/errors.ts';
+import { anySignal } from '../base/signals.ts';
 import type { OperationResult } from '../observe/control.ts';
 import type { Operations } from '../observe/operations.ts';
+import type { Report } from '../protocol/report.ts';
 import { settings, variableOf } from '../settings/options.ts';
 import { askLocalServer, type LocalServerOptions } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
@@ -13,6 +17,9 @@ import {
   serversOption,
   withCredentials,
 } from './shared-options.ts';
+
+/** How long the servers behind a name get to identify themselves. */
+const identifyMs = 2000;
 
 type Environment = Terminal['environment'];
 
@@ -67,20 +74,36 @@ export function withRunningServer(
 }
 
 /** Returns the servers that `--servers` lists, or else the local server. */
-export function selectedServers(
+export async function selectedServers(
   options: RunningServerOptions,
   environment: Environment,
-): RunningServer[] {
+): Promise<RunningServer[]> {
   const { dataDir, dial, servers, timeout } = options;
   if (servers === undefined || dial === undefined || dataDir !== undefined) {
     return [
       { address: undefined, ask: (...call) => askLocalServer(options, environment, ...call) },
     ];
   }
-  return [...new Set(servers)].map((address) => ({
+  // A slow name holds up no other entry, but if it is the only one, there is nothing else to ask.
+  const lookupMs = servers.length === 1 ? timeout : stragglerMs;
+  const found = await Promise.all(servers.map((entry) => addressesBehind(entry, dial, lookupMs)));
+  return [...new Set(found.flat())].map((address) => ({
     address,
     ask: (...call) => askRemoteServer(address, { dial, timeout }, ...call),
   }));
+}
+
+/** Returns one address for each server that an entry stands for, with the silent ones last. */
+async function addressesBehind(entry: string, dial: Dial, lookupMs: number): Promise<string[]> {
+  const enough = new AbortController();
+  const ask = async (address: string): Promise<Report | undefined> => {
+    const signal = anySignal([enough.signal, AbortSignal.timeout(identifyMs)]);
+    const report = await reportOf(address, undefined, signal, dial).catch(() => undefined);
+    if (report !== undefined) setTimeout(() => enough.abort(), stragglerMs).unref();
+    return report;
+  };
+  const found = await sightingsBehind(entry, ask, dial.resolver, AbortSignal.timeout(lookupMs));
+  return found !== undefined && found.length > 1 ? found.map((one) => one.entry) : [entry];
 }
 
 /**

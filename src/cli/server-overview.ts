@@ -24,12 +24,15 @@ export async function serverOverview(
   options: RunningServerOptions,
   environment: Terminal['environment'],
 ): Promise<{ readonly status: AnyStatus; readonly cluster: ClusterOverview }> {
-  const { value } = await firstReply(selectedServers(options, environment), async (server) => {
-    const status: AnyStatus = await server.ask('status');
-    const isFirstRelease = status.protection === undefined;
-    const cluster = isFirstRelease ? await overviewAround(status) : await server.ask('overview');
-    return { status, cluster };
-  });
+  const { value } = await firstReply(
+    await selectedServers(options, environment),
+    async (server) => {
+      const status: AnyStatus = await server.ask('status');
+      const isFirstRelease = status.protection === undefined;
+      const cluster = isFirstRelease ? await overviewAround(status) : await server.ask('overview');
+      return { status, cluster };
+    },
+  );
   return value;
 }
 

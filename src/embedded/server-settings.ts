@@ -486,6 +486,11 @@ export interface ServerSettings {
    */
   readonly diskBackend?: 'auto' | 'io_uring' | 'thread' | 'node';
   /**
+   * How long a starting server waits for its own name to resolve.
+   * Default: `120000`
+   */
+  readonly resolveTimeout?: number | string;
+  /**
    * How long to wait for requests in flight during shutdown.
    * Default: `10000`
    */

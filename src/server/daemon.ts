@@ -2,7 +2,8 @@ import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { Subscriptions } from '../changes/live/subscriptions.ts';
-import { ownAddress } from '../cluster/forming/own-entry.ts';
+import { ownAddress, resolveWithin } from '../cluster/forming/own-entry.ts';
+import { untilResolved } from '../cluster/forming/own-name.ts';
 import { clusterView } from '../cluster/members/cluster-view.ts';
 import { handOver } from '../cluster/members/handover.ts';
 import { LeaderDuties } from '../cluster/members/leader-duties.ts';
@@ -68,7 +69,10 @@ export class Daemon {
    * @throws UsageError, StartFailure, or a storage error
    */
   static async start(given: DaemonDependencies): Promise<Daemon> {
-    const deps = { ...given, config: { ...given.config, address: await ownAddress(given.config) } };
+    const address = await untilResolved(given, (signal) =>
+      ownAddress(given.config, resolveWithin(signal)),
+    );
+    const deps = { ...given, config: { ...given.config, address } };
     let resources: Resources | undefined;
     let replication: Replication | undefined;
     try {

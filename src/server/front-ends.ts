@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
 import type { Subscriptions } from '../changes/live/subscriptions.ts';
+import { listeningAddress, untilResolved } from '../cluster/forming/own-name.ts';
 import { introductionIn } from '../cluster/peers/introduction.ts';
 import { BusyPoll } from '../frontends/dqlite/busy-poll.ts';
 import { ClientConnections } from '../frontends/dqlite/client-connections.ts';
@@ -48,7 +49,7 @@ export class FrontEnds {
     this.#modules = modules;
     const { config, logger } = deps;
     const { access, listener, tls } = modules.resources;
-    const { machine, raft } = modules.replication;
+    const { machine, names, raft } = modules.replication;
     this.#startReading = clientReading(loadNativeAddon().addon);
     this.#http = new LazyHttpServer(() => this.#createHttp(), logger);
     this.#connections = new ClientConnections({
@@ -58,12 +59,16 @@ export class FrontEnds {
       adoptPeer: (socket, peer, rest, origin) => {
         access.watchServer(socket, origin);
         const hosts = access.isRestricted ? origin.tls?.certificate?.hosts : undefined;
+        names.refresh();
         raft.adoptPeer(socket, introductionIn(peer, hosts), rest);
       },
       tls,
       maxHandshakes: config.maxHandshakes,
       audit: access.audit,
-      adoptTls: (socket, first) => raft.adoptTls(socket, first),
+      adoptTls: (socket, first) => {
+        names.refresh();
+        return raft.adoptTls(socket, first);
+      },
       onHttp: config.httpOnMainPort ? this.#http.accept : undefined,
       replaced: (...connections) => listener.add(...connections),
       startReading: this.#startReading,
@@ -93,11 +98,9 @@ export class FrontEnds {
   async serve(): Promise<void> {
     const { config, logger } = this.#deps;
     const { operations, resources } = this.#modules;
-    const { access, directory, httpListener, httpTls, identity, listener, tls } = resources;
+    const { access, directory, httpListener, httpTls, listen, listener, tls } = resources;
     await probeSockets(loadNativeAddon().addon, this.#startReading, (tls ?? httpTls) !== undefined);
-    await listener.serve(config.listen ?? identity.address, (socket) =>
-      this.#connections.accept(socket),
-    );
+    await listener.serve(listen, (socket) => this.#connections.accept(socket));
     if (config.http !== undefined) {
       const port: HttpPortDependencies = {
         acceptor: httpTls ?? tls?.acceptor,
@@ -106,7 +109,9 @@ export class FrontEnds {
         replaced: (...connections) => httpListener.add(...connections),
         startReading: this.#startReading,
       };
-      await httpListener.serve(config.http, (socket) => acceptHttp(socket, port));
+      const { http } = config;
+      const address = await untilResolved(this.#deps, (signal) => listeningAddress(http, signal));
+      await httpListener.serve(address, (socket) => acceptHttp(socket, port));
     }
     this.#control = await serveControl(directory.path, operations, logger);
   }

@@ -9,6 +9,7 @@ import {
   minLastTerm,
 } from '../cluster/members/divergence.ts';
 import { hasOtherVoters } from '../cluster/members/lost-state.ts';
+import { MemberNames } from '../cluster/members/member-names.ts';
 import { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { findPage, ownPage } from '../cluster/scrub/lost-pages.ts';
@@ -18,6 +19,7 @@ import { openTrace } from '../observe/trace-writer.ts';
 import type { Transition } from '../raft/events.ts';
 import { SqlStateMachine } from '../replica/state-machine.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
+import { resolver } from '../runtime/native/resolver.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { Engine } from '../sql/engine.ts';
 import { timed } from '../storage/checkpoint/disk-speed.ts';
@@ -42,6 +44,7 @@ export interface Replication {
   readonly machine: SqlStateMachine;
   readonly machineClock: StoppableClock;
   readonly feeds: Feeds;
+  readonly names: MemberNames;
   readonly raft: RaftThread;
   readonly raftState: RaftStateTracker;
   readonly scrub: Scrub;
@@ -145,11 +148,32 @@ export async function createReplication(
   tls?.changes.add(updatePeerTls);
   let hasWithdrawn = false;
   let rescuesFrom = 0;
-  return { store, machine, machineClock, feeds, raft, raftState, scrub, trace, log: log?.port2 };
+  const names = new MemberNames({
+    config,
+    address: resources.identity.address,
+    listen: resources.listen,
+    resolver,
+    logger,
+    share: (host, ips) => raft.useAddresses(host, ips),
+  });
+  return {
+    store,
+    machine,
+    machineClock,
+    feeds,
+    names,
+    raft,
+    raftState,
+    scrub,
+    trace,
+    log: log?.port2,
+  };
 
   function onTransition(transition: Transition): void {
     const { configuration, contradiction } = transition;
-    access.lockout.exemptMembers(configuration.servers.map(({ address }) => address));
+    const addresses = configuration.servers.map(({ address }) => address);
+    access.lockout.exemptMembers(addresses);
+    names.follow(addresses);
     raftState.changed(transition);
     deps.onTransition?.(transition);
     if (contradiction === undefined || hasWithdrawn) return;
@@ -182,10 +206,12 @@ export async function createReplication(
 export async function stopReplication({
   feeds,
   machineClock,
+  names,
   raftState,
   raft,
   store,
 }: Replication): Promise<void> {
+  names.close();
   await raft.stop();
   await feeds.stop();
   machineClock.stop();

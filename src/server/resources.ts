@@ -1,5 +1,6 @@
 import type { Dial } from '../../packages/client/src/internal.ts';
 import { withNewAddress } from '../cluster/forming/own-entry.ts';
+import { listeningAddress, untilResolved } from '../cluster/forming/own-name.ts';
 import { getCertificate } from '../cluster/members/get-certificate.ts';
 import { establishIdentity } from '../cluster/members/identity.ts';
 import { checkOwnAddress } from '../cluster/members/own-address.ts';
@@ -22,6 +23,8 @@ export interface Resources {
   readonly disk: OpenedDisk;
   readonly identity: Identity;
   readonly listener: Listener;
+  /** The address for `listener`, with its name resolved. */
+  readonly listen: string;
   /** Listens on the --http address, if one is set. */
   readonly httpListener: Listener;
   readonly protection: PortProtection;
@@ -53,20 +56,32 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
       'selected the disk backend for the log',
     );
     const config = await withNewAddress(deps.config, (await directory.identity())?.address);
-    await getCertificate(config, listener, logger);
+    let resolved: string | undefined;
+    const listenFor = async (address: string): Promise<string> => {
+      resolved ??= await untilResolved(deps, (signal) =>
+        listeningAddress(config.listen ?? address, signal),
+      );
+      return resolved;
+    };
+    const check = async (address: string): Promise<string> => {
+      await untilResolved(deps, (signal) => checkOwnAddress(address, config.listen, signal));
+      return listenFor(address);
+    };
+    await getCertificate(config, async (address) => listener.open(await check(address)), logger);
     tls = await openTls(config, access.audit, logger);
     httpTls = await openHttpTls(config, access.audit, logger);
-    const protect = (address: string, isNew: boolean) =>
-      protectPort({ config, listen: config.listen ?? address, directory, isNew, logger });
+    const protect = (listen: string, isNew: boolean) =>
+      protectPort({ config, listen, directory, isNew, logger });
     let protection: PortProtection | undefined;
     // The address cannot change once other servers know it, so verify that it is usable before
     // storing it.
     const identity = await establishIdentity(config, directory, disk.disk, async (address) => {
-      await checkOwnAddress(address, config.listen);
-      protection = await protect(address, true);
-      await listener.open(config.listen ?? address);
+      const listen = await check(address);
+      protection = await protect(listen, true);
+      await listener.open(listen);
     });
-    protection ??= await protect(identity.address, false);
+    const listen = await listenFor(identity.address);
+    protection ??= await protect(listen, false);
     const dial = tls?.dial ?? connectTo;
     return {
       access,
@@ -74,6 +89,7 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
       disk,
       identity,
       listener,
+      listen,
       httpListener,
       protection,
       tls,

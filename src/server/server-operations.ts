@@ -198,7 +198,7 @@ export class ServerOperations implements Operations {
     const others = listed.filter((address) => address !== self.address);
     const foreignListed = await foreignAddresses(others, self, dial);
     const { waitsBecause } = entry;
-    return overviewOf({
+    const overview = overviewOf({
       cluster: self.cluster,
       servers,
       ...responses,
@@ -207,6 +207,9 @@ export class ServerOperations implements Operations {
       waitsBecause,
       isLockedOut: this.#isLockedOut(),
     });
+    const { loopbackAdvice } = this.#modules.replication.names;
+    if (loopbackAdvice === undefined) return overview;
+    return { ...overview, advice: [loopbackAdvice, ...overview.advice] };
   }
 
   async health(): Promise<Health> {

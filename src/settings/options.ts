@@ -349,6 +349,12 @@ export const settings = {
     group: 'storage',
     doc: 'I/O backend for writing the log; auto picks the fastest one available',
   }),
+  resolveTimeout: setting({
+    kind: time('MS', 0, hour),
+    fallback: 120_000,
+    group: 'operation',
+    doc: 'How long a starting server waits for its own name to resolve',
+  }),
   stopTimeout: setting({
     kind: time('MS', 0, hour),
     fallback: 10_000,

@@ -16,8 +16,8 @@ export {
 } from './deadline.ts';
 export { type DialError, type DialStep, dialErrorOf, failedAt } from './dialing/dial-error.ts';
 export { Resolver } from './dialing/resolver.ts';
-export { serversBehind } from './dialing/shared-names.ts';
-export { systemLookup } from './dialing/system-lookup.ts';
+export { knownServersBehind, parsePinnedAddress, serversBehind } from './dialing/shared-names.ts';
+export { lookUpWithGetent, lookupError, systemLookup } from './dialing/system-lookup.ts';
 export { type Effects, effectsOf, effectsOfText } from './effects.ts';
 export { ClientError, type ClientErrorCode } from './errors.ts';
 export { type FeedLine, type FeedValue, feedLines, type JsonChange } from './feed.ts';

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { ClientError, type Dial, signalOf } from '../../../packages/client/src/internal.ts';
 import { Cluster, describeServer, type Member, setWeight } from '../../admin/cluster.ts';
 import { afterOtherChanges, ensureRole } from '../../admin/member-changes.ts';
+import { hostOf } from '../../base/address.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
@@ -72,7 +73,7 @@ function addReading(cluster: Command, terminal: Terminal): void {
       const logs = reported.length > 0 || local === undefined ? reported : logsInStatus(local);
       const details = await Promise.all(
         members.map(async ({ id, address }) => ({
-          ...(await probe(address, options.dial)),
+          ...(await probe(address, options.dial, signal)),
           log: logs.find((log) => log.id === id),
         })),
       );
@@ -208,8 +209,15 @@ async function addressOf(
   return /^\d+$/.test(server) ? (await memberOf(server, options, signal)).address : server;
 }
 
-async function probe(at: string, dial: Dial): Promise<Omit<MemberDetails, 'log'>> {
+async function probe(
+  at: string,
+  dial: Dial,
+  signal: AbortSignal | undefined,
+): Promise<Omit<MemberDetails, 'log'>> {
   try {
+    // Slow DNS must not make a member look unreachable.
+    const host = hostOf(at);
+    if (host !== undefined) await dial.resolver?.resolve(host, signal);
     const { failureDomain, weight } = await describeServer(
       at,
       AbortSignal.timeout(probeTimeoutMs),

@@ -37,7 +37,7 @@ Examples:
   dqlited health --live --timeout 1000`,
     );
   withJson(withRunningServer(command, timeoutMs)).action(async (options: HealthOptions) => {
-    const servers = selectedServers(options, terminal.environment);
+    const servers = await selectedServers(options, terminal.environment);
     const { failures, replies } = await allReplies(servers, (server) => server.ask('health'));
     const checks = mergedItems([
       ...replies.map(({ server, value }) => ({ server, value: value.checks })),

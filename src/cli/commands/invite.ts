@@ -46,7 +46,7 @@ Example:
     .action(async (servers: readonly (readonly string[])[], options: InviteOptions) => {
       const { environment } = terminal;
       const { server, value: status } = await firstReply(
-        selectedServers(options, environment),
+        await selectedServers(options, environment),
         (one) => one.ask('status'),
       );
       const { address, dataDir, tls } = status;

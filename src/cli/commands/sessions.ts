@@ -51,7 +51,7 @@ Examples:
   dqlited sessions --all --json`,
     );
   withJson(withRunningServer(sessions, timeoutMs)).action(async (options: SessionsOptions) => {
-    const servers = selectedServers(options, terminal.environment);
+    const servers = await selectedServers(options, terminal.environment);
     const { failures, replies } = await allReplies(servers, (server) => server.ask('sessions'));
     if (failures.length > 0)
       say(terminal, `warning: the list is incomplete: ${failureText(failures)}`);
@@ -80,7 +80,7 @@ Examples:
       throw new UsageError(`"${text}" is not a connection id: see \`dqlited sessions\``);
     }
     const id = Number(text);
-    const server = await serverOfClient(selectedServers(options, terminal.environment), id);
+    const server = await serverOfClient(await selectedServers(options, terminal.environment), id);
     const { ended } = await server.ask('kill', id);
     const isEnded = ended === 'statement' || ended === 'transaction' || ended === 'subscription';
     if (!isEnded) throw new Failure(outcomes[ended]);

@@ -44,7 +44,7 @@ Examples:
     );
   withJson(withRunningServer(command, timeoutMs)).action(
     async (key: string | undefined, value: string | undefined, options: SettingsOptions) => {
-      const servers = selectedServers(options, terminal.environment);
+      const servers = await selectedServers(options, terminal.environment);
       const { failures, replies } = await allReplies(servers, (server) => server.ask('settings'));
       const named = mergedItems(replies).filter(
         ({ name }) => key === undefined || name === settingNamed(key),

@@ -79,7 +79,7 @@ async function show(
   const options: StatementsOptions = command.opts();
   const { json, limit, sort } = options;
   const { value } = await firstReply(
-    selectedServers(options, terminal.environment),
+    await selectedServers(options, terminal.environment),
     async (server) => {
       const both = await Promise.all([
         server.ask('statements', { database, limit, sort }),
@@ -137,7 +137,7 @@ async function reset(
   options: StatementsOptions,
 ): Promise<void> {
   const { value } = await firstReply(
-    selectedServers(options, terminal.environment),
+    await selectedServers(options, terminal.environment),
     async (server) => {
       if (database !== undefined) await checkKnown(server, database);
       return server.ask('resetStatements', database);

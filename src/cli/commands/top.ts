@@ -77,28 +77,32 @@ async function printOnce(terminal: Terminal, options: RunningServerOptions): Pro
 
 /** Polls the leader among the selected servers, and remembers the previous reading. */
 class Poller {
-  readonly #servers: readonly RunningServer[];
+  readonly #select: () => Promise<RunningServer[]>;
+  #hasChoice = false;
   #before: { readonly server: RunningServer; readonly load: Load } | undefined;
 
   constructor(terminal: Terminal, options: RunningServerOptions) {
-    this.#servers = selectedServers(options, terminal.environment);
+    this.#select = () => selectedServers(options, terminal.environment);
   }
 
   /** Returns the screen lines for the server's activity since the last call. */
   async take(): Promise<string[]> {
     const { server, value: status } = await this.#choose();
     const [load, sessions] = await Promise.all([server.ask('load'), server.ask('sessions')]);
-    const before = this.#before?.server === server ? this.#before.load : load;
+    const before =
+      this.#before && this.#before.server.address === server.address ? this.#before.load : load;
     this.#before = { server, load };
     return topLines({ status, before, load, sessions });
   }
 
   /** Stays with a server while it leads, so that a hung follower does not delay every frame. */
   async #choose(): Promise<Reply<Status>> {
-    const last = this.#servers.length > 1 ? this.#before?.server : undefined;
+    const last = this.#hasChoice ? this.#before?.server : undefined;
     const known = await last?.ask('status').catch(() => undefined);
     if (last !== undefined && known?.state === 'leader') return { server: last, value: known };
-    const { replies } = await allReplies(this.#servers, (server) => server.ask('status'));
+    const servers = await this.#select();
+    this.#hasChoice = servers.length > 1;
+    const { replies } = await allReplies(servers, (server) => server.ask('status'));
     return replies.find(({ value }) => value.state === 'leader') ?? replies[0];
   }
 }

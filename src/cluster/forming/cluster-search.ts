@@ -1,6 +1,7 @@
 import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
 import { isUnknownRequest, leaderKnownBy, reportOf } from '../../admin/cluster.ts';
-import { listedServers } from '../../admin/listed-servers.ts';
+import { isOneName, type Sighting, sightingsBehind } from '../../admin/listed-servers.ts';
+import { hostOf } from '../../base/address.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
@@ -45,8 +46,7 @@ export class ClusterSearch {
   static async of(deps: ClusterSearchDependencies): Promise<ClusterSearch | undefined> {
     const { config, directory, disk } = deps;
     if (config.cluster === undefined || !(await isFresh(disk, directory.path))) return undefined;
-    const { entries, isOneName } = await listedServers(config);
-    const atLeast = isOneName ? config.voters : entries.length;
+    const atLeast = isOneName(config) ? config.voters : config.cluster.length;
     return (await directory.joining()) ? new ClusterSearch(deps, atLeast) : undefined;
   }
 
@@ -58,7 +58,8 @@ export class ClusterSearch {
     this.#formation = new Formation({
       self: { ...identity, version, list: [...cluster].sort(), newCluster, isWitness: witness },
       rules,
-      entries: async () => (await listedServers(config)).entries,
+      entries: cluster,
+      behind: (entry) => behind(dial, entry),
       ask: (address, proposal) => ask(dial, address, proposal),
       newName: newClusterName,
       clock: nodeClock,
@@ -100,6 +101,18 @@ export class ClusterSearch {
     await directory.markJoining(false);
     logger.info({ cluster, id: identity.id, founders }, 'founded a cluster');
   }
+}
+
+/** Queries the servers behind a name. Until the name resolves, it counts as one silent server. */
+async function behind(dial: Dial, entry: string): Promise<Sighting[] | undefined> {
+  const host = hostOf(entry);
+  const signal = AbortSignal.timeout(askTimeoutMs);
+  try {
+    if (host !== undefined) await dial.resolver?.resolve(host, signal);
+  } catch {
+    return [{ entry: `${entry} (the name does not resolve yet)`, report: undefined }];
+  }
+  return sightingsBehind(entry, (pinned) => ask(dial, pinned, undefined), dial.resolver, signal);
 }
 
 /**

@@ -1,14 +1,17 @@
+import type { Sighting } from '../../admin/listed-servers.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
-import { type FoundingRules, nextStep, type Sighting, type Step } from './next-step.ts';
+import { type FoundingRules, nextStep, type Step } from './next-step.ts';
 
 export interface FormationDependencies {
   /** How this server describes itself to the other servers. It has no data yet. */
   readonly self: Omit<Report, 'state'>;
   readonly rules: FoundingRules;
-  /** Returns the addresses that --cluster currently resolves to. */
-  readonly entries: () => Promise<readonly string[]>;
+  /** The addresses in --cluster. */
+  readonly entries: readonly string[];
+  /** Queries the servers behind an entry, if it is a name with several addresses. */
+  readonly behind: (entry: string) => Promise<Sighting[] | undefined>;
   /**
    * Asks the server at `address` for its state and, if `proposal` is given, for its agreement to
    * found that cluster. Every call sends a fresh request. Resolves to undefined if the server does
@@ -90,7 +93,7 @@ export class Formation {
   async #round(): Promise<ClusterEntry | undefined> {
     const { entries, rules, self } = this.#deps;
     const agreed = this.#agreed;
-    const sightings = await Promise.all((await entries()).map((entry) => this.#queryEntry(entry)));
+    const sightings = (await Promise.all(entries.map((entry) => this.#queryEntry(entry)))).flat();
     const step = nextStep({ ...self, state: 'empty' }, sightings, rules);
     if (step.kind === 'wait') this.#waits(step.because);
     if (step.kind === 'join') {
@@ -101,10 +104,12 @@ export class Formation {
     return step.kind === 'propose' ? this.#propose(step.founders, agreed) : undefined;
   }
 
-  async #queryEntry(entry: string): Promise<Sighting> {
-    const { ask, self } = this.#deps;
-    if (entry === self.address) return { entry, report: { ...self, state: 'empty' } };
-    return { entry, report: await ask(entry) };
+  async #queryEntry(entry: string): Promise<Sighting[]> {
+    const { ask, behind, self } = this.#deps;
+    const several = await behind(entry);
+    if (entry !== self.address) return several ?? [{ entry, report: await ask(entry) }];
+    const twins = several?.filter(({ report }) => report?.address === entry) ?? [];
+    return [{ entry, report: { ...self, state: 'empty' } }, ...twins];
   }
 
   async #propose(founders: readonly Server[], agreed: number): Promise<ClusterEntry | undefined> {

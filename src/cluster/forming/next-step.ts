@@ -1,14 +1,6 @@
+import type { Sighting } from '../../admin/listed-servers.ts';
 import type { Role, Server } from '../../protocol/log.ts';
 import type { Founding, Report, ServerName } from '../../protocol/report.ts';
-
-/**
- * An address from --cluster, with the state reported by the server there. The report is undefined
- * if the server did not respond.
- */
-export interface Sighting {
-  readonly entry: string;
-  readonly report: Report | undefined;
-}
 
 /** The settings that govern how a cluster is bootstrapped. */
 export interface FoundingRules {
@@ -96,6 +88,10 @@ function stepToFounding(
     return wait(
       `${other.address} has a different --cluster, ${other.list?.join(',') ?? 'none'}: give all servers the same list`,
     );
+  }
+  const twin = reports.find((a) => reports.some((b) => a !== b && a.address === b.address));
+  if (twin !== undefined) {
+    return wait(`several servers have the address ${twin.address}: give each its own --address`);
   }
   if (reports.length < atLeast && mayLeaveOut.length === 0) {
     return wait(

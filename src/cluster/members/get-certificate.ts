@@ -2,23 +2,21 @@ import { parseAddress } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../settings/config.ts';
 import { hasCertificate } from '../../settings/tls-files.ts';
-import { checkOwnAddress } from './own-address.ts';
 
 /**
  * Obtains a certificate for a server that joins with a token. Does nothing if the server already
  * has one, so the token can stay in the configuration.
- * @param listener binds the address before the token is redeemed, because the certificate is issued
+ * @param claim binds the address before the token is redeemed, because the certificate is issued
  * for that address
  * @throws UsageError, Failure if the token is rejected
  */
 export async function getCertificate(
-  { address, joinToken, listen, tlsDir }: Config,
-  listener: { open(address: string): Promise<void> },
+  { address, joinToken, tlsDir }: Config,
+  claim: (address: string) => Promise<void>,
   logger: Logger,
 ): Promise<void> {
   if (joinToken === undefined || tlsDir === undefined || hasCertificate(tlsDir)) return;
-  await checkOwnAddress(address, listen);
-  await listener.open(listen ?? address);
+  await claim(address);
   const endpoint = parseAddress(address);
   const hosts = endpoint !== undefined && 'host' in endpoint ? [endpoint.host] : [];
   // Loaded lazily, to save startup time and memory.

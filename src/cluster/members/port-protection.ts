@@ -1,5 +1,4 @@
-import { lookup } from 'node:dns/promises';
-import { isLocal, parseAddress } from '../../base/address.ts';
+import { isLocal } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
 import type { Config } from '../../settings/config.ts';
@@ -15,7 +14,7 @@ export type PortProtection = 'TLS' | 'TLS or plain text' | 'this machine' | 'nob
 
 export interface PortProtectionDependencies {
   readonly config: Config;
-  /** The address on which this server listens. */
+  /** The address on which this server listens, with its name resolved. */
   readonly listen: string;
   readonly directory: Pick<DataDirectory, 'hasServedTls' | 'markTls' | 'path'>;
   /** Whether the data directory is empty, meaning that the server has never served clients. */
@@ -38,7 +37,7 @@ export async function protectPort(deps: PortProtectionDependencies): Promise<Por
     await directory.markTls();
     return 'TLS';
   }
-  if (await isOnlyForThisMachine(listen)) return 'this machine';
+  if (isLocal(listen)) return 'this machine';
   if (config.insecure) return 'nobody checked';
   const danger = `anyone who can reach ${listen} may read and change everything`;
   if (isNew || (await isRestored(directory.path))) {
@@ -51,17 +50,4 @@ export async function protectPort(deps: PortProtectionDependencies): Promise<Por
   }
   logger.warn({ listen }, `${danger}: ${solutions}`);
   return 'nobody checked';
-}
-
-async function isOnlyForThisMachine(address: string): Promise<boolean> {
-  const endpoint = parseAddress(address);
-  if (endpoint === undefined) return false;
-  if ('path' in endpoint) return true;
-  // An unresolvable name is reported later, when the server starts listening.
-  const resolved = await lookup(endpoint.host).catch(() => undefined);
-  return resolved !== undefined && isLocal(`${bracketed(resolved.address)}:1`);
-}
-
-function bracketed(host: string): string {
-  return host.includes(':') ? `[${host}]` : host;
 }

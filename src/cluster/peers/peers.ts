@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream';
+import { knownServersBehind } from '../../../packages/client/src/internal.ts';
 import { listedServers } from '../../admin/listed-servers.ts';
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -99,6 +100,9 @@ export class Peers implements Transport {
     this.#moved = new MovedMembers({ ...deps, listed, queries });
     this.#admission = new PeerAdmission({
       ...deps,
+      get join() {
+        return cluster.flatMap((one) => [one, ...knownServersBehind(one, connectTo.resolver)]);
+      },
       queries,
       moved: this.#moved,
       admit: (newcomer, address) => this.#admit(newcomer, address),

@@ -146,6 +146,11 @@ export class RaftThread {
     this.#thread.tell('useCluster', name);
   }
 
+  /** Gives the Raft thread's resolver the answer to a lookup. */
+  useAddresses(host: string, ips: readonly string[]): void {
+    this.#thread.tell('useAddresses', host, ips);
+  }
+
   /** Updates the certificates and the set of names that may connect as a server. */
   useTls(tls: PeerTlsOptions): void {
     this.#thread.tell('useTls', tls);

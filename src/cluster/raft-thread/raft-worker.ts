@@ -166,6 +166,10 @@ class RaftWorker implements RaftThreadService {
     this.#node.useCluster(name);
   }
 
+  useAddresses(host: string, ips: readonly string[]): void {
+    connectTo.resolver?.learn(host, ips);
+  }
+
   useTls(tls: PeerTlsOptions): void {
     this.#tls?.use(tls);
   }

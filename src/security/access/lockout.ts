@@ -1,6 +1,6 @@
-import { lookup } from 'node:dns/promises';
-import { networkOf, networkOfHost, parseAddress } from '../../base/address.ts';
+import { hostOf, networkOf, networkOfHost } from '../../base/address.ts';
 import type { Clock } from '../../base/clock.ts';
+import { resolver } from '../../runtime/native/resolver.ts';
 
 export interface LockoutDependencies {
   readonly clock: Pick<Clock, 'now'>;
@@ -17,6 +17,8 @@ export interface LockoutDependencies {
 const lockedMs = 10_000;
 const windowMs = 1000;
 const quietMs = 60_000;
+/** How long to wait for the addresses of a member. */
+const lookupMs = 2000;
 /** How long an address is exempt from lockout after one of its clients has authenticated. */
 const knownMs = 24 * 3_600_000;
 /** The maximum number of addresses to track. */
@@ -92,12 +94,11 @@ export class Lockout {
 
   /** Lifts the lockout if a member's address resolves to this network. */
   async #releaseMember(network: string): Promise<void> {
-    for (const address of this.#members) {
-      const endpoint = parseAddress(address);
-      if (endpoint === undefined || 'path' in endpoint) continue;
-      const found = await lookup(endpoint.host, { all: true }).catch(() => []);
-      if (found.some((one) => networkOfHost(one.address) === network)) this.#know(network);
-    }
+    const check = async (host: string): Promise<void> => {
+      const found = await resolver.resolve(host, AbortSignal.timeout(lookupMs)).catch(() => []);
+      if (found.some((ip) => networkOfHost(ip) === network)) this.#know(network);
+    };
+    await Promise.all(this.#members.flatMap((address) => hostOf(address) ?? []).map(check));
   }
 }
 

@@ -3,6 +3,7 @@ import { request } from 'node:https';
 import { connect, type DetailedPeerCertificate } from 'node:tls';
 import { type Endpoint, parseAddress } from '../../base/address.ts';
 import { Failure } from '../../base/errors.ts';
+import { connectTo } from '../../runtime/native/endpoints.ts';
 import { commonDnsName } from './authority.ts';
 import type { Admission } from './invitations.ts';
 import type { JoinToken } from './token.ts';
@@ -67,17 +68,17 @@ export async function acceptInvitation(
  * @returns the CA certificate in PEM format, or undefined if the server uses a different CA
  * @throws Error if no TLS connection can be established
  */
-export function authorityOf(
+export async function authorityOf(
   endpoint: Endpoint,
   fingerprints: readonly Buffer[],
 ): Promise<string | undefined> {
+  const plain = await connectTo(endpoint, { signal: AbortSignal.timeout(timeoutMs) });
   return new Promise((resolve, reject) => {
     const socket = connect({
-      ...endpoint,
+      socket: plain,
       servername: commonDnsName,
       rejectUnauthorized: false,
-      timeout: timeoutMs,
-    });
+    }).setTimeout(timeoutMs);
     socket.once('error', reject);
     socket.once('timeout', () => socket.destroy(new Error('no response')));
     socket.once('secureConnect', () => {
@@ -104,7 +105,8 @@ function chainOf(first: DetailedPeerCertificate): Buffer[] {
  * POSTs to a server whose certificate is signed by `ca`. OpenSSL verifies the certificate before
  * the request is sent.
  */
-function post(endpoint: Endpoint, ca: string, body: string) {
+async function post(endpoint: Endpoint, ca: string, body: string) {
+  const socket = await connectTo(endpoint, { signal: AbortSignal.timeout(timeoutMs) });
   return new Promise<{ status: number | undefined; text: string }>((resolve, reject) => {
     const sent = request(
       {
@@ -112,9 +114,7 @@ function post(endpoint: Endpoint, ca: string, body: string) {
         path: admissionPath,
         method: 'POST',
         headers: { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) },
-        ca,
-        servername: commonDnsName,
-        agent: false,
+        createConnection: () => connect({ socket, ca, servername: commonDnsName }),
         timeout: timeoutMs,
       },
       (response) => {

@@ -1,5 +1,4 @@
 import t from 'tap';
-import { listedServers } from '../../../src/admin/listed-servers.ts';
 import { ownAddress, withNewAddress } from '../../../src/cluster/forming/own-entry.ts';
 import { loadConfig } from '../../../src/settings/config.ts';
 
@@ -34,17 +33,4 @@ t.test('a server whose machine has another address now takes the one in the list
   t.equal(await origin('db2:9001'), 'default', 'the name leads to this machine');
   t.equal(await origin(undefined), 'default');
   t.equal(await origin('10.0.0.7:9001', { address: 'db1:9001' }), 'flag');
-});
-
-t.test('one name stands for all servers to which it leads', async (t) => {
-  const entries = ['10.0.0.1:9001', '10.0.0.2:9001', '10.0.0.3:9001'];
-  const address = '10.0.0.2:9001';
-  t.strictSame(await listedServers({ address, cluster: ['all:9001'] }, resolve), {
-    entries,
-    isOneName: true,
-  });
-  t.match(await listedServers({ address: 'db1:9001', cluster: ['db1:9001'] }, resolve), {
-    entries: ['db1:9001'],
-    isOneName: false,
-  });
 });

@@ -148,7 +148,7 @@ t.test('after failed starts a server can start with another address', async (t) 
     startServer(daemonCommand({ directory, port, flags }));
 
   await t.rejects(start(['--address', `127.0.0.1:${taken}`]), { message: /cannot listen on/ });
-  await t.rejects(start(['--address', `name.invalid:${port}`]), {
+  await t.rejects(start(['--address', `name.invalid:${port}`, '--resolve-timeout', '0']), {
     message: /clients cannot reach/,
   });
   await t.rejects(start(['--address', `0.0.0.0:${port}`]), {

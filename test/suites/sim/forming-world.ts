@@ -120,7 +120,8 @@ export class FormingWorld {
     const formation = new Formation({
       self: { version: '', id, address, list },
       rules: { atLeast: list.length, voters: list.length, standbys: 0 },
-      entries: async () => list,
+      entries: list,
+      behind: async () => undefined,
       ask: (to, proposal) => this.#ask(host, to, proposal),
       newName: () => `c${++this.#lastName}`,
       clock: {

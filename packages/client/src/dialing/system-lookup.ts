@@ -34,7 +34,7 @@ export function lookupError(hostname: string, code: string): Error {
  * Runs a lookup in a child process, which does not keep this process alive. Resolves to undefined
  * if `getent` is missing or may not be started.
  */
-async function lookUpWithGetent(host: string): Promise<readonly string[] | undefined> {
+export async function lookUpWithGetent(host: string): Promise<readonly string[] | undefined> {
   if (process.platform !== 'linux' || !/^\w[\w.-]*$/.test(host)) return undefined;
   let output = '';
   const exitCode = await new Promise((resolve, reject) => {
