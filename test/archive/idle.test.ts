@@ -51,12 +51,19 @@ async function requestsIn(site, forMs) {
 }
 
 /** Starts a second cluster with a copy of the first one's log. */
-function cloneOf(site, ids, { cluster = 'cluster' } = {}) {
+function cloneOf(site, ids, { cluster = 'cluster', host = 'clone' } = {}) {
   const log = new SimulatedLog(site.clock, site.random);
   log.entries = [...site.log.entries];
   return ids.map((id) => {
-    const self = { server: String(id), address: `clone ${id}`, cluster };
-    const server = site.start(site.servers.length, { id, log, self, leads: id === 0 });
+    const self = { server: String(id), address: `${host} ${id}`, cluster };
+    const otherAddresses = async () => ids.map((other) => `${host} ${other}`);
+    const server = site.start(site.servers.length, {
+      id,
+      log,
+      self,
+      otherAddresses,
+      leads: id === 0,
+    });
     server.source.members = ids.map(BigInt);
     return server;
   });
@@ -253,7 +260,7 @@ t.test('a recovered cluster takes over once the last rest has run out', async (t
 t.test('a writer that was displaced during a rest adds nothing to the archive', async (t) => {
   const site = await idleCluster({ count: 1 });
   await age(site, hour);
-  const [twin] = cloneOf(site, [0]);
+  const [twin] = cloneOf(site, [0], { host: 'server' });
   await site.run(20_000);
   const names = site.names(/log\//);
   await site.write(1);
@@ -263,10 +270,34 @@ t.test('a writer that was displaced during a rest adds nothing to the archive', 
   t.equal(twin.writer.progress.isSoleWriter, true, 'nor does it take the lease back');
 });
 
+t.test(
+  'a clone at other addresses leaves the archive alone, even after its original stops',
+  async (t) => {
+    const site = await idleCluster();
+    const originals = [...site.servers];
+    const { run } = leaseOf(site);
+    const clones = cloneOf(site, [0, 1, 2]);
+    await Promise.all([clones[0].log.grow(), site.run(maxRestMs)]);
+    for (const { writer } of originals) t.equal(writer.progress.problem, undefined);
+    for (const original of originals) original.isAlive = false;
+    await site.run(20 * minute);
+    t.equal(leaseOf(site).run, run);
+    for (const { writer } of clones) t.match(writer.progress.problem, /two clusters is a clone/);
+  },
+);
+
+t.test('a cluster that has crashed and moved continues its archive', async (t) => {
+  const site = await idleCluster();
+  for (const server of site.servers) server.isAlive = false;
+  const [moved] = cloneOf(site, [0, 1, 2]);
+  await Promise.all([moved.log.grow(), site.run(leaseOf(site).restMs + 30_000)]);
+  t.match(moved.writer.progress, { writer: /^clone/, problem: undefined, timeline: 1 });
+});
+
 t.test('two idle clones of a cluster do not take the lease from each other', async (t) => {
   const site = await idleCluster();
   const originals = [...site.servers];
-  cloneOf(site, [0, 1, 2]);
+  cloneOf(site, [0, 1, 2], { host: 'server' });
   await site.run(2 * minute);
   const { run } = leaseOf(site);
   await site.run(2 * maxRestMs);

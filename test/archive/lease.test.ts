@@ -44,6 +44,7 @@ function world() {
       source,
       newestEntry: async () => log.entries.length as Index,
       self: { server: String(id), address: `server ${id}` },
+      otherAddresses: async () => [0, 1, 2, 3].map((other) => `server ${other}`),
       clock,
       wallClockMs: () => log.wallMs,
       startedAt: clock.now(),

@@ -80,6 +80,8 @@ export interface LeaseDependencies {
   readonly archive: Archive;
   /** The identity under which this server appears in the lease. */
   readonly self: Pick<Holder, 'server' | 'address' | 'cluster'>;
+  /** Returns the addresses of the other members. */
+  readonly otherAddresses: () => Promise<readonly string[]>;
   readonly clock: Clock;
   /** Returns the wall-clock time, in milliseconds since the Unix epoch. */
   readonly wallClockMs: () => number;
@@ -153,6 +155,12 @@ export class WriterLease {
   /** Whether this server has seen a member of its own cluster hold the lease. */
   #hasSeenOwnCluster = false;
   #isCopy = false;
+  /**
+   * Whether the holder has a member's id, but no member's address. Either that member has moved
+   * since, or this cluster is a clone that shares nothing but the archive with its original.
+   */
+  #isElsewhere = false;
+  #original: string | undefined;
   /** Set while a non-member holds the lease. `since` is when this server first saw that. */
   #outsider: (Outsider & { readonly since: Instant }) | undefined;
 
@@ -208,7 +216,15 @@ export class WriterLease {
 
   /** Whether this cluster has only ever seen the archive being written by another, live cluster. */
   get isCopy(): boolean {
-    return this.#isCopy && !this.#hasSeenOwnCluster;
+    return this.#original !== undefined || (this.#isCopy && !this.#hasSeenOwnCluster);
+  }
+
+  /**
+   * The address at which the cluster that this one was cloned from has been seen writing the
+   * archive. This server then leaves the lease alone until it is restarted.
+   */
+  get original(): string | undefined {
+    return this.#original;
   }
 
   /** Whether the lease was last held by a cluster that a recovery has separated from this one. */
@@ -284,6 +300,8 @@ export class WriterLease {
     }
     this.#heartbeats.latest = { ...heartbeat, receivedAt: clock.now() };
     this.#knownRuns.add(run);
+    this.#isElsewhere = false;
+    this.#original = undefined;
     if (run === this.#clonedRun) this.#clonedRun = undefined;
     return this.#heartbeats.confirmed !== undefined;
   }
@@ -357,6 +375,7 @@ export class WriterLease {
     const version = versionOf(holder) ?? found?.tag;
     if (this.#seen === undefined || this.#seen.version !== version) {
       await this.#inherit(holder);
+      await this.#noteOriginal(holder);
       this.#seen = { version, at: clock.now() };
       this.#noteOutsider(candidate, holder);
       this.#noteClone(candidate, holder);
@@ -377,6 +396,7 @@ export class WriterLease {
     this.#leaseNumber++;
     this.#acquiredAt = clock.now();
     this.#hasSeenOwnCluster = true;
+    this.#isElsewhere = false;
     return true;
   }
 
@@ -403,6 +423,16 @@ export class WriterLease {
     this.health = isNew ? { createdMs: wallClockMs() } : { ...holder?.health };
     if (!this.#isForeign()) this.#hasSeenOwnCluster ||= holder !== undefined;
     else if (this.#seen !== undefined && holder?.released === false) this.#isCopy = true;
+  }
+
+  async #noteOriginal(holder: Holder | undefined): Promise<void> {
+    const { otherAddresses, self } = this.#deps;
+    const addresses = [self.address, ...(await otherAddresses())];
+    // A server whose own cluster has been writing the archive is not the newcomer.
+    const isNewcomer = this.#leaseNumber === 0 && this.#heartbeats.latest === undefined;
+    const address = isNewcomer && this.#isMember() ? holder?.address : undefined;
+    this.#isElsewhere = address !== undefined && !addresses.includes(address);
+    if (this.#isElsewhere && this.#seen !== undefined) this.#original = address;
   }
 
   #noteOutsider({ canWrite }: Candidate, holder: Holder | undefined): void {
@@ -436,7 +466,8 @@ export class WriterLease {
     const holder = this.#holder;
     if (this.held || holder?.restMs === undefined) return 0;
     const wasMember = holder.run === this.#heartbeats.latest?.holder.run;
-    return this.hasClone || !(wasMember || this.#isMember()) ? holder.restMs : 0;
+    const isRival = this.hasClone || this.#isElsewhere || !(wasMember || this.#isMember());
+    return isRival ? holder.restMs : 0;
   }
 
   /**
@@ -472,9 +503,11 @@ export class WriterLease {
     const holder = this.#holder;
     const delayMs = leads && !alone ? leaderDelayMs : 0;
     const restMs = this.#rivalRestMs();
+    if (this.#original !== undefined) return Number.POSITIVE_INFINITY;
     if (this.isCopy) return copyDelayMs + restMs;
     if (holder === undefined || holder.released) return delayMs;
-    if (this.hasClone || this.#isForeign() || restMs > 0) return expiryMs + restMs;
+    if (this.hasClone || this.#isForeign() || this.#isElsewhere || restMs > 0)
+      return expiryMs + restMs;
     if (holder.leads && !leads) return 0;
     // This server itself held the lease before it restarted.
     if (holder.server === this.#deps.self.server) return 0;

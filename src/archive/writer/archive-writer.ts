@@ -60,15 +60,18 @@ const formatCheckMs = 5000;
 const cloneProblem =
   'a copy of this server is writing to the archive: give the copy a different --backup-to, or stop it';
 
-const copyProblem =
-  'another cluster is writing to the archive, and one of the two was recovered from the other: give the copy a different --backup-to, or stop it';
+function copyProblem(original: string | undefined): string {
+  return original === undefined
+    ? 'another cluster is writing to the archive, and one of the two was recovered from the other: give the copy a different --backup-to, or stop it'
+    : `${original} was seen writing to the archive under the ID of a member, so one of the two clusters is a clone: give the clone a different --backup-to, or stop it, and then restart this server`;
+}
 
 function outsiderProblem(address: string): string {
   return `${address} is writing to the archive but is not a member of this cluster: stop it, along with any other server that was left out of a recovery`;
 }
 
 function restingProblem(address: string, remainingMs: number): string {
-  return `${address} wrote the archive for another cluster, or before a recovery, and may only be idle: if it has stopped, archiving resumes in ${Math.ceil(remainingMs / 1000)} s`;
+  return `${address} wrote the archive for another cluster, or before a recovery or a move, and may only be idle: if it has stopped, archiving resumes in ${Math.ceil(remainingMs / 1000)} s`;
 }
 
 /**
@@ -162,7 +165,7 @@ export class ArchiveWriter {
           : watermark?.completeAt,
       timeline: watermark && numberOf(watermark.timeline),
       problem: isCopy
-        ? copyProblem
+        ? copyProblem(this.#lease.original)
         : (rival ?? (failed ?? this.#timelineWriter())?.problem ?? this.#maintenance()?.problem),
       health: isCopy ? {} : { ...health },
       hasVanished: this.#hasVanished(),
