@@ -67,6 +67,18 @@ t.test(
   },
 );
 
+t.test('a clone stays refused while its original restarts', async (t) => {
+  const clone = { ...server(2, 'new:1'), cluster };
+  const running = { 'new:1': clone, [b.address]: { ...b, cluster } };
+  const { moved } = worldWith(running);
+  t.notOk(await moved.hasMoved(clone));
+  delete running[b.address];
+  t.notOk(await moved.hasMoved(clone));
+  moved.raftStateChanged(placeWith([a, clone, c]));
+  moved.raftStateChanged(placeWith([a, b, c]));
+  t.ok(await moved.hasMoved(clone), 'until a leader has accepted that address');
+});
+
 t.test('a certificate that names another member proves nothing', async (t) => {
   const there = { ...server(2, '10.0.0.9:9001'), cluster };
   const { moved } = worldWith({ [there.address]: there });

@@ -1,0 +1,114 @@
+// Plan: long 45s, covers src/cluster/members src/cluster/peers src/frontends/forwarding
+
+import { cp, rm } from 'node:fs/promises';
+import t from 'tap';
+import { leaderKnownBy, membersKnownBy } from '../../../src/admin/cluster.ts';
+import { askControl } from '../../../src/observe/control.ts';
+import { readFoundingFile } from '../../../src/storage/directory/app-files.ts';
+import { cloneMarkerPath, readOriginal } from '../../../src/storage/directory/clone-marker.ts';
+import { dqlited } from '../../support/command-line.ts';
+import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { lastingPort, launchServer } from '../../support/server-process.ts';
+import { until } from '../../support/until.ts';
+import { Listed, untilThreeVoters } from './listed.ts';
+
+t.setTimeout(240_000);
+
+const copy = (from, to) =>
+  cp(from, to, { recursive: true, filter: (path) => !path.endsWith('.sock') });
+const post = (address, body) => fetch(`http://${address}/app?format=csv`, { method: 'POST', body });
+const orders = async (address) =>
+  Number(/\d+/.exec(await (await post(address, 'SELECT count(*) FROM orders')).text()));
+
+function untilItSays(directory, pattern) {
+  let said = '';
+  return until(
+    async () => {
+      said = (await dqlited(['status', '--data-dir', directory])).out;
+      return pattern.test(said);
+    },
+    () => `status says ${pattern}, not ${said}`,
+  );
+}
+
+async function checkStaysOut(t, address) {
+  const [http, command, leader, members, ready] = await Promise.all([
+    post(address, 'DELETE FROM orders'),
+    dqlited(['sql', '--servers', address, '--timeout', '1000', 'app', 'DELETE FROM orders']),
+    leaderKnownBy(address),
+    membersKnownBy(address),
+    fetch(`http://${address}/readyz`),
+  ]);
+  t.same([http.status, ready.status, leader, members], [503, 503, undefined, []]);
+  t.match(command.err, /no leader/);
+}
+
+t.test('a clone of three servers cannot touch its original', async (t) => {
+  const [production, staging] = [await Listed.of(t, 3), await Listed.of(t, 3)];
+  const launchClone = (at) => void staging.launch(at).catch(() => {});
+  await production.startAll();
+  await post(production.addresses[0], 'CREATE TABLE orders AS VALUES (1), (2), (3)');
+  const { members } = await untilThreeVoters(production);
+  for (const address of production.addresses) await orders(address);
+  await Promise.all([0, 1, 2].map((at) => production.kill(at)));
+  for (const at of [0, 1, 2]) await copy(production.directory(at), staging.directory(at));
+
+  launchClone(2);
+  await untilItSays(staging.directory(2), /no other member responds/);
+  await production.startAll([0, 1]);
+  await untilItSays(staging.directory(2), /its cluster is running at/);
+  for (const at of [0, 1]) launchClone(at);
+  for (const at of [0, 1]) await untilItSays(staging.directory(at), /this server is a clone/);
+  await Promise.all(staging.addresses.map((address) => checkStaysOut(t, address)));
+  await production.start(2);
+  await untilItSays(staging.directory(2), /this server is a clone/);
+
+  const restartWithProductionList = async () => {
+    await staging.kill(0);
+    staging.ownFlags.set(0, ['--cluster', production.addresses.join()]);
+    launchClone(0);
+  };
+  await production.processes[0].stop();
+  await restartWithProductionList();
+  await untilItSays(staging.directory(0), /this server is a clone/);
+  await production.start(0);
+  t.same((await untilThreeVoters(production)).members, members, 'not during a restart either');
+
+  await staging.kill(1);
+  t.match(await dqlited(['recover', staging.directory(1)]), { code: 0 });
+  t.equal((await readFoundingFile(staging.directory(1))).archive, undefined, 'a new archive');
+  await staging.start(1);
+  await post(staging.addresses[1], 'DELETE FROM orders WHERE column1 = 1');
+  t.same([await orders(staging.addresses[1]), await orders(production.addresses[1])], [2, 3]);
+
+  await production.kill(0);
+  await rm(cloneMarkerPath(staging.directory(0)));
+  await restartWithProductionList();
+  await until(
+    async () => {
+      const status = await askControl(production.directory(1), 'status', 10_000);
+      return status.servers.some(({ address }) => address === staging.addresses[0]);
+    },
+    () => 'the clone replaces its original, as the operator has decided',
+  );
+  await production.start(0);
+  await t.rejects(post(production.addresses[0], 'DELETE FROM orders'), 'the replaced server exits');
+  t.equal(await readOriginal(production.directory(0)), staging.addresses[0]);
+  t.equal(await orders(production.addresses[1]), 3);
+});
+
+t.test("a clone that has kept its original's address sends no clients there", async (t) => {
+  const [directory, cloned] = [await temporaryDirectory(t), await temporaryDirectory(t)];
+  const [port, listen] = [await lastingPort(), `127.0.0.1:${await lastingPort()}`];
+  await (await startDaemon({ directory, port })).stop();
+  await copy(directory, cloned);
+  const original = await startDaemon({ directory, port });
+  const flags = ['--listen', listen];
+  const clone = launchServer(daemonCommand({ directory: cloned, port, flags }));
+  clone.ready.catch(() => {});
+  t.teardown(() => Promise.all([original.kill(), clone.server.kill()]));
+  await untilItSays(cloned, /this server is a clone/);
+  t.equal(await leaderKnownBy(listen), undefined);
+  t.equal(await clone.server.stop(), 0);
+  t.match((await dqlited(['recover', cloned])).err, /give it its own address/);
+});
