@@ -1,9 +1,14 @@
 import type { DatabaseConnection } from './database-connection.ts';
-import { type Deadline, untilAborted } from './deadline.ts';
+import { type Deadline, pause, untilAborted } from './deadline.ts';
 import { ClientError } from './errors.ts';
 
 /** Connects to a server and opens the database. */
 export type OpenConnection = (signal: AbortSignal | undefined) => Promise<DatabaseConnection>;
+
+/** A connection that has been idle for this long is tested before it is used. */
+export const trustedMs = 1000;
+/** If that test takes this long, a new connection is opened for comparison. */
+const slowPingMs = 300;
 
 /**
  * A pool of connections to one database. Each call has exclusive use of a connection while it runs,
@@ -19,6 +24,8 @@ export class ConnectionPool {
   /** The calls that are waiting for a connection to be released. */
   readonly #waiting: (() => void)[] = [];
   #opening = 0;
+  /** When a connection last came back closed. Whatever broke it may have broken the idle ones too. */
+  #lostAt = 0;
   #closed = false;
 
   /** @param limit the maximum number of open connections */
@@ -62,10 +69,28 @@ export class ConnectionPool {
   async acquire(deadline: Deadline | undefined): Promise<DatabaseConnection> {
     for (;;) {
       const connection = this.#takeIdle();
-      if (connection !== undefined) return this.#use(connection);
-      if (this.#hasRoom) return this.#use(await this.#open(deadline));
-      await this.#oneReleased(deadline);
+      if (connection !== undefined) {
+        this.#use(connection);
+        if (!this.#isSuspect(connection)) return connection;
+        if (await this.#passesTest(connection, deadline)) return connection;
+        this.#inUse.delete(connection);
+      } else if (this.#hasRoom) return this.#use(await this.#open(deadline));
+      else await this.#oneReleased(deadline);
     }
+  }
+
+  /**
+   * Returns whether an acquired connection that has been idle still works, and closes it if not. A
+   * NAT or firewall drops idle connections silently, and a write sent on one has an unknown outcome.
+   */
+  async isAlive(connection: DatabaseConnection): Promise<boolean> {
+    if (this.#isSuspect(connection)) {
+      const answered = new AbortController();
+      void this.#closeIfOvertaken(connection, answered.signal);
+      await connection.ping();
+      answered.abort();
+    }
+    return connection.usable;
   }
 
   /**
@@ -100,6 +125,7 @@ export class ConnectionPool {
     }
     if (this.#closed) connection.close();
     if (connection.usable) this.#idle.push(connection);
+    else this.#lostAt = performance.now();
     this.#waiting.shift()?.();
   }
 
@@ -119,6 +145,37 @@ export class ConnectionPool {
     for (;;) {
       const connection = this.#idle.pop();
       if (connection === undefined || connection.usable) return connection;
+    }
+  }
+
+  #isSuspect({ usedAt }: DatabaseConnection): boolean {
+    return usedAt < this.#lostAt || performance.now() - usedAt > trustedMs;
+  }
+
+  /** If the call ends first, the test continues, so that a healthy connection keeps its session. */
+  #passesTest(connection: DatabaseConnection, deadline: Deadline | undefined): Promise<boolean> {
+    const test = this.isAlive(connection);
+    return untilAborted(test, deadline).catch((error: unknown) => {
+      void test.then(() => this.release(connection));
+      throw error;
+    });
+  }
+
+  /**
+   * Gives up on a connection, and on the other suspect ones, if a new connection opens before its
+   * ping is answered. Unlike a timeout, this does not mistake a slow server for a dead connection.
+   */
+  async #closeIfOvertaken(connection: DatabaseConnection, answered: AbortSignal): Promise<void> {
+    while (!answered.aborted) {
+      const fresh = await pause(slowPingMs, answered)
+        .then(() => this.#openConnection(answered))
+        .catch(() => undefined);
+      fresh?.close();
+      if (fresh === undefined || answered.aborted) continue;
+      for (const dead of [connection, ...this.#idle.filter((idle) => this.#isSuspect(idle))]) {
+        dead.giveUp('it was dropped while it was idle');
+      }
+      return;
     }
   }
 

@@ -54,6 +54,7 @@ export class DatabaseConnection {
   readonly #statements = new Map<string, number>();
   #busy = false;
   #isShared = false;
+  #usedAt = performance.now();
 
   /**
    * Opens a database on the connection. If the database doesn't exist, the first write creates it.
@@ -106,6 +107,17 @@ export class DatabaseConnection {
   /** How long the connection has been waiting for a response, or 0 if no call is waiting. */
   get silentMs(): number {
     return this.#connection.silentMs;
+  }
+
+  /** When the last request was sent, in `performance.now()` time. */
+  get usedAt(): number {
+    return this.#usedAt;
+  }
+
+  /** Resolves once the server has responded to a request without effects, or the connection closes. */
+  async ping(): Promise<void> {
+    await this.#connection.ask({ kind: 'cluster', format: 1n }, 'servers').catch(() => {});
+    this.#usedAt = performance.now();
   }
 
   /** Closes the connection, failing its calls as a network error would. */
@@ -286,6 +298,7 @@ export class DatabaseConnection {
       throw notExecuted(error);
     }
     this.#busy = true;
+    this.#usedAt = performance.now();
   }
 
   /**

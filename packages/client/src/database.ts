@@ -258,6 +258,7 @@ export class Database extends Queries {
     return new ReservedSession(connection, {
       reading: this.reading,
       deadlineOf: (call) => earlierOf(whole, this.#deadline(call)),
+      isAlive: () => this.#pool.isAlive(connection),
       released: () => {
         void watch?.stop();
         this.#pool.release(connection);

@@ -63,6 +63,10 @@ export function knexClient<Base extends AnyClass>(Sqlite: Base, database: Databa
       return database.reserve();
     }
 
+    validateConnection(connection: Connection): Promise<boolean> {
+      return connection.isAlive();
+    }
+
     async destroyRawConnection(connection: Connection): Promise<void> {
       connection.release();
     }

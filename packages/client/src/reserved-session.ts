@@ -12,6 +12,8 @@ interface SessionSettings {
   readonly reading: Reading;
   /** Returns the deadline for a call that starts now with these options. */
   readonly deadlineOf: (options: CallOptions) => Deadline | undefined;
+  /** See `ConnectionPool.isAlive`. */
+  readonly isAlive: () => Promise<boolean>;
   /** Returns the closed connection to the pool. */
   readonly released: () => void;
 }
@@ -47,6 +49,14 @@ export class ReservedSession extends Queries {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.release();
+  }
+
+  /**
+   * Tests an idle session, for a query builder that keeps sessions in its own pool.
+   * @internal
+   */
+  isAlive(): Promise<boolean> {
+    return this.#settings.isAlive();
   }
 
   /** @internal */
