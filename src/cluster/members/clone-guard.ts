@@ -5,6 +5,7 @@ import type { Dial } from '../../../packages/client/src/internal.ts';
 import { membersKnownBy, reportOf } from '../../admin/cluster.ts';
 import { listedServers } from '../../admin/listed-servers.ts';
 import { isListening } from '../../admin/listening.ts';
+import { parseAddress } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import type { Report } from '../../protocol/report.ts';
@@ -25,6 +26,8 @@ import {
 import type { RaftStateTracker } from './raft-state-tracker.ts';
 
 const askTimeoutMs = 2000;
+/** The former address gets extra time to resolve, so that slow DNS does not hide the original. */
+const lookupTimeoutMs = 12_000;
 /** Many servers cannot reach their own public address, and every start of theirs waits this long. */
 const ownAddressTimeoutMs = 500;
 /** The pause between checks while a server with a new address waits. */
@@ -115,11 +118,17 @@ export class CloneGuard {
   }
 
   async #check(): Promise<CloneVerdict> {
-    const { config, identity } = this.#deps;
+    const { config, dial, identity } = this.#deps;
     const cluster = config.join ?? config.cluster;
     const { entries: listed } = await listedServers({ address: identity.address, cluster });
+    const inquiry = await this.#inquiry();
+    const former = parseAddress(formerAddress(inquiry) ?? '');
+    if (former !== undefined && 'host' in former) {
+      const inTime = AbortSignal.timeout(lookupTimeoutMs);
+      await dial.resolver?.resolve(former.host, inTime).catch(() => {});
+    }
     const look = (address: string) => this.#look(address, askTimeoutMs);
-    return cloneVerdict({ ...(await this.#inquiry()), listed, look });
+    return cloneVerdict({ ...inquiry, listed, look });
   }
 
   async #inquiry(): Promise<Pick<CloneInquiry, 'recorded' | 'self'>> {
