@@ -268,6 +268,15 @@ groups:
           summary: The main thread of {{ $labels.instance }} is saturated
           description: Requests are queuing for the main thread. Run `dqlited top` to see what clients are running.
 
+      - alert: DqlitedConnectionsExhausted
+        expr: dqlited_condition{name="connections_exhausted"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The server {{ $labels.instance }} refuses new clients
+          description: It has reached --max-connections or its limit on open files. Run `dqlited status` to see which.
+
       - alert: DqlitedMemoryExhausted
         expr: dqlited_condition{name="memory_exhausted"} == 1
         for: 1m

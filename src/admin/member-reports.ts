@@ -1,8 +1,9 @@
 import type { Dial } from '../../packages/client/src/internal.ts';
 import type { Server } from '../protocol/log.ts';
-import type { Report } from '../protocol/report.ts';
+import type { ContactFailure, Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';
 import { Cluster, describeServer, isUnknownRequest, reportOf } from './cluster.ts';
+import { contactFailureOf } from './contact-failure.ts';
 
 /** How long to wait for the other servers to respond. */
 const timeoutMs = 2000;
@@ -16,6 +17,7 @@ export interface MemberResponses {
   readonly empty: ReadonlySet<bigint>;
   readonly expired: ReadonlySet<bigint>;
   readonly foreign: ReadonlySet<bigint>;
+  readonly failures: ReadonlyMap<bigint, ContactFailure>;
 }
 
 /** Requests a report from every member except `self`. */
@@ -29,6 +31,7 @@ export async function reportsOfMembers(
   const empty = new Set<bigint>();
   const expired = new Set<bigint>();
   const foreign = new Set<bigint>();
+  const failures = new Map<bigint, ContactFailure>();
   const ask = async ({ id, address }: Pick<Server, 'id' | 'address'>): Promise<void> => {
     try {
       const report = await reportOf(address, undefined, signal, dial);
@@ -36,19 +39,21 @@ export async function reportsOfMembers(
       // belongs to this cluster. After `dqlited recover`, a server keeps its id and address but
       // belongs to a cluster with a new name.
       if (isForeign(report, self)) foreign.add(id);
+      else if (report.isClone) failures.set(id, { step: 'response', reason: 'a clone responds' });
       // Accept the report only if the id matches. Otherwise a different server has taken over the
       // member's address, and the member is treated as unreachable.
       else if (report.id === id) reports.set(id, report);
       else if (report.state === 'empty') empty.add(id);
+      else failures.set(id, { step: 'response', reason: `server ${report.id} responds instead` });
     } catch (error) {
       if (hasExpiredCertificate(error)) expired.add(id);
-      if (!isUnknownRequest(error)) return;
+      if (!isUnknownRequest(error)) return void failures.set(id, contactFailureOf(error as Error));
       const responses = await describeServer(address, signal, dial).catch(() => undefined);
       if (responses !== undefined) reports.set(id, null);
     }
   };
   await Promise.all(servers.filter(({ id }) => id !== self.id).map(ask));
-  return { reports, empty, expired, foreign };
+  return { reports, empty, expired, foreign, failures };
 }
 
 /**

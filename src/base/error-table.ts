@@ -330,6 +330,11 @@ const ownErrors = {
     message: 'NAME is not authorized to act as a server',
     doc: 'Requests between servers, such as CONNECT, require `server` rights in the access file. The server closes the connection.',
   },
+  noDescriptors: {
+    wire: 14,
+    message: 'too many connections: the server is at its limit on open files',
+    doc: 'The OPEN request was rejected. Connect again later, or raise `LimitNOFILE`.',
+  },
   tooManyConnections: {
     wire: 14,
     message: 'too many connections: see --max-connections',

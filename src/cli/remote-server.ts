@@ -31,7 +31,7 @@ interface Call {
 const calls = {
   status: () => ({ path: '/api/status', revive: serverIds }),
   overview: () => ({ path: '/api/overview', revive: serverIds }),
-  health: () => ({ path: '/api/health' }),
+  health: (isLocal) => ({ path: isLocal ? '/api/health?local' : '/api/health' }),
   load: () => ({ path: '/api/load', revive: bucketLimits }),
   sessions: () => ({ path: '/api/sessions' }),
   kill: (id) => ({ method: 'POST', path: `/api/sessions/${id}/kill` }),

@@ -62,6 +62,11 @@ export class Gateway implements LeadershipListener {
     deps.machine.listen(this);
   }
 
+  /** Whether --max-connections has been reached. */
+  get isFull(): boolean {
+    return this.#admitted.size >= this.shared.limits.maxSessions;
+  }
+
   get sessionCount(): number {
     return this.#sessions.size;
   }
@@ -106,7 +111,7 @@ export class Gateway implements LeadershipListener {
   accept(output: Output, identity: Identity): RequestLoop {
     const connection = this.nextConnectionId();
     const events = {
-      admit: (session: Session) => this.#admit(session),
+      admit: (session: Session) => this.#admit(session, output),
       ended: (session: Session) => this.#forget(session, connection),
     };
     const client = { output, identity };
@@ -137,11 +142,11 @@ export class Gateway implements LeadershipListener {
     this.shared.readyQueue.changed();
   }
 
-  /** @throws DqliteError `tooManyConnections` */
-  #admit(session: Session): void {
+  /** @throws DqliteError `tooManyConnections`, `noDescriptors` */
+  #admit(session: Session, output: Output): void {
     if (this.#admitted.has(session)) return;
-    const { maxSessions } = this.shared.limits;
-    if (this.#admitted.size >= maxSessions) throw DqliteError.of('tooManyConnections');
+    if (output.isSurplus) throw DqliteError.of('noDescriptors');
+    if (this.isFull) throw DqliteError.of('tooManyConnections');
     this.#admitted.add(session);
   }
 

@@ -1,5 +1,6 @@
 import { majority } from '../raft/quorum.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
+import { remedyFor } from './contact-steps.ts';
 
 /**
  * Returns the operator's next steps concerning the cluster's members, most urgent first.
@@ -27,12 +28,13 @@ export function adviceFor(
   const isElecting =
     lacking <= 0 && leader === undefined && voters.length > 0 && !voters.some(mayRun);
   const advice = [
+    ...members.filter(isDown).flatMap(adviceForFailure),
     ...(lacking > 0 ? [adviceForMajority(missing, lacking)] : []),
     ...(isElecting ? [adviceForNoLeader(missing)] : []),
     ...adviceForWitness(overview),
     // Do not suggest replacing lost members while there is no quorum, because an empty server could
     // not join.
-    ...(lacking > 0 ? [] : members.filter(isDown).map(adviceForSilent)),
+    ...(lacking > 0 ? [] : members.filter(isDown).flatMap(adviceForSilent)),
     ...members.flatMap(adviceForWorking),
     ...adviceForVersions(members),
   ];
@@ -81,18 +83,27 @@ function adviceForMajority(missing: readonly MemberOverview[], lacking: number):
   return `nothing can be written: start ${which}, keeping the existing data, or check the network if ${withData.length === 1 ? 'it is' : 'they are'} running`;
 }
 
-function adviceForSilent({ address, isEmpty }: MemberOverview): string {
+function adviceForFailure({ address, failure }: MemberOverview): string[] {
+  const remedy = remedyFor(failure);
+  return remedy === undefined ? [] : [`${address} cannot be reached: ${remedy}`];
+}
+
+function adviceForSilent({ address, failure, isEmpty }: MemberOverview): string | [] {
+  if (remedyFor(failure) !== undefined) return [];
   return isEmpty
     ? `${address} has lost its data: it rejoins automatically, so check again shortly`
     : `${address} is not responding: if it is running, check the network; otherwise start it, or start a new server with this address and the same --cluster`;
 }
 
-function adviceForWorking({ address, answers, cannotReach, problem }: MemberOverview): string[] {
+function adviceForWorking(member: MemberOverview): string[] {
+  const { address, answers, cannotReach, linkFailures, problem } = member;
+  const remedy =
+    remedyFor(linkFailures?.[cannotReach[0] ?? '']) ?? 'check the network between them';
   const follows = !answers || problem === undefined;
   const others = cannotReach.join(', ');
   return [
     ...(follows ? [] : [`${address} does not follow: ${problem}`]),
-    ...(others === '' ? [] : [`${address} cannot reach ${others}: check the network between them`]),
+    ...(others === '' ? [] : [`${address} cannot reach ${others}: ${remedy}`]),
   ];
 }
 

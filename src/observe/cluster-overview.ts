@@ -1,4 +1,4 @@
-import type { DeltaReport } from '../protocol/report.ts';
+import type { ContactFailure, DeltaReport } from '../protocol/report.ts';
 import type { Bottleneck } from './bottlenecks.ts';
 import type { Condition } from './condition-table.ts';
 
@@ -19,6 +19,8 @@ export type MemberOverview = {
    */
   readonly state: string | undefined;
   readonly answers: boolean;
+  /** Why the local server got no answer. */
+  readonly failure?: ContactFailure;
   /** Whether a server without data responds at the member's address. */
   readonly isEmpty: boolean;
   /** Set if a server of another cluster responds at the member's address. */
@@ -42,6 +44,8 @@ export type MemberOverview = {
    * The members that this member cannot connect to, even though the local server can reach them.
    */
   readonly cannotReach: readonly string[];
+  /** The reasons for `cannotReach`, by address, if the member reports them. */
+  readonly linkFailures?: { readonly [address: string]: ContactFailure };
 };
 
 /** The state of the whole cluster, with advice for its operator. */

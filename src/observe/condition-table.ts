@@ -14,6 +14,7 @@ export const conditionTable = {
   data_lost: { severity: 'critical', title: 'Data lost' },
   data_set_aside: { severity: 'critical', title: 'Data set aside' },
   memory_exhausted: { severity: 'critical', title: 'Memory exhausted' },
+  connections_exhausted: { severity: 'critical', title: 'Connections exhausted' },
   no_spare_voter: { severity: 'warning', title: 'One failure from a stop' },
   awaiting_admission: { severity: 'warning', title: 'Awaiting admission' },
   disk_damaged: { severity: 'warning', title: 'Disk damaged' },

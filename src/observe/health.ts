@@ -1,5 +1,7 @@
+import type { ContactFailure } from '../protocol/report.ts';
 import type { Transition } from '../raft/events.ts';
 import type { RaftStatus } from '../raft/status.ts';
+import { failureText } from './contact-steps.ts';
 
 /** Whether a server is ready to serve, and if not, why. */
 export type Health = {
@@ -10,7 +12,7 @@ export type Health = {
 
 /** One of the checks that a server must pass to be ready. */
 export type HealthCheck = {
-  readonly name: 'leader' | 'log' | 'databases' | 'sql';
+  readonly name: 'leader' | 'log' | 'databases' | 'sql' | 'forwarding' | 'connections';
   readonly ok: boolean;
   /** A one-sentence explanation of the result. */
   readonly message: string;
@@ -25,6 +27,10 @@ export interface HealthFacts {
   readonly raft: RaftStatus | undefined;
   /** The leader that this server knows of or has discovered. */
   readonly leader: { readonly address: string } | undefined;
+  /** Set if a new connection to that leader would not be served. */
+  readonly leaderFailure?: ContactFailure | undefined;
+  /** If this server refuses new clients, the limit that it has reached. */
+  readonly reachedLimit?: string | undefined;
   /** If this server knows of no leader, the reason why. */
   readonly noLeaderBecause: string | undefined;
   /** If this server has stopped applying its log, the reason why. */
@@ -35,11 +41,20 @@ export interface HealthFacts {
 }
 
 /**
- * Runs the health checks. A server is ready if it is or knows the leader, keeps up with the log,
- * and can serve its databases.
+ * Runs the health checks. A server is ready if it is the leader or can reach it, keeps up with the
+ * log, can serve its databases, and has room for another client.
  */
 export function healthOf(facts: HealthFacts): Health {
   const checks = [leaderCheck(facts), logCheck(facts), databasesCheck(facts)];
+  const { leaderFailure, reachedLimit } = facts;
+  if (leaderFailure !== undefined) {
+    const message = `requests do not reach the leader: ${failureText(leaderFailure)}`;
+    checks.push({ name: 'forwarding', ok: false, message });
+  }
+  if (reachedLimit !== undefined) {
+    const message = `this server has reached ${reachedLimit}, and refuses new clients`;
+    checks.push({ name: 'connections', ok: false, message });
+  }
   return { ready: checks.every(({ ok }) => ok), checks };
 }
 

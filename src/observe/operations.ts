@@ -23,7 +23,8 @@ export interface Operations {
    * seconds if one doesn't respond.
    */
   overview(): Promise<ClusterOverview>;
-  health(): Promise<Health>;
+  /** @param isLocal if true, the checks do not wait for a test of the connection to the leader */
+  health(isLocal?: boolean): Promise<Health>;
   /** Returns the metrics in the Prometheus text format. */
   metrics(): Promise<string>;
   /** Issues a token with which a new server can join the cluster. See `dqlited cluster invite`. */

@@ -1,5 +1,5 @@
 import type { Server } from '../protocol/log.ts';
-import type { Report } from '../protocol/report.ts';
+import type { ContactFailure, Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';
 import { majority } from '../raft/quorum.ts';
 import { adviceFor } from './advice.ts';
@@ -26,6 +26,8 @@ export interface OverviewDependencies {
   readonly expired?: ReadonlySet<bigint>;
   /** The members at whose address a server of another cluster responded. */
   readonly foreign?: ReadonlySet<bigint>;
+  /** Why the members without a report could not be queried. */
+  readonly failures?: ReadonlyMap<bigint, ContactFailure>;
   /** The addresses in --cluster that are not members', and at which another cluster responded. */
   readonly foreignListed?: readonly string[];
   /**
@@ -167,12 +169,14 @@ function quorumConditions(
 
 function memberOf(
   { id, address, role }: Server,
-  { empty, foreign, logs, reports, servers }: OverviewDependencies,
+  { empty, failures, foreign, logs, reports, servers }: OverviewDependencies,
 ): MemberOverview {
   const report = reports.get(id);
   const log = logs.find((one) => one.id === id);
   const isBehind = log !== undefined && log.problem !== '';
   const unreachable = report?.member?.unreachable ?? [];
+  const failure = failures?.get(id);
+  const linkFailures = unreachable.length > 0 && report?.member?.failures;
   return {
     id,
     address,
@@ -181,6 +185,8 @@ function memberOf(
     ...(role === 'voter' && report?.member?.awaitsAdmission && { awaitsAdmission: true }),
     ...(report?.member?.hasSetAside && { hasSetAside: true }),
     answers: report !== undefined,
+    ...(failure && { failure }),
+    ...(linkFailures && { linkFailures }),
     isEmpty: empty.has(id),
     ...(foreign?.has(id) && { isForeign: true }),
     state: report?.member?.state,

@@ -19,6 +19,8 @@ export interface OwnFacts {
   readonly lacksSpace: boolean;
   /** Whether the server has been throttling requests for some time to stay within --memory-limit. */
   readonly lacksMemory: boolean;
+  /** If the server refuses new clients, the limit that it has reached. */
+  readonly reachedLimit?: string | undefined;
   /** Undefined if the file system doesn't report it. */
   readonly space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** The number of corrupt regions found in the server's files since it started. */
@@ -73,6 +75,7 @@ export function ownConditions(facts: OwnFacts): Condition[] {
     ...certificateConditions(facts),
     ...diskConditions(facts),
     ...memoryConditions(facts),
+    ...connectionConditions(facts),
     ...lossConditions(facts),
     ...damageConditions(facts),
     ...admissionConditions(facts),
@@ -143,6 +146,13 @@ function memoryConditions({ address, lacksMemory }: OwnFacts): Condition[] {
   const cause = 'it is close to its --memory-limit, so it delays or rejects SQL requests';
   const next = `reduce the load on ${address}, or restart it with a higher --memory-limit`;
   return [condition('memory_exhausted', { address, cause, next })];
+}
+
+function connectionConditions({ address, reachedLimit }: OwnFacts): Condition[] {
+  if (reachedLimit === undefined) return [];
+  const cause = `it has reached ${reachedLimit}, so it refuses new clients`;
+  const next = `close connections to ${address}, or raise ${reachedLimit}`;
+  return [condition('connections_exhausted', { address, cause, next })];
 }
 
 function admissionConditions({ address, awaitsAdmission }: OwnFacts): Condition[] {

@@ -95,6 +95,8 @@ export interface MemberReport {
   readonly state: string;
   /** The addresses of the peers to which the last connection attempt failed. */
   readonly unreachable: readonly string[];
+  /** Why those attempts failed, by address. Releases up to 0.5.0 omit this. */
+  readonly failures?: { readonly [address: string]: ContactFailure } | undefined;
   /**
    * In a leader's report, the ids of the members that it no longer hears from. Releases before 0.5.0
    * omit this.
@@ -130,6 +132,13 @@ export interface MemberReport {
   /** On the leader, the databases that are limited by their write locks, worst first. */
   readonly contended?: readonly ContendedDatabase[] | undefined;
 }
+
+/** Why one server cannot reach another. */
+export type ContactFailure = {
+  /** `lookup`, `connection`, `certificate`, `clock` or `response`. Later releases may add more. */
+  readonly step: string;
+  readonly reason: string;
+};
 
 /** A database whose writers mostly wait for a lock holder that is waiting for its client. */
 export interface ContendedDatabase {
@@ -218,10 +227,11 @@ export function readReport(text: string): Report {
 function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
-  const { appendMs, contended, deltas, silent } = objectOf(value);
+  const { appendMs, contended, deltas, failures, silent } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
+    ...(failures !== undefined && { failures: failuresOf(failures) }),
     ...(silent !== undefined && { silent: arrayOf(silent).map(textOf) }),
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
@@ -234,6 +244,14 @@ function memberReportOf(value: unknown): MemberReport {
     ...(typeof appendMs === 'number' && { appendMs }),
     ...(contended !== undefined && { contended: arrayOf(contended).map(contendedOf) }),
   };
+}
+
+function failuresOf(value: unknown): MemberReport['failures'] {
+  const entries = Object.entries(objectOf(value)).map(([address, failure]) => {
+    const { reason, step } = objectOf(failure);
+    return [address, { step: textOf(step), reason: textOf(reason) }];
+  });
+  return Object.fromEntries(entries);
 }
 
 function contendedOf(value: unknown): ContendedDatabase {

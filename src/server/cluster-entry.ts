@@ -97,11 +97,13 @@ export class ClusterEntry {
     const node = await raft.status().catch(() => undefined);
     // Followers don't normally connect to each other, so the absence of a connection means nothing.
     // Report a member as unreachable only if an attempt to connect to it has failed.
-    const failed = node?.peers.filter(({ outbound }) => outbound === 'waiting') ?? [];
     // Match by id rather than address, because a new member may reuse the address of a removed
     // member whose connection is still being tracked.
-    const members = configuration.servers.filter((one) =>
-      failed.some(({ id: to }) => to === one.id),
+    const failures = Object.fromEntries(
+      configuration.servers.flatMap((one) => {
+        const failure = node?.peers.find(({ id: to }) => to === one.id)?.failure;
+        return failure === undefined ? [] : [[one.address, failure]];
+      }),
     );
     const log = state === 'follower' && leader !== undefined ? node?.raft : undefined;
     const lag = log && log.clusterCommit - log.commitIndex;
@@ -111,7 +113,8 @@ export class ClusterEntry {
     const member = {
       state,
       lag,
-      unreachable: members.map((one) => one.address),
+      unreachable: Object.keys(failures),
+      failures,
       silent: node?.raft && silentMembers(node.raft, nodeClock.now()).map(String),
       hasSetAside,
       awaitsAdmission,

@@ -1,5 +1,7 @@
 import type { Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
+import { type Dial, failedAt } from '../../packages/client/src/internal.ts';
+import { errorTable } from '../base/errors.ts';
 import type { Subscriptions } from '../changes/live/subscriptions.ts';
 import { listeningAddress, untilResolved } from '../cluster/forming/own-name.ts';
 import { introductionIn } from '../cluster/peers/introduction.ts';
@@ -100,7 +102,7 @@ export class FrontEnds {
     const { operations, resources } = this.#modules;
     const { access, directory, httpListener, httpTls, listen, listener, tls } = resources;
     await probeSockets(loadNativeAddon().addon, this.#startReading, (tls ?? httpTls) !== undefined);
-    await listener.serve(listen, (socket) => this.#connections.accept(socket));
+    await listener.serve(listen, (socket, origin) => this.#connections.accept(socket, origin));
     if (config.http !== undefined) {
       const port: HttpPortDependencies = {
         acceptor: httpTls ?? tls?.acceptor,
@@ -111,7 +113,7 @@ export class FrontEnds {
       };
       const { http } = config;
       const address = await untilResolved(this.#deps, (signal) => listeningAddress(http, signal));
-      await httpListener.serve(address, (socket) => acceptHttp(socket, port));
+      await httpListener.serve(address, (socket, origin) => acceptHttp(socket, origin, port));
     }
     this.#control = await serveControl(directory.path, operations, logger);
   }
@@ -159,13 +161,13 @@ export class FrontEnds {
   async #createHttp(): Promise<HttpServer> {
     const { config, logger, version } = this.#deps;
     const { gateway, invitations, operations, resources, subscriptions } = this.#modules;
-    const { access, dial, identity, tls } = resources;
+    const { access, identity, tls } = resources;
     const { createHttpServer } = await import('../frontends/http/create-http-server.ts');
     await operations.loadMetrics();
     const server = {
       access,
       config,
-      dial,
+      dial: dialForClients(resources),
       credentials: () => tls?.credentials,
       gateway,
       feeds: this.#modules.replication.feeds,
@@ -184,4 +186,13 @@ export class FrontEnds {
     const requiresTls = tls?.required === true;
     return createHttpServer({ server, address: identity.address, requiresTls });
   }
+}
+
+/** Returns the dialer for forwarding, with which even one client can open many connections. */
+function dialForClients({ descriptors, dial }: Resources): Dial {
+  const limited: Dial = async (endpoint, options) => {
+    if (descriptors.admitsForwarding()) return dial(endpoint, options);
+    throw failedAt('connection', new Error(errorTable.noDescriptors.message));
+  };
+  return Object.assign(limited, { ...dial });
 }

@@ -7,6 +7,7 @@ import { checkOwnAddress } from '../cluster/members/own-address.ts';
 import { type PortProtection, protectPort } from '../cluster/members/port-protection.ts';
 import { Listener } from '../frontends/dqlite/listener.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
+import { DescriptorBudget } from '../runtime/process/descriptor-budget.ts';
 import { ClientAccess } from '../security/access/client-access.ts';
 import type { HttpTls } from '../security/tls/http-tls.ts';
 import { openHttpTls, openTls } from '../security/tls/open-tls.ts';
@@ -19,6 +20,7 @@ import type { DaemonDependencies } from './daemon-dependencies.ts';
 /** The files and ports that a server holds on its machine, and the identity derived from them. */
 export interface Resources {
   readonly access: ClientAccess;
+  readonly descriptors: DescriptorBudget;
   readonly directory: DataDirectory;
   readonly disk: OpenedDisk;
   readonly identity: Identity;
@@ -44,7 +46,13 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
   const { logger } = deps;
   const access = await ClientAccess.open(deps.config, logger);
   const directory = await DataDirectory.open(deps.config.dataDir);
-  const listening = { lockout: access.lockout, logger, maxConnections: deps.config.maxConnections };
+  const descriptors = new DescriptorBudget();
+  const listening = {
+    descriptors,
+    lockout: access.lockout,
+    logger,
+    maxConnections: deps.config.maxConnections,
+  };
   const listener = new Listener(listening);
   const httpListener = new Listener(listening);
   let tls: ServerTls | undefined;
@@ -85,6 +93,7 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
     const dial = tls?.dial ?? connectTo;
     return {
       access,
+      descriptors,
       directory,
       disk,
       identity,

@@ -10,6 +10,7 @@ import type { Subscriptions } from '../changes/live/subscriptions.ts';
 import { memberLogs } from '../cluster/members/cluster-view.ts';
 import type { RaftThreadStatus } from '../cluster/raft-thread/services.ts';
 import type { Gateway } from '../gateway/gateway.ts';
+import type { Leader } from '../gateway/ports/cluster-view.ts';
 import type { ClusterOverview } from '../observe/cluster-overview.ts';
 import type { Condition } from '../observe/condition-table.ts';
 import { type Health, healthOf } from '../observe/health.ts';
@@ -46,6 +47,7 @@ import type { ClusterEntry } from './cluster-entry.ts';
 import { ClusterStatements } from './cluster-statements.ts';
 import { contendedDatabases } from './contended-databases.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { LeaderProbe } from './leader-probe.ts';
 import { leaseStatuses } from './lease-status.ts';
 import type { Replication } from './replication.ts';
 import { requestSnapshot } from './request-snapshot.ts';
@@ -81,6 +83,7 @@ export class ServerOperations implements Operations {
   readonly #startedAt = performance.now();
   readonly #history: LoadHistory;
   readonly #statements: ClusterStatements;
+  readonly #probe: LeaderProbe;
   readonly #turns = watchTurns();
   readonly #recent = new RecentOverview(() => this.overview(), nodeClock);
   #meter: ProcessMeter | undefined;
@@ -89,6 +92,7 @@ export class ServerOperations implements Operations {
     this.#modules = modules;
     this.#deps = deps;
     this.#statements = new ClusterStatements(modules.gateway.shared, modules.resources.dial);
+    this.#probe = new LeaderProbe(modules.resources.dial);
     this.#history = new LoadHistory(() => this.#load());
   }
 
@@ -109,7 +113,13 @@ export class ServerOperations implements Operations {
     const settings = sharedSettings(this.#deps.config);
     const writesArchive = this.#modules.archive()?.status.isSoleWriter;
     const contended = contendedDatabases(this.#modules.gateway.shared);
-    const member = { ...report.member, conditions, settings, writesArchive, contended };
+    const failure = this.#probe.failureOf(report.leader);
+    // Keep a reported failure current, since readiness may not be asked for again.
+    if (failure !== undefined) void this.#probeLeader();
+    const failures = { ...report.member.failures };
+    if (report.leader && failure) failures[report.leader.address] = failure;
+    const links = { failures, unreachable: Object.keys(failures) };
+    const member = { ...report.member, ...links, conditions, settings, writesArchive, contended };
     return { ...report, member };
   }
 
@@ -123,6 +133,7 @@ export class ServerOperations implements Operations {
       nowMs: Date.now(),
       lacksSpace: this.#modules.replication.raft.consensus.latest.lacksSpace === true,
       lacksMemory: this.#modules.memoryGuard?.isExhausted === true,
+      reachedLimit: this.#reachedLimit(),
       space: freeSpaceOf(directory.path),
       damagedRegions: atStart + scrub.status.damaged,
       losses: { directory: directory.path, what: readLosses(directory.path) },
@@ -131,6 +142,14 @@ export class ServerOperations implements Operations {
       hasSetAside,
       awaitsAdmission: this.#modules.replication.raftState.isUnadmittedVoter,
     });
+  }
+
+  /** Names the limit because of which this server refuses new clients, if it does. */
+  #reachedLimit(): string | undefined {
+    const { descriptors } = this.#modules.resources;
+    if (!descriptors.admitsClient())
+      return `its limit of ${descriptors.limit} open files (LimitNOFILE)`;
+    return this.#modules.gateway.isFull ? 'its --max-connections' : undefined;
   }
 
   #certificateEnds(): CertificateEnds {
@@ -212,7 +231,8 @@ export class ServerOperations implements Operations {
     return { ...overview, advice: [loopbackAdvice, ...overview.advice] };
   }
 
-  async health(): Promise<Health> {
+  async health(isLocal = false): Promise<Health> {
+    if (!isLocal) await this.#probeLeader();
     return this.#healthOf(await this.#modules.replication.raft.status());
   }
 
@@ -229,6 +249,7 @@ export class ServerOperations implements Operations {
     const { raft, store } = this.#modules.replication;
     const { metricsText, ProcessMeter } = await this.loadMetrics();
     this.#meter ??= new ProcessMeter();
+    await this.#probeLeader();
     const node = await raft.status();
     const { health, status } = await this.#statusOf(node);
     return metricsText({
@@ -366,19 +387,30 @@ export class ServerOperations implements Operations {
     }));
   }
 
-  async #healthOf(node: RaftThreadStatus): Promise<Health> {
+  async #probeLeader(): Promise<void> {
+    const leader = await this.#leader();
+    if (leader && leader.id !== this.#modules.resources.identity.id) await this.#probe.run(leader);
+  }
+
+  async #leader(): Promise<Leader | undefined> {
     const { gateway } = this.#modules;
     const { identity } = this.#modules.resources;
-    const { machine, raft } = this.#modules.replication;
-    const { latest: transition } = raft.consensus;
+    const { latest: transition } = this.#modules.replication.raft.consensus;
     const { servers } = transition.configuration;
     const isSpare = servers.find(({ id }) => id === identity.id)?.role === 'spare';
     // The leader doesn't contact spares, so a spare asks the voters who the leader is.
-    const leader =
-      transition.leader ?? (isSpare ? await gateway.shared.cluster.findLeader() : undefined);
+    return transition.leader ?? (isSpare ? gateway.shared.cluster.findLeader() : undefined);
+  }
+
+  async #healthOf(node: RaftThreadStatus): Promise<Health> {
+    const { machine, raft } = this.#modules.replication;
+    const { latest: transition } = raft.consensus;
+    const leader = await this.#leader();
     return healthOf({
       transition,
       leader,
+      leaderFailure: this.#probe.failureOf(leader),
+      reachedLimit: this.#reachedLimit(),
       raft: node.raft,
       noLeaderBecause: this.#noLeaderBecause(node),
       stoppedBecause: machine.stopped,

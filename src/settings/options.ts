@@ -193,7 +193,7 @@ export const settings = {
     fallback: 20_000,
     group: 'limits',
     doc: 'Maximum number of client connections that have a database open',
-    note: 'The server accepts 64 additional connections for other servers and for operators. When it has too many, it closes those that have not sent a request yet. Each connection needs a file descriptor, so check LimitNOFILE.',
+    note: 'The server accepts 64 additional connections for other servers and for operators. When it has too many, it closes those that have not sent a request yet. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.',
   }),
   maxSubscriptions: setting({
     kind: integer('N', 0, 1_000_000),

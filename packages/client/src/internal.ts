@@ -33,10 +33,11 @@ export {
   dialWithResolver,
   type Login,
   openSocket,
+  refusalOf,
   useAbstractDial,
   whenReady,
 } from './socket.ts';
 export { basicAuthorization, type Source } from './subscription.ts';
 export { dialWithTls, type TlsDialSettings } from './tls.ts';
-export { refusesTls } from './tls-errors.ts';
+export { refusesTls, tlsProblemOf } from './tls-errors.ts';
 export { rollBack } from './transaction-probe.ts';

@@ -29,7 +29,7 @@ export function addHealthCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-A server is ready if it knows the leader, has applied the committed log, and serves its databases. The exit code
+A server is ready if it reaches the leader, has applied the committed log, and serves new clients. The exit code
 is 0 if every selected server is ready, and 1 otherwise. The HTTP endpoint /readyz runs the same checks.
 
 Examples:
@@ -38,7 +38,9 @@ Examples:
     );
   withJson(withRunningServer(command, timeoutMs)).action(async (options: HealthOptions) => {
     const servers = await selectedServers(options, terminal.environment);
-    const { failures, replies } = await allReplies(servers, (server) => server.ask('health'));
+    const { failures, replies } = await allReplies(servers, (server) =>
+      server.ask('health', options.live === true),
+    );
     const checks = mergedItems([
       ...replies.map(({ server, value }) => ({ server, value: value.checks })),
       ...failures.map(({ server, value: { message } }) => ({

@@ -1,6 +1,7 @@
 import { escaped } from '../../base/terminal-text.ts';
 import type { ClusterOverview, MemberOverview } from '../../observe/cluster-overview.ts';
 import type { Condition } from '../../observe/condition-table.ts';
+import { failureText } from '../../observe/contact-steps.ts';
 import { duration } from '../duration.ts';
 import { bottleneckText } from './bottleneck-text.ts';
 import { textTable } from './table.ts';
@@ -40,7 +41,17 @@ export function clusterText(
   const next = advice.length + bottlenecks.length === 0 ? [allIsWell] : advice;
   const limits = bottlenecks.map((one) => bottleneckText(one, options)).join('');
   const steps = next.map((line) => `next: ${escaped(line)}\n`).join('');
-  return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${witnessText(members)}${conditions.map(conditionText).join('')}${steps}${limits}`;
+  return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${members.map(failuresText).join('')}${witnessText(members)}${conditions.map(conditionText).join('')}${steps}${limits}`;
+}
+
+/** Says at which step the attempts to reach a member, and its attempts to reach others, have failed. */
+function failuresText({ address, cannotReach, failure, linkFailures }: MemberOverview): string {
+  const lines = cannotReach.flatMap((other) => {
+    const ofLink = linkFailures?.[other];
+    return ofLink ? `${address} cannot reach ${other}: ${failureText(ofLink)}` : [];
+  });
+  if (failure !== undefined) lines.push(`no answer from ${address}: ${failureText(failure)}`);
+  return lines.map((line) => `${escaped(line)}\n`).join('');
 }
 
 function conditionText({ address, cause, name, severity }: Condition): string {

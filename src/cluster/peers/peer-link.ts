@@ -74,6 +74,11 @@ export class PeerLink {
     return this.#queue.bytes;
   }
 
+  /** Whether the last attempt to connect has failed, and the link is still trying. */
+  get isFailing(): boolean {
+    return this.#state === 'waiting' || (this.#state === 'connecting' && this.#failures > 0);
+  }
+
   get lastError(): Error | undefined {
     return this.#lastError;
   }

@@ -1,11 +1,13 @@
 import type { Readable } from 'node:stream';
 import { knownServersBehind } from '../../../packages/client/src/internal.ts';
+import { contactFailureOf } from '../../admin/contact-failure.ts';
 import { listedServers } from '../../admin/listed-servers.ts';
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
+import type { ContactFailure } from '../../protocol/report.ts';
 import { keepaliveOffer } from '../../protocol/snapshot-messages.ts';
 import type { Outbound, Sender, Transition } from '../../raft/events.ts';
 import type { RaftStore, Transport, TransportEvents } from '../../raft/ports.ts';
@@ -56,6 +58,8 @@ export interface PeerStatus {
   readonly queuedBytes: number;
   /** Why the outbound connection last broke or failed to open. */
   readonly lastError: string | undefined;
+  /** Set while the outbound connection cannot be opened. */
+  readonly failure?: ContactFailure;
 }
 
 /**
@@ -210,6 +214,7 @@ export class Peers implements Transport {
     const ids = new Set([...this.#links.keys(), ...this.#inbound.keys()]);
     return [...ids].map((id) => {
       const link = this.#links.get(id);
+      const error = link?.isFailing ? link.lastError : undefined;
       return {
         id,
         address: link?.address,
@@ -217,6 +222,7 @@ export class Peers implements Transport {
         inbound: this.#inbound.has(id),
         queuedBytes: link?.queuedBytes ?? 0,
         lastError: link?.lastError?.message,
+        ...(error && { failure: contactFailureOf(error) }),
       };
     });
   }

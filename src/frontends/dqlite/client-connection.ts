@@ -5,7 +5,6 @@ import type { Gateway } from '../../gateway/gateway.ts';
 import { accessDeniedError, hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
 import type { Output } from '../../gateway/ports/output.ts';
 import type { RequestLoop } from '../../gateway/request-loop.ts';
-import type { ClientStage } from '../../gateway/sessions/input.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { responses } from '../../protocol/responses.ts';
 import { Writer } from '../../protocol/words.ts';
@@ -135,8 +134,12 @@ export class ClientConnection implements Accepted, GroupMember, Output {
    * How far the client has progressed. When the listener is full, it evicts the least advanced
    * connections first.
    */
-  get stage(): ClientStage {
+  get stage(): Accepted['stage'] {
     return (this.#http ?? this.#successor ?? this.#requests)?.stage ?? 'silent';
+  }
+
+  get isSurplus(): boolean {
+    return this.#origin.isSurplus === true;
   }
 
   /** The number of chunks received so far. */

@@ -22,6 +22,11 @@ export interface ClientOrigin {
    * client.
    */
   readonly tls: TlsClient | undefined;
+  /**
+   * Set if the server was short of descriptors, and accepted the connection only because it may be
+   * from a peer or an operator. It cannot use databases.
+   */
+  readonly isSurplus?: true;
 }
 
 /** The origin of the application in which this server is embedded. */

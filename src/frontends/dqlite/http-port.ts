@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { Audit } from '../../observe/audit.ts';
 import { releaseSocket, type StartReading } from '../../runtime/sockets/reading.ts';
 import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
-import { type ClientOrigin, originOf } from './client-origin.ts';
+import type { ClientOrigin } from './client-origin.ts';
 import { detectProtocol } from './detect-protocol.ts';
 import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
@@ -33,9 +33,12 @@ export interface HttpPortDependencies {
  * Serves a connection to the --http address, which speaks only HTTP. If the server has a
  * certificate, the same port also speaks HTTPS, which is detected from the first byte.
  */
-export function acceptHttp(accepted: Socket, deps: HttpPortDependencies): Accepted {
+export function acceptHttp(
+  accepted: Socket,
+  origin: ClientOrigin,
+  deps: HttpPortDependencies,
+): Accepted {
   const { acceptor, onHttp, replaced, startReading } = deps;
-  const origin = originOf(accepted);
   if (acceptor === undefined) return startHttp(accepted, origin, deps);
   let http: AcceptedHttp | undefined;
   const reading = startReading(accepted, (bytes) => {
@@ -49,7 +52,7 @@ export function acceptHttp(accepted: Socket, deps: HttpPortDependencies): Accept
     http.receive(bytes);
   });
   reading.socket.on('error', ignore);
-  const waiting = acceptedAs(reading.socket, () => http);
+  const waiting = acceptedAs(reading.socket, origin, () => http);
   return waiting;
 }
 
@@ -69,7 +72,7 @@ function startHttps(
   acceptor: Acceptor,
   deps: HttpPortDependencies,
 ): Accepted {
-  const handshaking: Accepted = { socket, stage: 'silent' };
+  const handshaking: Accepted = { socket, stage: 'silent', isSurplus: origin.isSurplus };
   acceptor.accept(
     socket,
     (secure, client) => {
@@ -84,9 +87,14 @@ function startHttps(
 }
 
 /** Returns the listener's entry for a connection whose protocol may not have started yet. */
-function acceptedAs(socket: Socket, started: () => Accepted | undefined): Accepted {
+function acceptedAs(
+  socket: Socket,
+  { isSurplus }: ClientOrigin,
+  started: () => Accepted | undefined,
+): Accepted {
   return {
     socket,
+    isSurplus,
     get stage() {
       return started()?.stage ?? 'silent';
     },

@@ -5,7 +5,9 @@ import type { Logger } from '../../base/logger.ts';
 import type { ClientStage } from '../../gateway/sessions/input.ts';
 import { rateLimited } from '../../observe/warnings.ts';
 import { listenOn } from '../../runtime/native/endpoints.ts';
+import type { DescriptorBudget } from '../../runtime/process/descriptor-budget.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
+import { type ClientOrigin, originOf } from './client-origin.ts';
 
 /**
  * The idle time before TCP keepalive probes start. A connection to a dead host is closed after
@@ -28,13 +30,18 @@ export interface Accepted {
   readonly socket: Socket;
   /**
    * How far the client has progressed. When the listener is full, it evicts the least advanced
-   * connections first.
+   * connections first. An HTTP connection is `idle` between requests.
    */
-  readonly stage: ClientStage;
+  readonly stage: ClientStage | 'idle';
+  /** See `ClientOrigin`. */
+  readonly isSurplus?: boolean | undefined;
 }
+
+type OnConnection = (accepted: Socket, origin: ClientOrigin) => Accepted;
 
 export interface ListenerDependencies {
   readonly maxConnections: number;
+  readonly descriptors: DescriptorBudget;
   /** Tracks the IP addresses that are locked out. Connections from them are closed immediately. */
   readonly lockout: { isLocked(ip: string): boolean };
   readonly logger: Logger;
@@ -45,7 +52,7 @@ export interface ListenerDependencies {
  * important one.
  */
 export class Listener {
-  #onConnection: ((accepted: Socket) => Accepted) | undefined;
+  #onConnection: OnConnection | undefined;
   readonly #deps: ListenerDependencies;
   readonly #server: Server;
   #isUnixSocket = false;
@@ -55,7 +62,13 @@ export class Listener {
    * (see `ClientStage`). A client may have progressed further since it was added, so `#closeOldest`
    * rechecks its stage.
    */
-  readonly #closable = { silent: new Set<Accepted>(), asking: new Set<Accepted>() };
+  readonly #closable = {
+    silent: new Set<Accepted>(),
+    idle: new Set<Accepted>(),
+    asking: new Set<Accepted>(),
+  };
+  /** The surplus connections, oldest first. They are not in `#closable`. */
+  readonly #surplus = new Set<Accepted>();
   readonly #warn = rateLimited((message: string, fields: Record<string, unknown>) => {
     this.#deps.logger.warn({ ...fields, connections: this.connectionCount }, message);
   });
@@ -80,7 +93,7 @@ export class Listener {
    * Listens on an address, and passes each new socket, paused, to `onConnection`.
    * @throws StartFailure
    */
-  serve(address: string, onConnection: (accepted: Socket) => Accepted): Promise<void> {
+  serve(address: string, onConnection: OnConnection): Promise<void> {
     this.#onConnection = onConnection;
     return this.open(address);
   }
@@ -103,7 +116,7 @@ export class Listener {
     // Evict a connection so that the next accept succeeds.
     this.#server.on('error', (error) => {
       this.#warn('cannot accept a connection', { err: error });
-      if (!this.#closeOldest('silent')) this.#closeOldest('asking');
+      if (!this.#closeUnused()) this.#closeOldest('asking');
     });
   }
 
@@ -139,7 +152,20 @@ export class Listener {
       accepted.destroy();
       return;
     }
-    this.add(this.#onConnection(accepted));
+    const origin = originOf(accepted);
+    const isServed = this.#deps.descriptors.admitsClient() || this.#closeOldest('silent');
+    if (!isServed) this.#makeRoomForSurplus();
+    this.add(this.#onConnection(accepted, isServed ? origin : { ...origin, isSurplus: true }));
+  }
+
+  #makeRoomForSurplus(): void {
+    const { limit, maxSurplus } = this.#deps.descriptors;
+    this.#warn('too many open files, so new clients are refused: raise LimitNOFILE', { limit });
+    for (const oldest of this.#surplus) {
+      if (this.#surplus.size < maxSurplus) return;
+      this.#surplus.delete(oldest);
+      oldest.socket.destroy();
+    }
   }
 
   /**
@@ -148,23 +174,21 @@ export class Listener {
    */
   add(connection: Accepted, before?: Accepted): void {
     const { socket } = connection;
-    const { silent, asking } = this.#closable;
-    if (before !== undefined) {
-      this.#sockets.delete(before.socket);
-      silent.delete(before);
-      asking.delete(before);
-    }
+    const group = connection.isSurplus ? this.#surplus : this.#closable.silent;
+    if (before !== undefined) this.#forget(before);
     if (socket.destroyed) return;
     this.#sockets.add(socket);
-    silent.add(connection);
+    group.add(connection);
     // Once its session has ended, a connection stays open only to deliver its last responses, so it
     // may be evicted.
-    socket.once('finish', () => silent.add(connection));
-    socket.once('close', () => {
-      this.#sockets.delete(socket);
-      silent.delete(connection);
-      asking.delete(connection);
-    });
+    socket.once('finish', () => group.add(connection));
+    socket.once('close', () => this.#forget(connection, socket));
+  }
+
+  #forget(connection: Accepted, socket = connection.socket): void {
+    this.#sockets.delete(socket);
+    this.#surplus.delete(connection);
+    for (const group of Object.values(this.#closable)) group.delete(connection);
   }
 
   /** Returns true if there is room for another connection, evicting an old one if necessary. */
@@ -172,11 +196,16 @@ export class Listener {
     const beyond = this.#sockets.size - this.#deps.maxConnections;
     if (beyond < 0) return true;
     this.#warn('too many connections: see --max-connections', {});
-    return this.#closeOldest('silent') || beyond < extraConnections || this.#closeOldest('asking');
+    return this.#closeUnused() || beyond < extraConnections || this.#closeOldest('asking');
+  }
+
+  /** Closing an idle HTTP connection is harmless, since its client simply reconnects. */
+  #closeUnused(): boolean {
+    return this.#closeOldest('silent') || this.#closeOldest('idle');
   }
 
   /** Closes the oldest connection in the given stage. Returns false if there is none. */
-  #closeOldest(stage: 'silent' | 'asking'): boolean {
+  #closeOldest(stage: 'silent' | 'idle' | 'asking'): boolean {
     const closable = this.#closable[stage];
     for (const connection of closable) {
       closable.delete(connection);
@@ -184,7 +213,7 @@ export class Listener {
         connection.socket.destroy();
         return true;
       }
-      if (connection.stage === 'asking') this.#closable.asking.add(connection);
+      if (connection.stage !== 'admitted') this.#closable[connection.stage].add(connection);
     }
     return false;
   }

@@ -119,6 +119,7 @@ export class OtherProtocols {
     let secured: Accepted | undefined;
     const waiting: Accepted = {
       socket,
+      isSurplus: origin.isSurplus,
       get stage() {
         return secured?.stage ?? 'silent';
       },

@@ -1,5 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { errorTable } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { unauthenticated } from '../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
@@ -239,6 +240,10 @@ export class HttpServer {
       refuseForeignPages(request, site);
       if (admitListedPage(trip, site)) return;
       const { route, names } = find(this.#router, request);
+      if (origin.isSurplus) {
+        announceClose(trip.response);
+        if (route.needs !== 'nothing' && !route.isDiagnostic) throw noDescriptors();
+      }
       const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
       // Routes that need no login run under an identity that cannot open databases.
       const identity = sender === undefined ? unauthenticated : await login.identify(sender);
@@ -273,6 +278,7 @@ export class HttpServer {
     const { login, site } = this.#deps;
     try {
       if (this.#stopping) throw new HttpError(503, 'BUSY', 'the server is stopping: try another');
+      if (connection.origin.isSurplus) throw noDescriptors();
       toOriginForm(request);
       const error = protocolErrorOf(request);
       if (error !== undefined) throw error;
@@ -354,6 +360,10 @@ function endLingering(response: ServerResponse, body: Buffer): void {
   response.once('close', () => clearTimeout(timer));
   response.write(body);
   response.req.once('end', () => response.end()).resume();
+}
+
+function noDescriptors(): HttpError {
+  return new HttpError(503, 'BUSY', errorTable.noDescriptors.message);
 }
 
 /** @throws HttpError */

@@ -18,10 +18,9 @@ export class LazyHttpServer {
   readonly accept: ServeHttp = (reading, origin, track) => {
     const entryFor = (socket: Socket): AcceptedHttp => ({
       socket,
-      // Report an idle connection as `silent`, which lets the listener evict it when there are too
-      // many connections. That is harmless, since HTTP clients simply reconnect.
+      isSurplus: origin.isSurplus,
       get stage() {
-        return client.isBusy ? 'admitted' : 'silent';
+        return client.isBusy ? 'admitted' : 'idle';
       },
       receive: (bytes) => client.receive(bytes),
     });

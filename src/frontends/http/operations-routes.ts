@@ -19,7 +19,7 @@ function publicRoutes(operations: Operations): readonly Route[] {
       needs: 'nothing',
       // Succeeds only if both the event loop and the Raft thread are responsive.
       handle: async (exchange) => {
-        await operations.health();
+        await operations.health(true);
         exchange.send('ok\n', 'text/plain; charset=utf-8');
       },
     },
@@ -38,7 +38,8 @@ function publicRoutes(operations: Operations): readonly Route[] {
       method: 'GET',
       path: '/api/health',
       needs: 'nothing',
-      handle: async (exchange) => exchange.json(await operations.health()),
+      handle: async (exchange) =>
+        exchange.json(await operations.health(exchange.query.has('local'))),
     },
     {
       method: 'GET',
@@ -59,6 +60,7 @@ function readingRoutes(operations: Operations): readonly Route[] {
     method: 'GET',
     path,
     needs,
+    isDiagnostic: true,
     handle: async (exchange) => exchange.json(await respond(exchange.identity)),
   });
   return [
@@ -122,6 +124,7 @@ export function operationsRoutes(operations: Operations): readonly Route[] {
     {
       method: 'POST',
       path: '/api/sessions/:id/kill',
+      isDiagnostic: true,
       needs: 'admin',
       handle: async (exchange) =>
         exchange.json(

@@ -36,6 +36,8 @@ export interface Route {
    * It suits routes that usually read a short body and respond with `Exchange.send`.
    */
   readonly isFast?: boolean;
+  /** If true, the route also works on a surplus connection, as those that need `nothing` do. */
+  readonly isDiagnostic?: boolean;
   readonly handle: (exchange: Exchange) => void | Promise<void>;
 }
 

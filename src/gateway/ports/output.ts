@@ -7,6 +7,8 @@ import type { RequestOf } from '../../protocol/requests.ts';
 export interface Output {
   /** The client's address. */
   readonly client: string;
+  /** Whether the server lacks the descriptors to let this connection open a database. */
+  readonly isSurplus?: boolean;
   /**
    * Sends bytes, in order. Returns true if they have been sent and the caller may reuse the buffer.
    * Returns false if the transport has retained the buffer, which must then not be modified.

@@ -26,6 +26,7 @@ export const linuxSystem: OperatingSystem = {
   cgroupsFile: '/proc/self/cgroup',
   mountsFile: '/proc/self/mountinfo',
   descriptors,
+  maxDescriptors,
   descriptorsBelow: (directory) =>
     descriptors().filter((descriptor) => targetOf(descriptor).startsWith(`${directory}/`)),
   pathOfDescriptor,
@@ -72,6 +73,15 @@ function openThreadTimes(): ReturnType<OperatingSystem['openThreadTimes']> {
 
 function descriptors(): number[] {
   return readdirSync('/proc/self/fd').map(Number);
+}
+
+function maxDescriptors(): number | undefined {
+  try {
+    const soft = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
+    return soft === undefined ? undefined : Number(soft);
+  } catch {
+    return undefined;
+  }
 }
 
 /** Returns a path that leads to the file of an open descriptor. */

@@ -29,6 +29,8 @@ export interface OperatingSystem {
   readonly mountsFile?: string;
   /** Returns the open file descriptors of this process, including sockets. */
   descriptors(): number[];
+  /** Returns this process's limit on open files, or undefined if it cannot be determined. */
+  maxDescriptors(): number | undefined;
   /** Returns the descriptors of the open files under a directory. */
   descriptorsBelow(directory: string): number[];
   /**

@@ -34,6 +34,7 @@ export const portableSystem: OperatingSystem = {
     }
   },
   descriptors: () => [...openFiles().keys()],
+  maxDescriptors: () => undefined,
   descriptorsBelow(directory) {
     const files = readdirSync(directory, { recursive: true, encoding: 'utf8' })
       .map((name) => statSync(join(directory, name), { bigint: true, throwIfNoEntry: false }))
