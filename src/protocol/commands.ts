@@ -319,6 +319,21 @@ export function timeAt(command: Buffer): number | undefined {
   return wordBytes + padded(nameBytes + 1);
 }
 
+/** The offset of a uint32 in a command's first word that C servers and older releases ignore. */
+const transactionCountAt = 4;
+
+/** Records how many transactions an encoded `frames` or `delta` command holds, and returns it. */
+export function withTransactionCount(command: Buffer, count: number | undefined): Buffer {
+  command.writeUInt32LE(count ?? 0, transactionCountAt);
+  return command;
+}
+
+/** Returns how many transactions an encoded command holds, or undefined if it does not say. */
+export function transactionCountOf(command: Buffer): number | undefined {
+  if (command[1] === commandTable.part.type) return 1;
+  return command.readUInt32LE(transactionCountAt) || undefined;
+}
+
 /** Encodes a command. The result is a whole number of words. */
 export function encodeCommand(
   command: Command,

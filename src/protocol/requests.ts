@@ -373,6 +373,12 @@ export const requestTable = {
     doc: "Sent by the archive's writer to the other members: see `src/archive/lease/heartbeat.ts`. The format is 0, as in INQUIRE. The response is a `report`, whose `accepted` says that the member does not poll the archive's lease.",
     fields: { format: uint64, heartbeat: text },
   },
+  archiveName: {
+    type: 18,
+    schemas: [backupSchema + 2],
+    doc: "Asks for the name of the cluster's archive, which is the text of the `report` response. The format is 0, as in INQUIRE.",
+    fields: { format: uint64 },
+  },
   weight: {
     type: 19,
     schemas: [0],

@@ -1,5 +1,10 @@
 import { assert } from '../base/assert.ts';
-import { type Allocate, encodeFrames, pageBytes } from '../protocol/commands.ts';
+import {
+  type Allocate,
+  encodeFrames,
+  pageBytes,
+  withTransactionCount,
+} from '../protocol/commands.ts';
 import type { DeltaCodec } from '../protocol/page-delta.ts';
 import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
@@ -42,6 +47,7 @@ export class Outgoing {
   /** The number of changed pages, counting a page once for each transaction that changed it. */
   #changedPages: number;
   readonly #encoded: Uint8Array | undefined;
+  readonly #standsAlone: boolean;
   #pages: PreparedPages | undefined;
   /**
    * Reusable buffers for pages that are read back from disk. If a new one were allocated for each
@@ -52,12 +58,14 @@ export class Outgoing {
   /**
    * @param by the name of the session that ran the transaction, for use in trace output
    * @param encoded the transaction's log command, if another thread has already encoded it
+   * @param standsAlone whether the transaction must not share its entry
    */
   constructor(
     replica: Replica,
     transaction: SpeculativeTransaction,
     by: string | undefined,
     encoded: Uint8Array | undefined,
+    standsAlone = false,
   ) {
     this.replica = replica;
     this.sessions = [by];
@@ -66,6 +74,7 @@ export class Outgoing {
     const { changedPages } = transaction;
     this.#changedPages = changedPages;
     this.#encoded = encoded;
+    this.#standsAlone = standsAlone || encoded !== undefined;
     const maxPages = takesParts ? limits.entryPages : maxEntryPages;
     const isWhole = encoded !== undefined || changedPages <= maxPages;
     this.parts = isWhole ? 1 : Math.ceil(changedPages / limits.entryPages);
@@ -94,7 +103,7 @@ export class Outgoing {
   #isShared(): boolean {
     const [{ changedPages, changesSchema, deletes, shrinks }] = this.#transactions;
     const isSmall = changedPages <= maxSharedPages;
-    return isSmall && this.#encoded === undefined && !shrinks && !deletes && !changesSchema;
+    return isSmall && !this.#standsAlone && !shrinks && !deletes && !changesSchema;
   }
 
   /**
@@ -150,6 +159,10 @@ export class Outgoing {
    * @param codec undefined if the pages must be logged whole
    */
   command(allocate: Allocate, codec: DeltaCodec | undefined): Buffer {
+    return withTransactionCount(this.#encode(allocate, codec), this.#transactions.length);
+  }
+
+  #encode(allocate: Allocate, codec: DeltaCodec | undefined): Buffer {
     const { database } = this.replica;
     const [{ before, deletes }] = this.#transactions;
     if (codec !== undefined && !deletes && this.#changedPages <= database.store.limits.entryPages) {

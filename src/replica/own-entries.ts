@@ -71,7 +71,12 @@ export class OwnEntries {
    * Queues a transaction that has been executed on this server, to be proposed to Raft. See
    * `SqlStateMachine.submit`.
    */
-  submit(transaction: SpeculativeTransaction, by?: string, encoded?: Uint8Array): void {
+  submit(
+    transaction: SpeculativeTransaction,
+    by?: string,
+    encoded?: Uint8Array,
+    standsAlone?: boolean,
+  ): void {
     const { catalog, leadership, trace } = this.#deps;
     assert(leadership.leadingTerm !== undefined, 'only a leader has transactions');
     assert(!leadership.latest?.transferring, 'nothing is proposed while leadership is handed over');
@@ -80,7 +85,7 @@ export class OwnEntries {
     assert(replica?.database === database, 'the database was not replaced');
     replica.captured(transaction);
     trace?.(`${by}: changed ${counted(transaction.changedPages, 'page')}`);
-    this.proposals.add(new Outgoing(replica, transaction, by, encoded));
+    this.proposals.add(new Outgoing(replica, transaction, by, encoded, standsAlone));
   }
 
   #propose(command: Buffer | UnencodedPart): Ticket {

@@ -218,11 +218,17 @@ export class SqlStateMachine implements CheckpointedMachine {
   /**
    * Proposes to Raft a transaction that has just been executed on this server. Use
    * `Replica.whenCommitted` to wait for it to commit. `by` names the session in trace output, and
-   * `encoded` is the transaction's log command, if another thread has already encoded it.
+   * `encoded` is the transaction's log command, if another thread has already encoded it. With
+   * `standsAlone`, no other transaction shares its log entry.
    */
-  submit(transaction: SpeculativeTransaction, by?: string, encoded?: Uint8Array): void {
+  submit(
+    transaction: SpeculativeTransaction,
+    by?: string,
+    encoded?: Uint8Array,
+    standsAlone?: boolean,
+  ): void {
     this.settings.beforeProposal(transaction);
-    this.#applier.own.submit(transaction, by, encoded);
+    this.#applier.own.submit(transaction, by, encoded, standsAlone);
     this.settings.afterProposal(transaction);
   }
 

@@ -105,6 +105,10 @@ export class ConnectionUses {
   checksIntegrity = false;
   /** True if the current statement writes to a schema table, as CREATE, ALTER and DROP do. */
   changesSchema = false;
+  /** True if the current statement contains a DELETE, directly or through a trigger. */
+  deletes = false;
+  /** See `Connection.takeDestructive`. */
+  wasDestructive = false;
   /** Which databases the current statement writes to, including writes to their schema tables. */
   writesMain = false;
   writesTemporary = false;
@@ -160,6 +164,7 @@ export class ConnectionUses {
     this.showsSchema = false;
     this.checksIntegrity = false;
     this.changesSchema = false;
+    this.deletes = false;
     this.writesMain = false;
     this.writesTemporary = false;
     if (this.insertsInto.length > 0) this.insertsInto.length = 0;
@@ -264,7 +269,7 @@ export class ConnectionUses {
       this.watcher?.(nameAt(memory, table), undefined);
     } else if (code === action.update) {
       this.watcher?.(nameAt(memory, table), nameAt(memory, column));
-    }
+    } else this.deletes ||= code === action.delete;
   }
 
   #customize(): void {

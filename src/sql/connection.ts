@@ -489,6 +489,12 @@ export class SqliteConnection implements CoreConnection {
     return this.core.build.changes(this.pointer);
   }
 
+  takeDestructive(): boolean {
+    const { wasDestructive } = this.uses;
+    this.uses.wasDestructive = false;
+    return wasDestructive;
+  }
+
   takeCaptured(): SpeculativeTransaction | undefined {
     return this.file.captured.shift();
   }

@@ -82,6 +82,7 @@ export class SqliteStatement implements Statement {
   /** True while the statement is partway through its rows. */
   #hasBegun = false;
   readonly #changesSchema: boolean;
+  readonly #deletes: boolean;
   /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
@@ -135,6 +136,7 @@ export class SqliteStatement implements Statement {
     this.schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
+    this.#deletes = connection.uses.deletes;
     connection.statements.add(this);
   }
 
@@ -318,7 +320,7 @@ export class SqliteStatement implements Statement {
     const { core, insertedTables, shouldStop, uses } = this.#connection;
     if (this.#changesSchema) core.compileBudget.beginSchemaChange(shouldStop);
     const known = uses.insertsInto.length;
-    const code = core.step(this.#live(), this.#connection);
+    const code = this.readOnly ? core.step(this.#live(), this.#connection) : this.#stepWrite();
     // If SQLite has recompiled the statement, it may fire a new trigger.
     if (uses.insertsInto.length > known) {
       this.#insertsInto = [...new Set([...this.#insertsInto, ...uses.insertsInto.splice(known)])];
@@ -329,6 +331,16 @@ export class SqliteStatement implements Statement {
     // the connection.
     if (this.#connection.uses.bound) this.connectionBound = true;
     return this.#onRow(code);
+  }
+
+  #stepWrite(): number {
+    const { core, pointer, uses } = this.#connection;
+    // The watcher would miss a truncation, so a DELETE counts as destructive without it.
+    const watcher = this.#deletes || core.broken ? undefined : core.build.rowWatcher;
+    watcher?.begin(pointer);
+    const code = core.step(this.#live(), this.#connection);
+    if (watcher?.end(pointer) ?? true) uses.wasDestructive = true;
+    return code;
   }
 
   #noteProgress(hasMore: boolean): void {

@@ -13,8 +13,8 @@ import {
   type DatabaseFiles,
   withDatabaseFiles,
 } from '../archive/restore/database-files.ts';
-import type { Databases, ReplayedCommit } from '../archive/restore/replay.ts';
-import { GapError, restoreFromIntact } from '../archive/restore/restore.ts';
+import { type Databases, Replay, type ReplayedCommit } from '../archive/restore/replay.ts';
+import { GapError, replayUpTo, restoreFromIntact } from '../archive/restore/restore.ts';
 import { planRestore, type RestorePlan } from '../archive/restore/restore-plan.ts';
 import { RestoreSpace } from '../archive/restore/restore-space.ts';
 import { assert } from '../base/assert.ts';
@@ -27,16 +27,19 @@ import { nodeClock } from '../runtime/process/node-clock.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { type CommitId, type CommitRange, textOfId } from './commit-id.ts';
 import { PageJournal, type Versions } from './page-journal.ts';
+import { RowFile } from './row-file.ts';
 
 /** Smaller than a restore's cache, so that a large commit takes no more memory than a small one. */
 const cacheBytes = 8 * 1024 ** 2;
 /** How long a listing waits for the latest writes. Covers the default --backup-interval. */
 const catchUpMs = 1500;
 const pollMs = 250;
+/** An undo may hold the write lock while it waits for the archive. */
+const followPollMs = 50;
 /** A healthy writer records how complete the archive is more often than this. */
 const maxLagMs = 2 * renewalMs;
 
-/** A commit in the archive. It can hold several transactions, unless `isSplit` is set. */
+/** A commit in the archive. It can hold several transactions. */
 export type Commit = CommitId & ReplayedCommit;
 
 /** The net effect of consecutive commits. */
@@ -45,7 +48,20 @@ export interface RangeEffect extends Versions {
   readonly count: number;
   /** The earlier commits with the timestamp of `first`, which a restore to that time lacks too. */
   readonly simultaneous: CommitRange | undefined;
+  /** The number of transactions in the commits, or undefined if one of them does not say. */
+  readonly transactionCount: number | undefined;
+  /** The first commit that is known to hold several transactions. */
+  readonly shared: Commit | undefined;
+  readonly file: RowFile;
+  /**
+   * Passes the later commits to the visitor, which invalidates the range's `Versions`. Returns false
+   * if the timeline does not reach this index of the live cluster's log within `waitMs`.
+   */
+  follow(index: Index | undefined, waitMs: number): Promise<boolean>;
 }
+
+/** Called with each commit from the start of a range. The versions are valid during the call. */
+export type CommitVisitor = (versions: Versions, file: RowFile) => void;
 
 /** Selects a database in an archive. */
 export interface CommitSource {
@@ -58,8 +74,16 @@ export interface CommitSource {
   readonly warn: (problem: string) => void;
 }
 
-/** Must call `apply`, which applies the commit to the database that `journal` returns. */
-type Observer = (commit: Commit, apply: () => void, journal: () => PageJournal) => void;
+/** The temporary files of a replay, which are created on demand. */
+interface Workspace {
+  readonly files: DatabaseFiles;
+  readonly databases: Databases;
+  journal(of: 'commit' | 'range'): PageJournal;
+  rows(): RowFile;
+}
+
+/** Must call `apply`, which applies the commit to the database. */
+type Observer = (commit: Commit, apply: () => void, workspace: Workspace) => void;
 
 /** Reads the commits of one database, by replaying the archive into a temporary file. */
 export class ArchivedCommits {
@@ -79,6 +103,11 @@ export class ArchivedCommits {
   private constructor(archive: Archive, source: CommitSource) {
     this.#archive = archive;
     this.#source = source;
+  }
+
+  /** The name of the archive's cluster. */
+  get cluster(): string {
+    return this.#archive.cluster;
   }
 
   /**
@@ -102,21 +131,21 @@ export class ArchivedCommits {
       const visit = visitorOf();
       // A timeline can begin with entries that the previous one holds too.
       const listed = newest;
-      const observe: Observer = (commit, apply, journal) => {
+      const observe: Observer = (commit, apply, { journal }) => {
         const { index, timeMs } = commit;
         const isListed = index <= listed.index && timeMs <= listed.timeMs;
         if (isListed || timeMs < sinceMs || timeMs > untilMs) {
           // The visitor may cache a version, so the journal has to number every one.
-          if (newest !== listed) journal().begin();
+          if (newest !== listed) journal('commit').begin();
           return apply();
         }
-        journal().begin();
+        journal('commit').begin();
         apply();
         newest = commit;
-        visit(commit, journal().versions());
+        visit(commit, journal('commit').versions());
       };
       try {
-        const found = await this.#replay(plan, span, observe, async (_, files) =>
+        const found = await this.#replay(plan, span, observe, async ({ files }) =>
           files.existing.has(nameOfText(this.#source.database)),
         );
         exists ||= found;
@@ -134,7 +163,11 @@ export class ArchivedCommits {
    * Calls `use` with the net effect of a range, which is valid until `use` settles.
    * @throws UsageError unless both ends of the range are commits of this database
    */
-  async withRange<T>(range: CommitRange, use: (effect: RangeEffect) => Promise<T>): Promise<T> {
+  async withRange<T>(
+    range: CommitRange,
+    use: (effect: RangeEffect) => Promise<T>,
+    visit?: CommitVisitor,
+  ): Promise<T> {
     const { timeline } = range;
     const plan = await planRestore(this.#archive, { timeline }, nodeClock);
     const missing = (index: Index): UsageError =>
@@ -146,25 +179,64 @@ export class ArchivedCommits {
     /** The first commit with the latest timestamp. */
     let oldest: Commit | undefined;
     let simultaneous: CommitRange | undefined;
-    const observe: Observer = (commit, apply, journal) => {
+    let shared: Commit | undefined;
+    let transactions = 0;
+    const observe: Observer = (commit, apply, { journal, rows }) => {
       if (commit.timeMs !== oldest?.timeMs) oldest = commit;
       if (commit.index === range.first) {
         first = commit;
         if (oldest !== commit) simultaneous = { timeline, first: oldest.index, last: lastIndex };
-        journal().begin();
+        journal('range').begin();
       }
-      apply();
-      if (first !== undefined) count++;
       lastIndex = commit.index;
+      if (first === undefined) return apply();
+      count++;
+      transactions += commit.transactionCount ?? Number.NaN;
+      if ((commit.transactionCount ?? 1) > 1) shared ??= commit;
+      if (visit !== undefined) journal('commit').begin();
+      apply();
+      visit?.(journal('commit').versions(), rows());
     };
     const span = { after: (range.first - 1) as Index, last: range.last };
-    return this.#replay(plan, span, observe, (journal) => {
-      if (first === undefined || journal === undefined) throw missing(range.first);
+    return this.#replay(plan, span, observe, ({ databases, journal, rows }) => {
+      if (first === undefined) throw missing(range.first);
       if (lastIndex !== range.last) throw missing(range.last);
-      return use({ ...journal.versions(), first, count, simultaneous });
+      const replay = new Replay(databases, plan, { index: lastIndex, timeMs: 0, chain: undefined });
+      const follow: RangeEffect['follow'] = (index, waitMs) => {
+        journal('range').pause();
+        return this.#follow(plan, replay, index, performance.now() + waitMs);
+      };
+      const commits = {
+        first,
+        count,
+        simultaneous,
+        shared,
+        transactionCount: transactions || undefined,
+      };
+      return use({ ...journal('range').versions(), ...commits, file: rows(), follow });
     }).catch((error: unknown) => {
       throw error instanceof GapError && error.isAtStart ? missing(range.first) : error;
     });
+  }
+
+  async #follow(
+    plan: RestorePlan,
+    replay: Replay,
+    index: Index | undefined,
+    deadline: number,
+  ): Promise<boolean> {
+    const isLive =
+      index !== undefined && (await this.#archive.newestTimeline()).name === plan.timeline.name;
+    try {
+      for (; ; await pause(followPollMs)) {
+        const isLastTry = !isLive || performance.now() >= deadline;
+        if (await replayUpTo(isLive ? index : plan.epoch.last, plan, replay, [])) return true;
+        if (isLastTry) return false;
+      }
+    } catch (error) {
+      if (error instanceof GapError || (await plan.timeline.isDamage(error))) return false;
+      throw error;
+    }
   }
 
   /** Gives the writes before `timeMs` a moment to reach the archive, and warns if it lags. */
@@ -202,7 +274,7 @@ export class ArchivedCommits {
     plan: RestorePlan,
     { after, last }: Span,
     observe: Observer,
-    use: (journal: PageJournal | undefined, files: DatabaseFiles) => Promise<T>,
+    use: (workspace: Workspace) => Promise<T>,
   ): Promise<T> {
     const only = nameOfText(this.#source.database);
     const timeline = numberOf(plan.timeline.name);
@@ -211,13 +283,13 @@ export class ArchivedCommits {
     plan.timeline.onRead = ({ length }) => this.#source.onRead(length);
     const work = async (files: DatabaseFiles): Promise<T> => {
       let file: DatabaseFile | undefined;
-      let journal: PageJournal | undefined;
-      const openJournal = (): PageJournal => {
+      let rows: RowFile | undefined;
+      const journals: Record<string, PageJournal> = {};
+      const open = (): DatabaseFile => {
         const opened = files.open(only);
         assert(opened instanceof DatabaseFile, 'the selected database is stored');
         file = opened;
-        journal ??= new PageJournal(file);
-        return journal;
+        return file;
       };
       const databases: Databases = {
         only,
@@ -227,7 +299,13 @@ export class ArchivedCommits {
         clear: () => files.clear(),
         digests: () => files.digests(),
         observe: (commit, apply) =>
-          commit.name === only ? observe({ ...commit, timeline }, apply, openJournal) : apply(),
+          commit.name === only ? observe({ ...commit, timeline }, apply, workspace) : apply(),
+      };
+      const workspace: Workspace = {
+        files,
+        databases,
+        journal: (of) => (journals[of] ??= new PageJournal(open(), of)),
+        rows: () => (rows ??= new RowFile(`${open().path}-rows`)),
       };
       try {
         const epoch = { first: plan.epoch.first, last };
@@ -235,10 +313,9 @@ export class ArchivedCommits {
         // A piece that was read ahead can still arrive, when the command has moved on.
         plan.timeline.onRead = undefined;
         file?.keepOpen();
-        return await use(journal, files);
+        return await use(workspace);
       } finally {
-        file?.close();
-        journal?.close();
+        for (const opened of [file, rows, ...Object.values(journals)]) opened?.close();
       }
     };
     const options = { only, space, cacheBytes };

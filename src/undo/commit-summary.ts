@@ -1,11 +1,10 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import type { RowChange, SchemaChange } from '../changes/diff/change.ts';
 import { ChangeFinder, contentOf } from '../changes/diff/change-finder.ts';
-import { DatabaseFile } from '../changes/diff/database-file.ts';
-import { readSchema } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
-import { itemsOf, resultOf, type Versions } from './page-journal.ts';
+import { itemsOf, type Versions } from './page-journal.ts';
 import { fullTextOf } from './table-shape.ts';
+import { cookieOf, has, schemaOf, VersionDiff } from './version-diff.ts';
 
 /** The number of rows of one table that were inserted, updated and deleted. */
 export type RowCounts = Record<RowChange['op'], number>;
@@ -25,21 +24,23 @@ export function tableFilter(names: readonly string[] = []): (table: string) => b
 
 /**
  * Yields a commit's changes as a user thinks of them. A dropped table's rows count as deleted, and
- * SQLite's own bookkeeping is left out. A full-text table stands in for the shadow table that holds
- * its text.
+ * SQLite's own bookkeeping is left out, as are the new rowids after a VACUUM. A full-text table
+ * stands in for the shadow table that holds its text.
  * @param onIndex called for each change to the other shadow tables of a virtual table
  */
 function* visibleChanges(
   finder: ChangeFinder,
   queries: SchemaQueries,
-  { after, before, changed }: Versions,
+  versions: Versions,
   onIndex: (table: string) => void = () => {},
 ): Generator<RowChange | SchemaChange> {
+  const { after, before, changed } = versions;
+  const hidden = ['sqlite_sequence', ...renumberedTables(versions, queries)];
   const dropped = new Set<string>();
   function* visible(change: RowChange): Generator<RowChange> {
     const owner = change.scope?.tables[1];
     if (owner === undefined) {
-      if (change.table !== 'sqlite_sequence') yield change;
+      if (!hidden.includes(change.table)) yield change;
     } else if (change.table === `${owner}_content`) yield { ...change, table: owner };
     else onIndex(owner);
   }
@@ -56,6 +57,14 @@ function* visibleChanges(
   }
 }
 
+function renumberedTables(versions: Versions, queries: SchemaQueries): string[] {
+  if (cookieOf(versions.before) === cookieOf(versions.after)) return [];
+  const diff = new VersionDiff(versions, queries);
+  return diff.after
+    .filter((table) => table.hasRows && has(diff.before, table) && diff.isRenumbered(table))
+    .map(({ name }) => name);
+}
+
 /** Like `visibleChanges`, but gives the rows of a full-text table its declared column names. */
 export function* shownChanges(
   queries: SchemaQueries,
@@ -63,7 +72,7 @@ export function* shownChanges(
 ): Generator<RowChange | SchemaChange> {
   const declared = new Map<string, Pick<RowChange, 'columns' | 'keyColumns'>>();
   for (const pages of [versions.before, versions.after]) {
-    for (const entry of resultOf(readSchema(resultOf(DatabaseFile.open(pages)), queries))) {
+    for (const entry of schemaOf(pages, queries)) {
       const names = fullTextOf(entry)?.shape.columns.map(({ name }) => name);
       if (names) declared.set(entry.name, { columns: ['rowid', ...names], keyColumns: ['rowid'] });
     }

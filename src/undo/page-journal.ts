@@ -27,10 +27,13 @@ export class PageJournal {
   #pageCount = 0;
   #version = 0;
 
-  constructor(database: DatabaseFile) {
+  /** @param name tells the journals of one database apart */
+  constructor(database: DatabaseFile, name: string) {
     this.#database = database;
-    this.#file = openSync(`${database.path}-journal`, 'w+', 0o600);
+    this.#file = openSync(`${database.path}-${name}`, 'w+', 0o600);
+    const other = database.beforeChange;
     database.beforeChange = (pages, pageCount) => {
+      other?.(pages, pageCount);
       for (const { number } of pages) this.#save(number);
       for (let cut = pageCount + 1; cut <= this.#pageCount; cut++) this.#save(cut);
     };
@@ -41,6 +44,11 @@ export class PageJournal {
     this.#offsets = new Map();
     this.#pageCount = this.#database.pageCount;
     this.#version++;
+  }
+
+  /** Saves no pages until the next `begin`. */
+  pause(): void {
+    this.#pageCount = 0;
   }
 
   /** The state at `begin` and the current one. They are valid until the database changes. */

@@ -3,17 +3,12 @@ import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
 import { alterationOf } from '../changes/diff/alteration.ts';
 import { isSameValue, type RowChange } from '../changes/diff/change.ts';
-import { DatabaseFile } from '../changes/diff/database-file.ts';
-import { PageParents } from '../changes/diff/page-parents.ts';
-import type { Pages } from '../changes/diff/pages.ts';
-import { type Comparison, rowChanges } from '../changes/diff/row-changes.ts';
-import { readSchema, type SchemaEntry } from '../changes/diff/schema.ts';
+import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
-import { unalteredPair } from '../changes/diff/table-pair.ts';
-import { pageBytes } from '../protocol/commands.ts';
-import { schemaCookieOf } from '../vfs/page-one.ts';
 import { noRows, type RowCounts, tableFilter } from './commit-summary.ts';
-import { itemsOf, resultOf, type Versions } from './page-journal.ts';
+import type { Versions } from './page-journal.ts';
+import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
+import type { NetChange, TableHistory } from './table-history.ts';
 import {
   type FullTextTable,
   fullTextOf,
@@ -21,29 +16,23 @@ import {
   shapeOf,
   type TableShape,
 } from './table-shape.ts';
-
-/** The kinds of change. The rows of a created or dropped table go with the table. */
-export const changeKinds = ['insert', 'update', 'delete', 'create', 'drop'] as const;
-export type ChangeKind = (typeof changeKinds)[number];
-
-/** The part of a commit to reverse. A list that is undefined selects everything. */
-export interface Selection {
-  readonly tables: readonly string[] | undefined;
-  readonly kinds: readonly ChangeKind[] | undefined;
-}
+import { has, headerFieldOf, isDeclared, isEmpty, tableIn, VersionDiff } from './version-diff.ts';
 
 /** The changes to the rows of one table that are to be reversed. */
 export interface TableReversal {
   readonly shape: TableShape;
   readonly counts: RowCounts;
+  readonly history: TableHistory;
+  /** Added to the ids of this table's changes, to make them positive and unique among all tables. */
+  readonly firstId: number;
   /** The stored columns that were added after the commit. A restored row gets their defaults. */
   readonly laterColumns: readonly string[];
   /** The case-folded names of the stored columns that no update changed. */
   readonly untouched: ReadonlySet<string>;
   /** The positions of the columns in which a new value is 0.0 or -0.0. */
   readonly zeros: ReadonlySet<number>;
-  /** Reads the changes from the pages again, so that they need not be held in memory. */
-  changes(): Iterable<RowChange>;
+  /** Reads the changes from disk again, so that they need not be held in memory. */
+  changes(): Iterable<NetChange>;
 }
 
 /** Everything that an undo does. */
@@ -58,75 +47,96 @@ export interface Reversal {
   readonly toRebuild: readonly string[];
   /** The AUTOINCREMENT counters to raise. None is ever lowered, because ids must not be reused. */
   readonly counters: readonly (readonly [table: string, value: bigint])[];
-  /** The schema cookie after the commit. As long as it is current, no VACUUM has run since. */
-  readonly schemaCookie: number;
+  readonly history: RowHistory;
+  /** False if the live rows alone reveal every conflict. */
+  readonly needsLaterCommits: boolean;
 }
 
 /** Thrown for a change that cannot be reversed exactly. */
-export class Refusal extends Failure {}
+export class Refusal extends Failure {
+  /** The tables that stand in the way. */
+  readonly tables: readonly string[];
+
+  constructor(reason: string, tables: readonly string[]) {
+    super(reason);
+    this.tables = tables;
+  }
+}
 
 /** The offsets of the header fields that applications set. */
 const headerFields = { user_version: 60, application_id: 68 };
 
 /**
- * Plans the reversal of the selected changes between two versions, in a database with the schema
- * `live`. It reads no live rows, because only the transaction itself can check those.
+ * Plans the reversal of a range in a database with the schema `live`. It reads no live rows, because
+ * only the transaction itself can check those.
+ * @param versions the two ends of the range, which determine the changes to the schema
+ * @param history has been given the range's commits, and is ready for the later ones afterwards
  * @throws Refusal
  */
 export function planReversal(
   versions: Versions,
+  history: RowHistory,
   live: readonly SchemaEntry[],
-  selection: Selection,
   queries: SchemaQueries,
 ): Reversal {
-  if (versions.dropsDatabase) throw new Refusal('it dropped the database');
-  const [oldHeader, header] = [pageOneOf(versions.before), pageOneOf(versions.after)];
+  const { selection } = history;
+  if (versions.dropsDatabase) throw new Refusal('it dropped the database', selection.tables ?? []);
+  const plan = new Planner(versions, history, live, queries).plan();
   for (const [field, at] of Object.entries(headerFields)) {
     const isSelected = selection.tables === undefined && selection.kinds === undefined;
-    if (isSelected && oldHeader.readInt32BE(at) !== header.readInt32BE(at)) {
-      throw new Refusal(`it changed PRAGMA ${field}`);
+    if (isSelected && headerFieldOf(versions.before, at) !== headerFieldOf(versions.after, at)) {
+      throw new Refusal(
+        `it changed PRAGMA ${field}`,
+        plan.tables.map(({ shape }) => shape.name),
+      );
     }
   }
-  const planner = new Planner(versions, live, selection, queries);
-  return { ...planner.plan(), live, schemaCookie: schemaCookieOf(header) | 0 };
+  history.endRange(plan.tables.map((table) => table.history));
+  const needsLaterCommits =
+    history.hasParents ||
+    plan.tables.some(({ counts, shape }) => shape.isKeyless || counts.insert + counts.update > 0);
+  return { ...plan, live, history, needsLaterCommits };
 }
 
 class Planner {
-  readonly #comparison: Comparison;
+  readonly #diff: VersionDiff;
+  readonly #history: RowHistory;
   readonly #before: readonly SchemaEntry[];
   readonly #after: readonly SchemaEntry[];
   readonly #live: readonly SchemaEntry[];
   readonly #kinds: readonly ChangeKind[];
   readonly #isNamed: (table: string) => boolean;
   readonly #queries: SchemaQueries;
+  #nextId = 1;
 
   constructor(
     versions: Versions,
+    history: RowHistory,
     live: readonly SchemaEntry[],
-    { kinds = changeKinds, tables }: Selection,
     queries: SchemaQueries,
   ) {
-    const before = resultOf(DatabaseFile.open(versions.before));
-    const after = resultOf(DatabaseFile.open(versions.after));
-    this.#before = resultOf(readSchema(before, queries));
-    this.#after = resultOf(readSchema(after, queries));
-    const stored = this.#before.filter(({ hasRows }) => hasRows);
-    const roots = new Map(stored.map((table) => [table.root, table]));
-    const marks = resultOf(PageParents.of(before, roots.keys()));
-    resultOf(marks.mark(before, after, versions.changed, roots));
-    this.#comparison = { before, after, marks };
+    const { kinds = changeKinds, tables } = history.selection;
+    this.#diff = new VersionDiff(versions, queries);
+    this.#history = history;
+    this.#before = this.#diff.before;
+    this.#after = this.#diff.after;
     this.#live = live;
     this.#kinds = kinds;
     this.#isNamed = tableFilter(tables);
     this.#queries = queries;
   }
 
-  plan(): Omit<Reversal, 'live' | 'schemaCookie'> {
+  plan(): Omit<Reversal, 'live' | 'history' | 'needsLaterCommits'> {
     const [dropped, created] = [
       this.#selected(this.#before, this.#after, 'drop'),
       this.#selected(this.#after, this.#before, 'create'),
     ];
-    const kept = this.#after.filter((entry) => isDeclared(entry) && this.#isKept(entry));
+    const { altered } = this.#history;
+    if (altered !== undefined) throw new Refusal(`it altered the table ${altered}`, [altered]);
+    const kept = this.#after.filter(
+      (entry) =>
+        isDeclared(entry) && !created.includes(entry) && (entry.hasRows || this.#isKept(entry)),
+    );
     const candidates = [...kept, ...dropped, ...created].filter(({ type }) => type === 'table');
     const ordinary = candidates
       .filter(({ isVirtual, name }) => !isVirtual && this.#isNamed(name))
@@ -157,8 +167,10 @@ class Planner {
     const found = schema.filter(
       (entry) => isDeclared(entry) && !has(other, entry) && this.#isNamed(entry.table),
     );
-    const altered = found.find(({ name, type }) => type === 'table' && tableIn(other, name));
-    if (altered !== undefined) throw new Refusal(`it altered the table ${altered.name}`);
+    const altered = found
+      .filter(({ name, type }) => type === 'table' && tableIn(other, name))
+      .map(({ name }) => name);
+    if (altered.length > 0) throw new Refusal(`it altered the table ${altered[0]}`, altered);
     return this.#kinds.includes(kind) ? found : [];
   }
 
@@ -178,57 +190,53 @@ class Planner {
     return keepsParents && droppedColumns.length + renamedColumns.length === 0 ? live : table;
   }
 
-  /** Reads all changes to a table that stores rows. */
+  /** Reads the differences between the two ends in a table that stores rows. */
   #changesOf(name: string): Iterable<RowChange> {
-    const [old, now] = [tableIn(this.#before, name), tableIn(this.#after, name)];
-    const table = now ?? old;
-    if (table === undefined) return [];
-    return itemsOf(
-      rowChanges(this.#comparison, unalteredPair(table, old?.root ?? 0, now?.root ?? 0)),
-    );
+    const table = tableIn(this.#after, name) ?? tableIn(this.#before, name);
+    return table === undefined ? [] : this.#diff.changesOf(table);
   }
 
   /** @param stored the table that stores the rows of `table` */
   #reversalOf(table: SchemaEntry, shape: TableShape, stored: SchemaEntry): TableReversal[] {
-    const kinds = this.#isKept(table) ? this.#kinds : changeKinds;
-    const all = (): Iterable<RowChange> => this.#changesOf(stored.name);
+    const history = this.#history.of(stored);
     const live = this.#extended(stored);
     const later = live.definition.columns.slice(stored.definition.columns.length);
     // ADD COLUMN gives its default to every row, and would have given it to these too.
     const filled = (row: RowChange['old']): RowChange['old'] =>
       row && [...row, ...later.map(({ defaultValue }) => defaultValue)];
-    function* changes(): Generator<RowChange> {
-      const columns = live.definition.columnNames;
-      for (const change of all()) {
-        if (!kinds.includes(change.op)) continue;
+    function* changes(): Generator<NetChange> {
+      for (const change of history.changes()) {
         yield later.length === 0
           ? change
-          : { ...change, columns, old: filled(change.old), new: filled(change.new) };
+          : { ...change, old: filled(change.old), new: filled(change.new) };
       }
     }
+    const columns = live.definition.columnNames.map(foldedName);
     const counts = noRows();
     const zeros = new Set<number>();
     let untouched: Set<string> | undefined;
     // A row has no key if its primary key holds a NULL.
-    let hasKeys = true;
+    let hasKeys = table.hasRows;
     for (const change of changes()) {
       counts[change.op]++;
-      hasKeys &&= change.rowid !== undefined;
-      untouched ??= new Set(change.columns.map(foldedName));
+      hasKeys &&= !change.key.includes(null);
+      untouched ??= new Set(columns);
       for (const [at, value] of change.new?.entries() ?? []) {
         if (value === 0) zeros.add(at);
         if (change.old === undefined || isSameValue(value, change.old[at])) continue;
-        untouched.delete(foldedName(change.columns[at] ?? ''));
+        untouched.delete(columns[at] ?? '');
       }
     }
     if (untouched === undefined) return [];
     if (table.hasRows && hidesRowid(live, shape)) {
-      throw new Refusal(`the columns of ${table.name} hide its rowid`);
+      throw new Refusal(`the columns of ${table.name} hide its rowid`, [table.name]);
     }
     const laterColumns = later.map(({ name }) => name);
     const schema = [...this.#before, ...this.#after, ...this.#live];
     const located = hasKeys ? locatedByKey(shape, stored, schema, this.#queries) : shape;
-    return [{ shape: located, counts, laterColumns, untouched, zeros, changes }];
+    const firstId = this.#nextId;
+    this.#nextId += history.idLimit;
+    return [{ shape: located, counts, history, firstId, laterColumns, untouched, zeros, changes }];
   }
 
   /**
@@ -241,7 +249,11 @@ class Planner {
     const isFed = ordinary.some(({ shape }) => this.#feeds(shape.name, name));
     if (!(this.#isNamed(name) || isFed) || !this.#hasChangedShadows(name)) return [];
     const fullText = fullTextOf(table);
-    const refusal = (reason: string): Refusal => new Refusal(`it changed ${name}, ${reason}`);
+    const refusal = (reason: string): Refusal =>
+      new Refusal(`it changed ${name}, ${reason}`, [
+        name,
+        ...ordinary.map(({ shape }) => shape.name),
+      ]);
     if (fullText === undefined) throw refusal('a virtual table other than FTS5');
     const { content, shape } = fullText;
     if (content === '') throw refusal('a contentless full-text table');
@@ -312,24 +324,33 @@ class Planner {
       (entry) => !has(this.#live, this.#extended(entry)),
     );
     if (changed !== undefined) {
-      throw new Refusal(`the ${changed.type} ${changed.name} has been altered or dropped since`);
+      throw new Refusal(`the ${changed.type} ${changed.name} has been altered or dropped since`, [
+        changed.table,
+      ]);
     }
     const remaining = this.#live.filter((entry) => !has(created, entry));
-    for (const { name, type } of dropped) {
+    for (const { name, table, type } of dropped) {
       const isNamesake = (entry: SchemaEntry): boolean =>
         foldedName(entry.name) === foldedName(name) &&
         (entry.type === 'trigger') === (type === 'trigger');
-      if (remaining.some(isNamesake)) throw new Refusal(`the name ${name} is in use again`);
+      if (remaining.some(isNamesake))
+        throw new Refusal(`the name ${name} is in use again`, [table]);
     }
     const later = remaining.filter((entry) => !has(this.#after, entry));
     for (const { name, type } of created) {
       const user = type !== 'index' && later.find((entry) => refersTo(entry, name));
-      if (user) throw new Refusal(`the later ${user.type} ${user.name} refers to ${name}`);
+      if (user)
+        throw new Refusal(
+          `the later ${user.type} ${user.name} refers to ${name}`,
+          tables.map(({ shape }) => shape.name),
+        );
     }
     const triggers = remaining.filter(({ type }) => type === 'trigger');
     const crafted = [...dropped, ...triggers].find((entry) => !isOneStatement(entry));
     if (crafted !== undefined) {
-      throw new Refusal(`the definition of ${crafted.name} holds more than one statement`);
+      throw new Refusal(`the definition of ${crafted.name} holds more than one statement`, [
+        crafted.table,
+      ]);
     }
   }
 
@@ -351,24 +372,6 @@ export function isOn(entry: SchemaEntry, table: string): boolean {
   return foldedName(entry.table) === foldedName(table);
 }
 
-/** Returns whether a schema has an object of exactly this definition. */
-export function has(schema: readonly SchemaEntry[], { name, sql }: SchemaEntry): boolean {
-  return schema.some((entry) => entry.name === name && entry.sql === sql);
-}
-
-/**
- * Returns false for the objects that SQLite, virtual tables and the client create on their own. The
- * client's record of a write must outlive the write, or a delayed request could repeat it.
- */
-function isDeclared({ isInternal, name, shadowOf }: SchemaEntry): boolean {
-  return !isInternal && shadowOf === undefined && name !== 'dqlited_outcomes';
-}
-
-function tableIn(schema: readonly SchemaEntry[], name: string): SchemaEntry | undefined {
-  const folded = foldedName(name);
-  return schema.find((entry) => entry.type === 'table' && foldedName(entry.name) === folded);
-}
-
 function refersTo({ sql }: SchemaEntry, name: string): boolean {
   return mentions(tokensOf(sql), [name]);
 }
@@ -384,15 +387,4 @@ function isOneStatement({ sql, type }: SchemaEntry): boolean {
   return (
     words.findIndex((word, at) => word === 'END' && words[at - 1] === ';') === words.length - 1
   );
-}
-
-function isEmpty(items: Iterable<unknown>): boolean {
-  for (const _ of items) return false;
-  return true;
-}
-
-function pageOneOf(pages: Pages): Buffer {
-  const page = Buffer.alloc(pageBytes);
-  void pages.copyPages([1], page, 0);
-  return page;
 }

@@ -1,11 +1,10 @@
 import { foldedName } from '../base/sql-tokens.ts';
-import { isSameValue, type RowChange, type SqlValue, sizeOfRow } from '../changes/diff/change.ts';
-import type { RowDumper } from '../formats/sql-dump-rows.ts';
+import { isSameValue, type SqlValue } from '../changes/diff/change.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
-import type { Value } from '../protocol/values.ts';
-import { bytesOf, literalOf } from './literals.ts';
 import type { TableReversal } from './reversal.ts';
+import { type NetChange, reasons } from './table-history.ts';
 import type { ForeignKey } from './table-shape.ts';
+import type { Upload } from './upload.ts';
 
 /**
  * The temporary table in which the checks record their findings. A row with an `id` is a conflict.
@@ -17,10 +16,10 @@ export const findings = 'temp.dqlited_undo_findings';
  * When a conflict is found. One that is found before the row is written can be skipped on the spot.
  * After any other, the transaction must start over without that row.
  */
-export const phase = { beforeWrite: 0, constraint: 1, foreignKey: 2 } as const;
+export const phase = { beforeWrite: 0, constraint: 1, move: 2, foreignKey: 3 } as const;
 
-/** The approximate size of the values in one INSERT. */
-const statementBytes = 128 * 1024;
+/** The temporary table of the changes that must be skipped together. See `Link`. */
+export const links = 'temp.dqlited_undo_links';
 
 /**
  * The SQL that reverses the changes to one table. It first copies them into a temporary table:
@@ -29,7 +28,8 @@ const statementBytes = 128 * 1024;
  *   op       what the commit did: insert, update or delete
  *   mask     a character per column: 1 if the commit changed it, k if it is part of the key, or 0
  *   r        the hidden rowid, if there is one
- *   k0…      the values that locate the row: its rowid or its primary key
+ *   k0…      the values that locate the row: its primary key or its rowid, which a deleted row may
+ *            have lost to VACUUM
  *   o0…      the values before the commit
  *   n0…      the values after it
  *
@@ -40,7 +40,6 @@ export class StagedTable {
   readonly reversal: TableReversal;
   /** The temporary tables that these statements create. */
   readonly temporaries: string[];
-  readonly #firstId: number;
   readonly #main: string;
   readonly #changes: string;
   /** The changes without a conflict, with the complete rows to insert. */
@@ -49,10 +48,9 @@ export class StagedTable {
   /** The condition that the live row `t` is the one that the change `s` refers to. */
   readonly #isSameRow: string;
 
-  constructor(reversal: TableReversal, number: number, firstId: number) {
+  constructor(reversal: TableReversal, number: number) {
     const { locator, name } = reversal.shape;
     this.reversal = reversal;
-    this.#firstId = firstId;
     this.#main = `main.${quotedName(name)}`;
     this.#changes = `temp.dqlited_undo_changes_${number}`;
     this.#ready = `temp.dqlited_undo_ready_${number}`;
@@ -70,13 +68,12 @@ export class StagedTable {
     return counts.insert + counts.update + counts.delete;
   }
 
-  /** The condition that `stage` has run completely. */
+  /** The condition that the upload is complete. */
   get isStaged(): string {
     return `(SELECT count(*) FROM ${this.#changes}) = ${this.count}`;
   }
 
-  /** Writes the statements that fill the temporary table. */
-  async stage(write: (sql: string) => Promise<void>, longRows: RowDumper): Promise<void> {
+  get upload(): Upload {
     const { columns, locator } = this.reversal.shape;
     const numbered = (prefix: string, items: readonly unknown[]): string[] =>
       items.map((_, at) => `${prefix}${at}`);
@@ -86,36 +83,11 @@ export class StagedTable {
       ...numbered('o', columns),
       ...numbered('n', columns),
     ];
-    await write(
-      `CREATE TABLE ${this.#changes} (id INTEGER PRIMARY KEY, op, mask, ${names.join(', ')})`,
-    );
-    let rows: string[] = [];
-    let bytes = 0;
-    const flush = async (): Promise<void> => {
-      if (rows.length > 0) await write(`INSERT INTO ${this.#changes} VALUES\n${rows.join(',\n')}`);
-      [rows, bytes] = [[], 0];
-    };
-    let id = this.#firstId;
-    for (const change of this.reversal.changes()) {
-      const values = this.#valuesOf(change);
-      const row = [BigInt(id++), change.op, ...values];
-      const size = sizeOfRow(row);
-      if (bytes + size > statementBytes) await flush();
-      if (size <= statementBytes) {
-        rows.push(`(${row.map(literalOf).join()})`);
-        bytes += size;
-        continue;
-      }
-      await longRows.insert(Buffer.from(`INSERT INTO ${this.#changes} VALUES(`), row.map(cellOf));
-      // A value is NULL if one of its pieces was not stored, and the row must not count then.
-      const lost = names
-        .filter((_, at) => values[at + 1] !== null)
-        .map((name) => `${name} IS NULL`);
-      await write(
-        `DELETE FROM ${this.#changes} WHERE id = ${id - 1} AND 1 IN (${lost.join(', ')})`,
-      );
-    }
-    await flush();
+    return { table: this.#changes, columns: ['op', 'mask', ...names], rows: () => this.#rows() };
+  }
+
+  *#rows(): Generator<SqlValue[]> {
+    for (const change of this.reversal.changes()) yield this.#valuesOf(change);
   }
 
   /** Finds the rows that have changed since the commit, and works out the rows to insert. */
@@ -138,8 +110,9 @@ export class StagedTable {
     const rowid = hiddenRowid === undefined ? 'NULL' : `coalesce(t.${hiddenRowid}, s.r)`;
     const joined = `${this.#changes} s LEFT JOIN ${this.#main} t`;
     return [
+      ...this.#assignRowids(),
       finding(
-        `iif(${isGone}, 'the row has been deleted since', 'the row has changed since')`,
+        `iif(${isGone}, '${reasons.deleted}', '${reasons.changed}')`,
         phase.beforeWrite,
         `${joined} ON ${this.#isSameRow}
   WHERE s.op <> 'delete' AND ${isUndisputed} AND (${isGone} OR 1 IN (\n    ${differences.join(',\n    ')}))`,
@@ -148,6 +121,29 @@ export class StagedTable {
       `CREATE TABLE ${this.#ready} AS
   SELECT s.id, s.op, s.mask, ${rowid} AS r, ${locator.map((_, at) => `s.k${at}`).join(', ')},\n    ${restored.join(',\n    ')}
   FROM ${joined} ON s.op = 'update' AND ${this.#isSameRow} WHERE ${isUndisputed}`,
+    ];
+  }
+
+  /**
+   * Gives new rowids to the deleted rows that have lost theirs. Only their values can then show that
+   * they have been restored already.
+   */
+  #assignRowids(): string[] {
+    const { history, firstId, shape } = this.reversal;
+    const { columns, hiddenRowid } = shape;
+    if (history.lastOldRowid === undefined) return [];
+    const values = columns.map(({ name }, at) => `+t.${quotedName(name)} COLLATE BINARY AS o${at}`);
+    const later = `SELECT DISTINCT ${values.join(', ')} FROM ${this.#main} t WHERE t.${hiddenRowid} > ${history.lastOldRowid}`;
+    const listOf = (alias: string): string => columns.map((_, at) => `${alias}.o${at}`).join(', ');
+    const last = `SELECT max(k0) FROM (SELECT k0 FROM ${this.#changes} UNION ALL SELECT max(${hiddenRowid}) FROM ${this.#main} UNION ALL SELECT ${history.lastOldRowid})`;
+    const rowid = `(${last}) + (id - ${firstId}) / 2 + 1`;
+    return [
+      finding(
+        "'an identical row has been inserted since'",
+        phase.beforeWrite,
+        `${this.#changes} s JOIN (${later}) t ON (${listOf('s')}) IS (${listOf('t')}) WHERE s.k0 IS NULL AND ${isUndisputed}`,
+      ),
+      `UPDATE ${this.#changes} AS s SET r = ${rowid}, k0 = ${rowid} WHERE k0 IS NULL AND ${isUndisputed}`,
     ];
   }
 
@@ -172,7 +168,7 @@ export class StagedTable {
     return [
       `DELETE FROM ${main} WHERE (${located.join(', ')}) IN (SELECT ${this.#keys.join(', ')} FROM ${ready} s WHERE s.op <> 'delete')`,
       finding(
-        `iif(s.op = 'delete', 'its id has been reused', 'the row cannot be removed')`,
+        `iif(s.op = 'delete', '${reasons.reused}', 'the row cannot be removed')`,
         `iif(s.op = 'delete', ${phase.beforeWrite}, ${phase.constraint})`,
         `${ready} s WHERE ${isTaken}`,
       ),
@@ -206,8 +202,11 @@ export class StagedTable {
     ];
   }
 
-  /** Finds the restored rows whose parent is missing. It must run after all tables are written. */
-  checkAsChild(key: ForeignKey, parent: StagedTable | undefined): string[] {
+  /**
+   * Finds the restored rows whose parent is missing. It must run after all tables are written.
+   * @param isEnforced if false, only a parent that the undo has skipped counts as missing
+   */
+  checkAsChild(key: ForeignKey, parent: StagedTable | undefined, isEnforced: boolean): string[] {
     const { counts } = this.reversal;
     if (counts.delete + counts.update === 0) return [];
     const values = key.from.map((name) => `t.${quotedName(name)}`);
@@ -220,21 +219,24 @@ export class StagedTable {
         phase.foreignKey,
         `${restored} AND ${condition}`,
       );
-    const missing = check('is missing', `NOT ${hasParent(key, values)}`);
+    const missing = isEnforced ? [check('is missing', `NOT ${hasParent(key, values)}`)] : [];
+    const { to = [] } = key;
+    const skipped = parent === undefined ? undefined : parent.#skippedKeys(to);
+    if (skipped === undefined) return missing;
     // A later row that has taken the parent's key satisfies the constraint, but is not the parent.
-    const isUsurper = parent === undefined ? undefined : parent.#hasSkippedKey(key.to ?? []);
-    if (isUsurper === undefined) return [missing];
+    const isUsurper = `(${to.map((name) => `p.${quotedName(name)}`).join(', ')}) IN (${skipped})`;
     const hasConflicts = `EXISTS (SELECT 1 FROM ${findings} WHERE id NOT NULL)`;
-    const usurped = `${hasConflicts} AND ${hasParent(key, values, isUsurper)}`;
-    return [missing, check('was not restored', usurped)];
+    const isLost = `(${values.join(', ')}) IN (${skipped}) OR ${hasParent(key, values, isUsurper)}`;
+    return [...missing, check('was not restored', `${hasConflicts} AND (${isLost})`)];
   }
 
-  /** The condition that the live row `p` has the key of a deleted row that cannot be restored. */
-  #hasSkippedKey(names: readonly string[]): string | undefined {
+  /** The query for the keys that skipped changes have taken from their rows. */
+  #skippedKeys(names: readonly string[]): string | undefined {
     const positions = names.map((name) => this.#positionOf(name));
-    if (this.reversal.counts.delete === 0 || positions.includes(-1)) return undefined;
-    return `(${names.map((name) => `p.${quotedName(name)}`).join(', ')}) IN (
-      SELECT ${positions.map((at) => `d.o${at}`).join(', ')} FROM ${findings} f CROSS JOIN ${this.#changes} d ON d.id = f.id WHERE d.op = 'delete')`;
+    if (positions.includes(-1)) return undefined;
+    return `
+      SELECT ${positions.map((at) => `coalesce(s.o${at}, s.n${at})`).join(', ')} FROM ${findings} f CROSS JOIN ${this.#changes} s ON s.id = f.id
+      WHERE s.op <> 'insert' AND (${this.#changesAny(names)} OR s.id IN (SELECT id FROM ${links}))`;
   }
 
   /**
@@ -283,15 +285,17 @@ export class StagedTable {
   FROM ${findings} f CROSS JOIN ${this.#changes} s ON s.id = f.id ORDER BY f.id`;
   }
 
-  /** Returns the staged values from `mask` on. Those that are not needed are NULL. */
-  #valuesOf(change: RowChange): SqlValue[] {
+  /** Returns the staged values. Those that are not needed are NULL. */
+  #valuesOf(change: NetChange): SqlValue[] {
     const { columns, hiddenRowid, isKeyless, isLocatedByKey } = this.reversal.shape;
-    const rowid = change.rowid ?? change.key[0] ?? null;
+    const { rowid } = change;
     const mask = columns.map(({ at, isKey }) => {
       if (change.op !== 'update' || !isSameValue(change.old?.[at], change.new?.[at])) return '1';
       return isKey ? 'k' : '0';
     });
     return [
+      BigInt(this.reversal.firstId + change.id),
+      change.op,
       mask.join(''),
       hiddenRowid === undefined ? null : rowid,
       ...(isLocatedByKey ? change.key : [rowid]),
@@ -335,6 +339,14 @@ const isUndisputed = `NOT EXISTS (SELECT 1 FROM ${findings} f WHERE f.id = s.id)
 /** The start of every statement that checks something. */
 export const recordFinding = `INSERT INTO ${findings}`;
 
+/** Finds the changes that must be skipped because another one is. */
+export const checkLinks = finding(
+  "iif(s.leads, 'it is part of a move that cannot be reversed', 'it may be the only copy of a row that cannot be restored')",
+  phase.move,
+  `${links} s WHERE s.follows AND ${isUndisputed} AND s.grouped IN (
+    SELECT l.grouped FROM ${findings} f CROSS JOIN ${links} l ON l.id = f.id WHERE l.leads)`,
+);
+
 /** Records a conflict for each change `s` in `source`, and that this check has run. */
 function finding(reason: string, found: number | string, source: string): string {
   return `${recordFinding} (id, reason, phase) SELECT NULL, NULL, NULL UNION ALL
@@ -350,13 +362,4 @@ function hasParent(
   if (to === undefined) return '0';
   const matches = [...to.map((name, at) => `p.${quotedName(name)} = +${values[at]}`), ...more];
   return `EXISTS (SELECT 1 FROM main.${quotedName(parent)} p WHERE ${matches.join(' AND ')})`;
-}
-
-/** Encodes a value for `RowDumper`, which splits long texts and blobs. */
-function cellOf(value: SqlValue): Value {
-  const isShort = value === null || typeof value === 'bigint' || typeof value === 'number';
-  const [tag, bytes] = isShort
-    ? ['=', Buffer.from(literalOf(value))]
-    : [value instanceof Uint8Array ? 'b' : 't', bytesOf(value)];
-  return { type: 'blob', value: Buffer.concat([Buffer.from(tag), bytes]) };
 }

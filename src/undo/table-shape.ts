@@ -2,6 +2,7 @@ import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from '../base/
 import { mentions, TableText } from '../base/table-text.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import { tableIn } from './version-diff.ts';
 
 /** What SQL needs to know to address and to write the rows of a table. */
 export interface TableShape {
@@ -110,6 +111,16 @@ export interface ForeignKey {
   readonly parent: string;
   /** Undefined if the parent table does not exist. */
   readonly to: readonly string[] | undefined;
+}
+
+/** Returns whether the parent has a key's columns, which SQLite checks only if it enforces the key. */
+export function isWellFormed(
+  { from, parent, to }: ForeignKey,
+  schema: readonly SchemaEntry[],
+): boolean {
+  if (to?.length !== from.length) return false;
+  const columns = tableIn(schema, parent)?.definition.columnNames.map(foldedName);
+  return to.every((name) => columns?.includes(foldedName(name)));
 }
 
 /** Lists the foreign keys between these tables. */

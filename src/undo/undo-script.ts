@@ -1,20 +1,14 @@
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
-import { RowDumper } from '../formats/sql-dump-rows.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
 import { literalOf } from './literals.ts';
-import { has, isOn, type Reversal } from './reversal.ts';
-import { findings, phase, recordFinding, StagedTable } from './staged-table.ts';
-import { foreignKeysOf, fullTextOf } from './table-shape.ts';
-
-/** Takes one statement, without its semicolon. */
-export type Write = (sql: string | Buffer) => Promise<void>;
-
-/** A change that is left out, because an earlier attempt found that it violates a constraint. */
-export interface Skipped {
-  readonly id: bigint;
-  readonly reason: string;
-}
+import { linksOf, mayMoveRows } from './moved-rows.ts';
+import { isOn, type Reversal } from './reversal.ts';
+import { checkLinks, findings, links, phase, recordFinding, StagedTable } from './staged-table.ts';
+import type { Conflict } from './table-history.ts';
+import { foreignKeysOf, fullTextOf, isWellFormed } from './table-shape.ts';
+import { upload, type Write } from './upload.ts';
+import { has, type Row } from './version-diff.ts';
 
 export interface ScriptOptions {
   readonly skipsConflicts: boolean;
@@ -33,8 +27,8 @@ const assertions = {
 } as const;
 
 /**
- * Begins a transaction that cannot conflict with another writer. A deferred one can, even if it only
- * fills temporary tables, and so can BEGIN IMMEDIATE in a database with concurrent transactions.
+ * Begins a transaction that cannot conflict with another writer. A deferred one can, and so can
+ * BEGIN IMMEDIATE in a database with concurrent transactions.
  */
 export const begin = 'BEGIN EXCLUSIVE';
 
@@ -52,67 +46,116 @@ const skippedPerStatement = 1000;
 export class UndoScript {
   /** The statements from BEGIN up to the last check. */
   readonly transaction: readonly string[];
-  /** The queries that describe the conflicts. */
-  readonly conflicts: readonly string[];
-  readonly skipsConflicts: boolean;
+  /** The query that describes the conflicts of each table. */
+  readonly conflicts: ReadonlyMap<string, string>;
+  readonly rowCount: number;
   readonly #reversal: Reversal;
   readonly #options: ScriptOptions;
-  readonly #tables: StagedTable[] = [];
+  readonly #tables: readonly StagedTable[];
+  readonly #renumberings: number;
+  readonly #skipped: Conflict[] = [];
+  /** How many of the conflicts in each table's history are in `#skipped`. */
+  readonly #adopted: number[] = [];
+  #linkCount = 0;
 
   constructor(reversal: Reversal, options: ScriptOptions) {
     this.#reversal = reversal;
     this.#options = options;
-    let firstId = 1;
-    for (const [at, table] of reversal.tables.entries()) {
-      const staged = new StagedTable(table, at + 1, firstId);
-      this.#tables.push(staged);
-      firstId += staged.count;
-    }
+    this.#renumberings = reversal.history.renumberings;
+    this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
     this.transaction = this.#transaction();
-    this.conflicts = this.#tables.map(({ conflicts }) => conflicts);
-    this.skipsConflicts = options.skipsConflicts;
+    this.conflicts = new Map(this.#tables.map((one) => [one.reversal.shape.name, one.conflicts]));
+    this.rowCount = this.#tables.reduce((sum, { count }) => sum + count, 0);
   }
 
-  /** Writes the statements that upload the changes, in a transaction of their own. */
-  async stage(write: Write): Promise<void> {
+  /** True if the history has since reached a VACUUM that renumbered the rows. */
+  get isOutdated(): boolean {
+    return this.#renumberings !== this.#reversal.history.renumberings;
+  }
+
+  /** The conflicts that are known before the transaction: the history's, and those that callers add. */
+  get skipped(): Conflict[] {
+    this.#reversal.history.checkParents();
+    for (const [at, { firstId, history }] of this.#reversal.tables.entries()) {
+      for (const { id, reason } of history.conflicts.slice(this.#adopted[at])) {
+        this.#skipped.push({ id: firstId + id, reason });
+      }
+      this.#adopted[at] = history.conflicts.length;
+    }
+    return this.#skipped;
+  }
+
+  /** Writes the statements that upload the changes. */
+  async stage(write: Write, onRows?: (done: number, total: number) => void): Promise<void> {
     const checks = Object.entries(assertions).map(
       ([name, message]) => `${name} CONSTRAINT ${quotedName(message)} CHECK (${name})`,
     );
-    for (const sql of [begin, ...this.#cleanUp()]) await write(sql);
+    for (const sql of this.#cleanUp()) await write(sql);
     await write(
       `CREATE TABLE ${findings} (id INTEGER UNIQUE, reason, phase,\n  ${checks.join(',\n  ')})`,
     );
-    const longRows = new RowDumper((piece) => write(Buffer.from(piece).subarray(0, -2)));
-    for (const table of this.#tables) await table.stage(write, longRows);
-    await longRows.end();
-    await write('COMMIT');
+    const linked = {
+      table: links,
+      columns: ['grouped', 'leads', 'follows'],
+      rows: () => this.#links(),
+    };
+    let done = 0;
+    await upload(write, [...this.#tables.map((table) => table.upload), linked], (count) => {
+      done = Math.min(done + count, this.rowCount);
+      onRows?.(done, this.rowCount);
+    });
   }
 
-  /** Writes the statements that leave changes out. They go between `stage` and `transaction`. */
-  async skip(write: Write, skipped: readonly Skipped[]): Promise<void> {
-    for (let at = 0; at < skipped.length; at += skippedPerStatement) {
+  /** Writes the statements that leave out `skipped` from this position on, and returns its length. */
+  async skip(write: Write, from: number): Promise<number> {
+    const { skipped } = this;
+    if (from === skipped.length) return from;
+    await write('SAVEPOINT dqlited_upload');
+    for (let at = from; at < skipped.length; at += skippedPerStatement) {
       const rows = skipped
         .slice(at, at + skippedPerStatement)
         .map(({ id, reason }) => `(${id},${literalOf(reason)},${phase.beforeWrite})`);
-      await write(`${recordFinding} (id, reason, phase) VALUES\n${rows.join(',\n')}`);
+      await write(
+        `INSERT OR IGNORE INTO ${findings} (id, reason, phase) VALUES\n${rows.join(',\n')}`,
+      );
     }
+    await write('RELEASE dqlited_upload');
+    return skipped.length;
   }
 
   /** Writes the whole script. */
-  async print(write: Write, skipped: readonly Skipped[]): Promise<void> {
+  async print(write: Write): Promise<void> {
     await this.stage(write);
-    await this.skip(write, skipped);
-    const checks = this.transaction.filter((sql) => sql.startsWith(recordFinding)).length;
-    const isFatal = this.skipsConflicts ? `phase > ${phase.beforeWrite}` : 'id NOT NULL';
+    await this.skip(write, 0);
+    const skippedCount = new Set(this.skipped.map(({ id }) => id)).size;
+    await write(
+      assertion(
+        'complete',
+        `count(*) = ${skippedCount} AND (SELECT count(*) FROM ${links}) = ${this.#linkCount} FROM ${findings}`,
+      ),
+    );
+    const checks = this.transaction.filter((sql) => sql.startsWith(recordFinding)).length + 1;
+    const isFatal = this.#options.skipsConflicts ? `phase > ${phase.beforeWrite}` : 'id NOT NULL';
     const verdict = `INSERT OR ROLLBACK INTO ${findings} (resolved)
   SELECT total(id IS NULL) = ${checks} AND total(${isFatal}) = 0 FROM ${findings}`;
     const restore = this.#options.checksForeignKeys ? ['PRAGMA foreign_keys = ON'] : [];
-    const ending = [...this.conflicts, verdict, 'COMMIT', ...restore, ...this.#cleanUp()];
+    const ending = [...this.conflicts.values(), verdict, 'COMMIT', ...restore, ...this.#cleanUp()];
     for (const sql of [...this.transaction, ...ending]) await write(sql);
   }
 
+  *#links(): Generator<Row> {
+    const { history, tables } = this.#reversal;
+    this.#linkCount = 0;
+    if (!this.#options.skipsConflicts || !mayMoveRows(tables)) return;
+    for (const { follows, group, id, leads } of linksOf(tables, history.file)) {
+      this.#linkCount++;
+      yield [id, group, leads, follows].map(BigInt);
+    }
+  }
+
   #transaction(): string[] {
-    const { counters, live, schemaCookie, toCreate, toDrop, toRebuild } = this.#reversal;
+    const { counters, history, live, toCreate, toDrop, toRebuild } = this.#reversal;
+    const { schemaCookie } = history;
     const tables = this.#tables;
     const written = tables.map(({ reversal }) => reversal.shape.name);
     const isTrigger = ({ type }: SchemaEntry): boolean => type === 'trigger';
@@ -152,6 +195,7 @@ export class UndoScript {
       ...tables.flatMap((table) => table.write()),
       ...toCreate.filter((entry) => !isTable(entry) && !isTrigger(entry)).map(createOf),
       ...keys.after,
+      checkLinks,
       ...toDrop.filter(isTable).flatMap(dropIfEmpty),
       ...existence(toDrop.filter(isTable), false),
       ...counters.flatMap(([table, value]) => raiseCounter(table, value)),
@@ -168,15 +212,21 @@ export class UndoScript {
       .flatMap((table) => table.compare(schemaCookie, this.#options.hasMath));
   }
 
-  /** Checks only the rows that the undo writes, so that an older violation does not block it. */
+  /**
+   * Checks only the rows that the undo writes, so that an older violation does not block it. Even if
+   * foreign keys are off, skipping a row must not separate a parent from its children.
+   */
   #foreignKeyChecks(
     schema: readonly SchemaEntry[],
   ): Record<'before' | 'after' | 'tables', string[]> {
     const checks = { before: [] as string[], after: [] as string[], tables: [] as string[] };
     const staged = (name: string): StagedTable | undefined =>
       this.#tables.find(({ reversal }) => foldedName(reversal.shape.name) === foldedName(name));
-    for (const key of this.#options.checksForeignKeys ? foreignKeysOf(schema) : []) {
-      const asChild = staged(key.child)?.checkAsChild(key, staged(key.parent)) ?? [];
+    const { checksForeignKeys, skipsConflicts } = this.#options;
+    for (const key of foreignKeysOf(schema)) {
+      if (!checksForeignKeys && !(skipsConflicts && isWellFormed(key, schema))) continue;
+      const asChild =
+        staged(key.child)?.checkAsChild(key, staged(key.parent), checksForeignKeys) ?? [];
       const { after = [], before = [] } = staged(key.parent)?.checkAsParent(key) ?? {};
       checks.before.push(...before);
       checks.after.push(...asChild, ...after);
@@ -205,7 +255,7 @@ export class UndoScript {
   }
 
   #cleanUp(): string[] {
-    const names = [findings, ...this.#tables.flatMap(({ temporaries }) => temporaries)];
+    const names = [findings, links, ...this.#tables.flatMap(({ temporaries }) => temporaries)];
     return names.map((name) => `DROP TABLE IF EXISTS ${name}`);
   }
 }

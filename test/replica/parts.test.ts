@@ -1,6 +1,11 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
-import { encodeFrames, encodePart, pageBytes } from '../../src/protocol/commands.ts';
+import {
+  encodeFrames,
+  encodePart,
+  pageBytes,
+  withTransactionCount,
+} from '../../src/protocol/commands.ts';
 import type { Applied, Ticket, Transition } from '../../src/raft/events.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { encoded } from '../../src/vfs/checkpoint/unencoded-part.ts';
@@ -212,7 +217,10 @@ t.test('parts are made of the pages where they are, unless a member knows no par
   );
   server.store.takesParts = false;
   server.write('other', 5, 7);
-  t.strictSame(server.proposed[3]?.command, encodeFrames('other', pagesOf(5, 7)));
+  t.strictSame(
+    server.proposed[3]?.command,
+    withTransactionCount(encodeFrames('other', pagesOf(5, 7)), 1),
+  );
   const made = encodeFrames('third', pagesOf(5, 7));
   server.store.takesParts = true;
   server.write('third', 5, 7, made);
@@ -277,6 +285,10 @@ t.test('transactions without parts are as before when a member does not know par
   server.store.takesParts = false;
   server.become('leader', 1);
   server.write('big', 20, 7);
-  t.ok(server.proposed[0]?.command.equals(encodeFrames('big', pagesOf(20, 7))));
+  t.ok(
+    server.proposed[0]?.command.equals(
+      withTransactionCount(encodeFrames('big', pagesOf(20, 7)), 1),
+    ),
+  );
   t.end();
 });

@@ -1,7 +1,12 @@
 import t from 'tap';
 import type { DqliteError } from '../../src/base/errors.ts';
 import type { Index, Term } from '../../src/base/ids.ts';
-import { encodeCommand, encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
+import {
+  encodeCommand,
+  encodeFrames,
+  pageBytes,
+  withTransactionCount,
+} from '../../src/protocol/commands.ts';
 import { headOf } from '../../src/protocol/snapshot-content.ts';
 import type { SnapshotData, SnapshotMeta } from '../../src/raft/types.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
@@ -102,7 +107,11 @@ t.test(
     replica.whenCommitted(transaction.version, waiter);
     t.equal(markOf(replica.database), 0);
     t.strictSame(waiter.log, []);
-    t.ok(consensus.waiting[0]?.command.equals(encodeFrames('db', transaction.pages)));
+    t.ok(
+      consensus.waiting[0]?.command.equals(
+        withTransactionCount(encodeFrames('db', transaction.pages), 1),
+      ),
+    );
 
     consensus.commit();
     t.equal(markOf(replica.database), 7);

@@ -126,6 +126,7 @@ export const rows: Readonly<Record<string, Row>> = {
     send: frame(18, Buffer.concat([uint64(0), text('a'), uint64(0), uint64(0)]), 133),
     allowed: operators,
   },
+  archiveName: { send: frame(18, uint64(0), 135), allowed: accepted },
   archiveHeartbeat: {
     send: frame(18, Buffer.concat([uint64(0), text('')]), 134),
     allowed: ['server'],

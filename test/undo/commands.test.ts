@@ -91,7 +91,7 @@ t.test('at a terminal, it shows a summary and asks', async (t) => {
     const code = await run(['undo', 'asked', id, ...from, ...site.servers], terminal);
     return { code, err: bufferedText(terminal.err), posts: await sql('asked', posts) };
   };
-  const summary = /users: restore 3 deleted rows.*may hold several transactions.*Continue\?/s;
+  const summary = /users: restore 3 deleted rows.*Continue\?/s;
   t.match(await answer('n'), { code: 2, err: summary, posts: '0' });
   t.match(await answer('y'), { code: 0, posts: '3' });
   t.match(await undo('asked', id, '--yes'), { code: 1, err: /conflict with 6 rows/ }, 'not twice');

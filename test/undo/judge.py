@@ -26,6 +26,8 @@ CONSTRAINED = ["parent", "child", "tree", "pairs", "named", "users", "tags"]
 TABLES = ["audit", *CONSTRAINED, "loose", "docs", "notes"]
 # The tables whose hidden rowids are no part of their rows' identity.
 RENUMBERED = ["users", "tags"]
+# Each child table, with the position of its foreign key and its parent table.
+PARENTS = [("child", 1, "parent"), ("pairs", 2, "parent"), ("tree", 1, "tree"), ("tags", 2, "users")]
 
 
 class State(dict):
@@ -92,9 +94,9 @@ def succeeds(db, step):
         return False
 
 
-def run(db, steps, before):
-    """Returns the effect of each step, apart from the ids of `audit`, and the final state."""
-    effects = []
+def run(db, steps, before, images):
+    """Returns the effect of each step, apart from the ids of `audit`, and the states around the commits."""
+    effects, states = [], [before]
     for step in steps:
         if not succeeds(db, step):
             effects.append(None)
@@ -102,19 +104,69 @@ def run(db, steps, before):
         after = state(db)
         audited = sorted(row[1][1] for key, row in after["audit"].items() if key not in before["audit"])
         effects.append((effect({**before, "audit": {}}, {**after, "audit": {}}), audited))
+        after.is_vacuum = step == "VACUUM"
+        states.append(after)
+        images.append(db.serialize())
         before = after
-    return effects, before
+    return effects, states
 
 
-def merged(changes, before, after, live, is_vacuumed):
+def changes_of(before, after):
+    """Like `effect`, but a new rowid replaces a row too."""
+    changes = effect(before, after)
+    for table, key in before.rowids.keys() & after.rowids.keys():
+        if before.rowids[table, key] != after.rowids[table, key]:
+            changes[table, key] = (before[table][key], after[table][key], "replaced")
+    return changes
+
+
+def followed(changes, before, after, states):
+    """Follows the changed rows through the later commits. Returns whether one of those conflicts, and the
+    first three arguments with the current rowids. A deleted row that has lost its rowid has a negative one."""
+    has_conflict, deleted, reused = False, {}, set()
+    for old, new in zip(states, states[1:]):
+        if new.is_vacuum and old["loose"] != new["loose"]:
+            rowids = dict(zip(old["loose"], new["loose"]))
+            has_conflict |= any((key in rowids) != (key in after[table]) for table, key in changes if table == "loose")
+            moved = lambda key: rowids.get(key, (-key[0],))
+            changes = {(table, moved(key) if table == "loose" else key): one for (table, key), one in changes.items()}
+            before, after = ({**one, "loose": {moved(key): row for key, row in one["loose"].items()}} for one in (before, after))
+            continue
+        for (table, key), change in changes_of(old, new).items():
+            left, was, now = (found[table].get(key) for found in (after, old, new))
+            if was and not isinstance(change, list):
+                deleted[table, key] = was
+                reused.discard((table, key))
+            elif not was and deleted.get((table, key), now) != now:
+                reused.add((table, key))
+            if (table, key) in changes and left and now:
+                written = changes[table, key] if isinstance(changes[table, key], list) else left
+                has_conflict |= not isinstance(change, list) or any(a and b for a, b in zip(written, change))
+    for child, at, parent in PARENTS:
+        for key, row in before[child].items():
+            is_restored = isinstance(changes.get((child, key)), tuple) or row[at] != after[child][key][at]
+            has_conflict |= is_restored and (parent, (row[at][1],)) in reused
+    return has_conflict, changes, before, after
+
+
+def with_lost_rowids(found, wanted, live):
+    """Gives the rows that the undo has appended the negative rowids that they have in `wanted`."""
+    lost = [key for key in wanted["loose"] if key[0] < 0]
+    rows = {}
+    for key, row in found["loose"].items():
+        match = key not in live["loose"] and next((one for one in lost if wanted["loose"][one] == row and one not in rows), None)
+        rows[match or key] = row
+    found["loose"] = rows
+
+
+def merged(changes, before, after, live):
     """Returns `live` with the changes reversed, and whether any of them conflicts."""
     result = {table: dict(rows) for table, rows in live.items()}
     has_conflict = False
     for (table, key), change in changes.items():
         old, new, now = (found[table].get(key) for found in (before, after, live))
         if old and new and now and change[-1] != "replaced":
-            is_whole = table == "loose" and is_vacuumed
-            fits = all(b == c for a, b, c in zip(old, new, now) if a != b or is_whole) and (table != "named" or new[0] == now[0])
+            fits = all(b == c for a, b, c in zip(old, new, now) if a != b) and (table != "named" or new[0] == now[0])
             old = tuple(a if a != b else c for a, b, c in zip(old, new, now))
         else:
             fits = new == now
@@ -172,12 +224,12 @@ def ask(question):
     return json.loads(sys.stdin.readline())
 
 
-def undo(db, before, after, skips=False):
-    """Runs the script that reverses the difference between two images. Returns the answer and the outcome."""
-    for name, image in (("before", before), ("after", after), ("live", db.serialize())):
-        with open(os.path.join(sys.argv[1], name), "wb") as file:
+def undo(db, images, count, skips=False):
+    """Runs the script that reverses the first commits between these images. Returns the answer and the outcome."""
+    for at, image in enumerate(images):
+        with open(os.path.join(sys.argv[1], str(at)), "wb") as file:
             file.write(image)
-    answer = ask({"skips": skips})
+    answer = ask({"skips": skips, "imageCount": len(images), "mistakeCount": count})
     try:
         db.executescript(answer["script"])
         return answer, answer["script"] != ""
@@ -186,15 +238,18 @@ def undo(db, before, after, skips=False):
         return answer, False
 
 
-def outcomes(case, db, images):
+def outcomes(case, db, images, count):
     """Returns the counts, whether the undo succeeded, and the states after it and after the next one."""
     if "files" in case:
         return case["counts"], case["isUndone"], *(checked(opened(path)) for path in case["files"])
     live = db.serialize()
-    answer, is_undone = undo(db, *images)
+    answer, is_undone = undo(db, images, count)
+    if is_undone:
+        # The command marks its commit like this.
+        db.execute(f"PRAGMA schema_version = {db.execute('PRAGMA schema_version').fetchone()[0] + 1024}")
     undone = db.serialize()
     first = checked(db)
-    undo(db, live, undone) if is_undone else undo(db, *images, skips=True)
+    undo(db, [live, undone], 1) if is_undone else undo(db, images, count, skips=True)
     return answer["counts"], is_undone, first, checked(db)
 
 
@@ -205,24 +260,27 @@ def verdict(case):
     assert [succeeds(db, step) for step in case["earlier"]][0], "the setup failed"
     db.backup(other)
     before, images = state(db), [db.serialize()]
-    _, after = run(db, case["mistake"], before)
-    images.append(db.serialize())
-    changes = effect(before, after)
-    for table, key in before.rowids.keys() & after.rowids.keys():
-        if before.rowids[table, key] != after.rowids[table, key]:
-            changes[table, key] = (before[table][key], after[table][key], "replaced")
+    _, states = run(db, case["mistake"], before, images)
+    after, count = states[-1], len(states) - 1
+    changes = changes_of(before, after)
+    for old, new in zip(states, states[1:]):
+        for (table, key), change in changes_of(old, new).items():
+            if isinstance(change, tuple) and isinstance(changes.get((table, key)), list):
+                changes[table, key] = (before[table][key], after[table][key], "replaced")
     if not changes:
         assert not case.get("isUndone"), "there was nothing to undo"
         return ["empty"]
     is_vacuumed = "VACUUM" in case["later"]
-    (effects, live), (other_effects, without) = run(db, case["later"], after), run(other, case["later"], before)
+    effects, states = run(db, case["later"], after, images)
+    other_effects, (*_, without) = run(other, case["later"], before, [])
+    live = states[-1]
     is_independent = effects == other_effects
     # A new key or a new rowid replaces the row, so a later write to any of its columns depends on it.
     replaced = [row for row, change in changes.items() if change[-1] == "replaced"]
     is_independent &= all(live[table].get(key) == after[table][key] for table, key in replaced)
     # VACUUM renumbers the rows of a table that has no key.
     is_independent &= not is_vacuumed or before["loose"] == after["loose"]
-    listed, is_undone, first, second = outcomes(case, db, images)
+    listed, is_undone, first, second = outcomes(case, db, images, count)
     if len(case["mistake"]) == 1:
         counts = {}
         for (table, key), change in changes.items():
@@ -230,9 +288,13 @@ def verdict(case):
             for op in ["inserted", "deleted"] if change[-1] == "replaced" else ops if table != "schema" else []:
                 counts.setdefault(table, {"inserted": 0, "updated": 0, "deleted": 0})[op] += 1
         assert counts == {table: one for table, one in listed.items() if any(one.values())}, f"history: {counts}"
-    wanted, has_conflict = merged(changes, before, after, live, is_vacuumed)
-    if has_conflict or not is_valid(wanted):
-        assert not is_independent, "the model refuses an independent commit"
+    original = before
+    is_rewritten, changes, before, after = followed(changes, before, after, states)
+    wanted, has_conflict = merged(changes, before, after, live)
+    for found in (first, second):
+        with_lost_rowids(found, wanted, live)
+    if is_rewritten or has_conflict or not is_valid(wanted):
+        assert is_rewritten or not is_independent, "the model refuses an independent commit"
         assert not is_undone, "the undo was not refused"
         same(first, live, "after the refusal")
         assert is_valid(second) or not is_valid(live), "--skip-conflicts violated a constraint"
@@ -245,7 +307,7 @@ def verdict(case):
     same(first, wanted, "after the undo")
     same(second, live, "after undoing the undo")
     assert second.rowids == live.rowids, "undoing the undo changed rowids"
-    notes = ["renumbered"] if renumbered(changes, before, live, first) else []
+    notes = ["renumbered"] if renumbered(changes, original, live, first) else []
     if not is_independent:
         return ["merged", *notes]
     same(without_ids(first), without_ids(without), "against the history without the commit")

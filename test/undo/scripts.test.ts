@@ -8,12 +8,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { ChangeFinder } from '../../src/changes/diff/change-finder.ts';
-import { DatabaseFile } from '../../src/changes/diff/database-file.ts';
-import { readSchema } from '../../src/changes/diff/schema.ts';
 import { summarize } from '../../src/undo/commit-summary.ts';
-import { resultOf } from '../../src/undo/page-journal.ts';
 import { planReversal, Refusal } from '../../src/undo/reversal.ts';
+import { RowFile } from '../../src/undo/row-file.ts';
+import { RowHistory } from '../../src/undo/row-history.ts';
 import { UndoScript } from '../../src/undo/undo-script.ts';
+import { schemaOf } from '../../src/undo/version-diff.ts';
 import { schemaQueries } from '../changes/diff/native.ts';
 import { numberSetting } from '../support/settings.ts';
 import { historyOf } from './histories.ts';
@@ -46,13 +46,19 @@ function pagesOf(path, version) {
   return { version, pageCount: image.length / 4096, page, copyPages };
 }
 
-async function answer(directory, { skips }) {
-  const [before, after, live] = ['before', 'after', 'live'].map((name, at) =>
-    pagesOf(join(directory, name), at),
-  );
+function versionsOf(before, after) {
   const numbers = Array.from({ length: after.pageCount }, (_, at) => at + 1);
   const changed = numbers.filter((number) => !after.page(number).equals(before.page(number)));
-  const versions = { before, after, changed, dropsDatabase: false };
+  return { before, after, changed, dropsDatabase: false };
+}
+
+/** The directory has an image from before the first commit, and one from after each. */
+async function answer(directory, { imageCount, mistakeCount, skips }) {
+  const images = Array.from({ length: imageCount }, (_, at) =>
+    pagesOf(join(directory, String(at)), at),
+  );
+  const commits = images.slice(1).map((after, at) => versionsOf(images[at], after));
+  const versions = versionsOf(images[0], images[mistakeCount]);
   const { tables } = summarize(new ChangeFinder(queries), queries, versions, () => true);
   const counts = Object.fromEntries(
     [...tables].map(([name, rows]) => [
@@ -60,20 +66,24 @@ async function answer(directory, { skips }) {
       { inserted: rows.insert, updated: rows.update, deleted: rows.delete },
     ]),
   );
-  const schema = resultOf(readSchema(resultOf(DatabaseFile.open(live)), queries));
+  const file = new RowFile(join(directory, 'rows'));
+  const history = new RowHistory({ selection: {}, queries, file });
   let script = '';
   try {
-    const reversal = planReversal(versions, schema, {}, queries);
+    for (const commit of commits.slice(0, mistakeCount)) history.add(commit);
+    const reversal = planReversal(versions, history, schemaOf(images.at(-1), queries), queries);
+    for (const commit of commits.slice(mistakeCount)) history.add(commit);
     await new UndoScript(reversal, {
       skipsConflicts: skips,
       checksForeignKeys: true,
       hasMath: true,
     }).print((sql) => {
       script += `${sql};\n`;
-    }, []);
+    });
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
   }
+  file.close();
   return { counts, script };
 }
 

@@ -2,7 +2,13 @@ import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { UsageError, WireError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
-import { decodeCommand, encodeCommand, type Page } from '../../protocol/commands.ts';
+import {
+  decodeCommand,
+  encodeCommand,
+  type Page,
+  transactionCountOf,
+  withTransactionCount,
+} from '../../protocol/commands.ts';
 import { expandDelta } from '../../protocol/page-delta.ts';
 import type { Entry, SnapshotData } from '../../raft/types.ts';
 import { restoreDatabases } from '../../replica/snapshot-reader.ts';
@@ -81,7 +87,7 @@ function expandEntry(entry: Entry, open: (name: string) => Bases): Entry {
   const pages = expandDelta(groups, (number) => bases.pages.get(number), crc);
   bases.applyRemote(pages);
   const data = encodeCommand({ kind: 'frames', name, time, truncate: 0, commit: true, pages });
-  return { ...entry, data };
+  return { ...entry, data: withTransactionCount(data, transactionCountOf(entry.data)) };
 }
 
 /**

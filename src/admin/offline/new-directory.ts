@@ -3,6 +3,7 @@ import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
+import { descendantName } from '../../protocol/cluster-lineage.ts';
 import { headOf, headOfDatabase } from '../../protocol/snapshot-content.ts';
 import type { Persist } from '../../raft/events.ts';
 import type { Entry, SnapshotMeta, Vote } from '../../raft/types.ts';
@@ -21,11 +22,13 @@ export async function mustBeFresh(directory: string): Promise<void> {
 /**
  * Initializes the data directory of a new single-server cluster that contains these databases. Each
  * file is deleted once it has been copied, so that only one database at a time is stored twice.
+ * @param archive the name of the archive that they come from
  */
 export async function fillDataDirectory(
   path: string,
   address: string,
   databases: DatabaseFiles,
+  archive: string,
 ): Promise<void> {
   const directory = await DataDirectory.open(path);
   try {
@@ -34,7 +37,10 @@ export async function fillDataDirectory(
     const servers = [{ id, address, role: 'voter' }] as const;
     await markRestored(directory.path);
     await directory.writeIdentity({ id, address });
-    await directory.writeFounding({ cluster: newClusterName(), founders: [] });
+    await directory.writeFounding({
+      cluster: descendantName(newClusterName(), archive),
+      founders: [],
+    });
     await directory.writeCluster(servers);
     await directory.markJoining(false);
     const index = 1 as Index;

@@ -101,9 +101,9 @@ export async function restoreToDirectory(
   await createDirectory(path);
   await mustBeFresh(path);
   const workspace = { parent: path, advice: 'name a directory on another disk' };
-  return withRestored(workspace, request, async (files, restored) => {
+  return withRestored(workspace, request, async (files, restored, archive) => {
     const databaseCount = files.existing.size;
-    await fillDataDirectory(path, address, files);
+    await fillDataDirectory(path, address, files, archive);
     return { ...restored, databaseCount };
   });
 }
@@ -121,7 +121,7 @@ interface Workspace {
 async function withRestored<T>(
   { advice, database, parent }: Workspace,
   { cluster, location, ...restoreOptions }: RestoreRequest,
-  use: (files: DatabaseFiles, restored: Restored) => Promise<T>,
+  use: (files: DatabaseFiles, restored: Restored, archive: string) => Promise<T>,
 ): Promise<T> {
   const { beforeMs } = restoreOptions;
   if (beforeMs !== undefined && beforeMs > Date.now() + catchUpTimeoutMs) {
@@ -135,7 +135,11 @@ async function withRestored<T>(
     restoreOptions.force ? undefined : freeSpaceOf(directory)?.freeBytes,
   );
   const work = async (files: DatabaseFiles): Promise<T> =>
-    use(files, await restore(archive, { ...restoreOptions, nowMs: Date.now() }, files, nodeClock));
+    use(
+      files,
+      await restore(archive, { ...restoreOptions, nowMs: Date.now() }, files, nodeClock),
+      archive.cluster,
+    );
   const only = database === undefined ? undefined : nameOfText(database);
   try {
     return await withDatabaseFiles(join(parent, '.restoring-'), work, {

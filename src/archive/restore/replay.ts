@@ -6,6 +6,7 @@ import {
   type DeltaGroup,
   decodeCommand,
   type Page,
+  transactionCountOf,
 } from '../../protocol/commands.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { Entry } from '../../protocol/log.ts';
@@ -30,8 +31,8 @@ export interface ReplayedCommit {
   readonly name: string;
   readonly index: Index;
   readonly timeMs: number;
-  /** Whether it is the last part of a transaction that spans several entries. */
-  readonly isSplit: boolean;
+  /** Undefined if a C server or a release before 0.6.0 wrote the entry. */
+  readonly transactionCount: number | undefined;
 }
 
 /** The destination of a restore. */
@@ -131,7 +132,7 @@ export class Replay {
         // are also past the target time.
         if (timeMs >= beforeMs && entry.index >= epoch.first) this.isAtTarget = true;
         else {
-          this.#applyObserved(command, entry.index, timeMs);
+          this.#applyObserved(command, entry, timeMs);
           this.#reach(entry.index, timeMs);
         }
         return;
@@ -143,14 +144,20 @@ export class Replay {
 
   #applyObserved(
     command: CommandOf<'delta'> | CommandOf<'frames'> | CommandOf<'part'>,
-    index: Index,
+    { data, index }: Entry,
     timeMs: number,
   ): void {
     const apply = (): void =>
       command.kind === 'delta' ? this.#applyDelta(command, index) : this.#applyPages(command);
-    const isSplit = command.kind === 'part';
-    if (this.#databases.observe === undefined || (isSplit && !command.last)) apply();
-    else this.#databases.observe({ name: command.name, index, timeMs, isSplit }, apply);
+    const commit = {
+      name: command.name,
+      index,
+      timeMs,
+      transactionCount: transactionCountOf(data),
+    };
+    if (this.#databases.observe === undefined || (command.kind === 'part' && !command.last))
+      apply();
+    else this.#databases.observe(commit, apply);
   }
 
   #reach(index: Index, timeMs: number): void {

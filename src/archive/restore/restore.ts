@@ -309,7 +309,7 @@ async function withLastIntactTime(
  * either.
  * @throws GapError if entries are missing from the middle of the log
  */
-async function replayUpTo(
+export async function replayUpTo(
   last: Index,
   { extent, timeline }: RestorePlan,
   replay: Replay,

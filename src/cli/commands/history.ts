@@ -22,6 +22,7 @@ import {
   summarize,
   tableFilter,
 } from '../../undo/commit-summary.ts';
+import { TableNames } from '../../undo/table-names.ts';
 import { withArchiveOrAdvice } from '../archive-options.ts';
 import {
   type CommitOptions,
@@ -95,10 +96,12 @@ async function listCommits(
 ): Promise<void> {
   const sinceMs = since ?? (until ?? Date.now()) - defaultPeriodMs;
   const isWanted = tableFilter(table);
+  const names = new TableNames(queries);
   let isEmpty = true;
   await commits.scan(sinceMs, until ?? Number.POSITIVE_INFINITY, () => {
     const finder = new ChangeFinder(queries);
     return (commit, versions) => {
+      names.add(versions);
       const summary = summarize(finder, queries, versions, isWanted);
       if (summary.rows < minRows || summary.schema.length + summary.tables.size === 0) return;
       isEmpty = false;
@@ -107,6 +110,7 @@ async function listCommits(
     };
   });
   progress.end();
+  names.check(table, 'show');
   if (isEmpty) say(terminal, `no commit since ${new Date(sinceMs).toISOString()} matches`);
 }
 
@@ -120,7 +124,9 @@ function commitLine(commit: Commit, { schema, tables }: CommitSummary): string {
   });
   const changes = [...schema.map(({ name, op, type }) => `${op} ${type} ${name}`), ...rows];
   const time = new Date(commit.timeMs).toISOString();
-  return escaped(`${textOfId(commit)}  ${time}  ${changes.join('; ')}`);
+  const { transactionCount = 1 } = commit;
+  const shared = transactionCount > 1 ? `  (${transactionCount} transactions)` : '';
+  return escaped(`${textOfId(commit)}  ${time}  ${changes.join('; ')}${shared}`);
 }
 
 function commitJson(commit: Commit, { rows, schema, tables }: CommitSummary): string {
@@ -135,6 +141,7 @@ function commitJson(commit: Commit, { rows, schema, tables }: CommitSummary): st
       ]),
     ),
     rows,
+    transactions: commit.transactionCount ?? null,
   });
   return escapedBreaks(json);
 }
@@ -150,6 +157,7 @@ function showRows(
   const opening = `{"id":"${textOfRange(range)}","change":`;
   return commits.withRange(range, async (effect) => {
     progress.end();
+    new TableNames(queries).add(effect).check(table, 'show');
     for (const change of shownChanges(queries, effect)) {
       if (!isWanted(change.table)) continue;
       const line: Text = json

@@ -3,21 +3,22 @@ import { signalOf } from '../../../packages/client/src/internal.ts';
 import { checkExists } from '../../admin/check-exists.ts';
 import { Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
+import { assert } from '../../base/assert.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { escaped, escapedLines } from '../../base/terminal-text.ts';
 import { counted } from '../../base/trace.ts';
+import { areRelated } from '../../protocol/cluster-lineage.ts';
 import { choice } from '../../settings/setting-kinds.ts';
-import type { RangeEffect } from '../../undo/archived-commits.ts';
-import { type CommitRange, textOfRange } from '../../undo/commit-id.ts';
-import {
-  type ChangeKind,
-  changeKinds,
-  planReversal,
-  Refusal,
-  type Reversal,
-} from '../../undo/reversal.ts';
-import { type Skipped, UndoScript } from '../../undo/undo-script.ts';
-import { type Outcome, UndoSession } from '../../undo/undo-session.ts';
+import type { CommitVisitor, RangeEffect } from '../../undo/archived-commits.ts';
+import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts';
+import { planReversal, Refusal, type Reversal } from '../../undo/reversal.ts';
+import { type ChangeKind, changeKinds, RowHistory } from '../../undo/row-history.ts';
+import { storedTableOf, writeCopy } from '../../undo/table-copy.ts';
+import { isNameInUse, TableNames } from '../../undo/table-names.ts';
+import { type Outcome, UndoRun } from '../../undo/undo-run.ts';
+import { UndoSession } from '../../undo/undo-session.ts';
+import type { Write } from '../../undo/upload.ts';
+import { schemaOf, tableIn } from '../../undo/version-diff.ts';
 import { withArchiveOrAdvice } from '../archive-options.ts';
 import {
   type CommitOptions,
@@ -26,23 +27,31 @@ import {
   withCommits,
 } from '../commit-options.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
+import { StepProgress } from '../output/step-progress.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
+import { shellWord, UndoAdvice } from '../undo-advice.ts';
 import { importTimeoutMs } from './import.ts';
 
 interface UndoOptions extends CommitOptions, ServersOptions, ConfirmOptions {
   readonly kind?: readonly ChangeKind[];
+  readonly allTransactions?: boolean;
   readonly skipConflicts?: boolean;
+  readonly copyTo?: string;
   readonly sql?: boolean;
 }
 
 /** One run of the command. */
-interface Undo {
+interface Undo extends CommitReader {
   readonly terminal: Terminal;
+  readonly command: Command;
   readonly database: string;
   readonly range: CommitRange;
   readonly options: UndoOptions;
+  readonly steps: StepProgress;
 }
+
+const changesPerReport = 1000;
 
 /** Adds `dqlited undo`, which reverses commits and keeps all later writes. */
 export function addUndoCommand(program: Command, terminal: Terminal): void {
@@ -58,9 +67,16 @@ export function addUndoCommand(program: Command, terminal: Terminal): void {
   })
     .description('reverse a commit, and keep everything that was written since')
     .addOption(kind)
+    .option('--all-transactions', 'reverse every transaction in a commit that holds several')
     .option(
       '--skip-conflicts',
       'leave the rows that conflict with later writes, and reverse the rest',
+    )
+    .addOption(
+      new Option(
+        '--copy-to <NAME>',
+        'reverse nothing, but create this table with the rows that --table had before the commit',
+      ).conflicts(['kind', 'skipConflicts']),
     )
     .option('--sql', 'print the SQL script instead of running it')
     .addOption(yesOption('changing the database'))
@@ -71,59 +87,184 @@ The undo is one transaction. If it conflicts with a later write, it lists the ro
 
 Examples:
   dqlited undo app 48213 --from /mnt/backup
-  dqlited undo app 48213..48220 --from /mnt/backup --table order_items --kind delete`,
+  dqlited undo app 48213..48220 --from /mnt/backup --table order_items --kind delete
+  dqlited undo app 48213 --from /mnt/backup --table users --copy-to users_before`,
     );
   withServers(withArchiveOrAdvice(command), importTimeoutMs).action(
     async (database: string, range: CommitRange, options: UndoOptions) => {
       if (!options.sql && !options.yes && !wouldAsk(terminal, options)) {
         throw new UsageError('without a terminal, pass --yes to undo, or --sql to see the script');
       }
-      const undo = { terminal, database, range, options };
-      await withCommits(terminal, database, options, (reader) =>
-        reader.commits.withRange(range, (effect) =>
-          reverse(undo, reader, effect).catch((error: unknown) => {
-            throw error instanceof Refusal ? withAlternative(undo, command, effect, error) : error;
-          }),
-        ),
-      );
+      if (options.copyTo !== undefined && options.table?.length !== 1) {
+        throw new UsageError('--copy-to needs exactly one --table, which names the table to copy');
+      }
+      const steps = new StepProgress(terminal);
+      await withCommits(terminal, database, options, async (reader) => {
+        const undo = { ...reader, terminal, command, database, range, options, steps };
+        const isOwnArchive = await checkArchive(undo);
+        const { copyTo } = options;
+        if (copyTo === undefined) return readAndReverse(undo, isOwnArchive);
+        return reader.commits.withRange(range, (effect) => copy(undo, effect, copyTo));
+      }).finally(() => steps.end());
     },
   );
 }
 
-async function reverse(
-  undo: Undo,
-  { progress, queries }: CommitReader,
-  effect: RangeEffect,
-): Promise<void> {
-  const { database, options, range, terminal } = undo;
-  progress.end();
-  // The time that the user takes to confirm must not count against --timeout.
-  const leader = (): LeaderAccess =>
-    new LeaderAccess(options.servers, options.dial, signalOf({ timeoutMs: options.timeout }));
-  const { schema, ...abilities } = await new UndoSession(leader(), database).inspect(queries);
+/** Each has a timeout of its own, so that the time that the user takes to confirm does not count. */
+function leaderOf({ options }: Undo): LeaderAccess {
+  return new LeaderAccess(options.servers, options.dial, signalOf({ timeoutMs: options.timeout }));
+}
+
+function sessionOf(undo: Undo): UndoSession {
+  return new UndoSession(leaderOf(undo), undo.database);
+}
+
+/**
+ * Returns false if the cluster does not write this archive, but shares its past through a restore.
+ * @throws UsageError if the archive is that of an unrelated cluster
+ */
+async function checkArchive(undo: Undo): Promise<boolean> {
+  const { cluster } = undo.commits;
+  const own = (await sessionOf(undo).archiveName()) ?? cluster;
+  if (areRelated(own, cluster)) return own === cluster;
+  throw new UsageError(
+    `the archive belongs to another cluster (${cluster}) than the servers do (${own}): check --from, --cluster and --servers`,
+  );
+}
+
+function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
+  const { commits, options, progress, queries, range, steps } = undo;
   const selection = { tables: options.table, kinds: options.kind };
-  const reversal = planReversal(effect, schema, selection, queries);
-  if (schema.length === 0) await checkExists(new Databases(leader()), database);
-  const steps = stepsOf(reversal);
-  if (steps.length === 0) {
+  const names = new TableNames(queries);
+  let history: RowHistory | undefined;
+  let changeCount = 0;
+  const onChange = (): void => {
+    if (++changeCount % changesPerReport === 0) steps.show(`reading changes: ${changeCount}`);
+  };
+  const visit: CommitVisitor = (versions, file) => {
+    history ??= new RowHistory({ selection, queries, file, onChange });
+    history.add(versions);
+    names.add(versions);
+  };
+  const use = async (effect: RangeEffect): Promise<void> => {
+    assert(history !== undefined, 'a range has a commit');
+    progress.end();
+    names.check(options.table, 'undo');
+    checkTransactions(undo, effect);
+    // What another cluster went on to write says nothing about this one.
+    await reverse(undo, isOwnArchive ? effect : { ...effect, follow: async () => false }, history);
+  };
+  return commits.withRange(range, use, visit);
+}
+
+/** @throws Failure if the user may not know that other clients' transactions would be reversed */
+function checkTransactions({ database, options }: Undo, { shared }: RangeEffect): void {
+  if (shared === undefined || options.table || options.kind || options.allTransactions) return;
+  throw new Failure(
+    `nothing was changed, because commit ${textOfId(shared)} holds ${shared.transactionCount} transactions, whose rows \`dqlited history ${shellWord(database)} ${textOfId(shared)}\` shows: select yours with --table and --kind, or pass --all-transactions`,
+  );
+}
+
+async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Promise<void> {
+  const { database, options, queries, steps, terminal } = undo;
+  const { schema: live, ...abilities } = await sessionOf(undo).inspect(queries);
+  const advice = new UndoAdvice({
+    ...undo,
+    effect,
+    live,
+    before: schemaOf(effect.before, queries),
+  });
+  try {
+    const reversal = planReversal(effect, history, live, queries);
+    if (live.length === 0) await checkExists(new Databases(leaderOf(undo)), database);
+    steps.end();
+    say(terminal, summaryOf(undo, effect, stepsOf(reversal)));
+    const run = new UndoRun({
+      reversal,
+      options: { ...abilities, skipsConflicts: options.skipConflicts === true },
+      follow: effect.follow,
+      onProgress: (step) => steps.show(step),
+    });
+    if (options.sql) return await printReversal(undo, run);
+    await confirmChange(undo);
+    const outcome = await sessionOf(undo).transact((sql) => run.attempt(sql));
+    endRun(undo, run);
+    report(undo, outcome, advice);
+  } catch (error) {
+    throw error instanceof Refusal ? advice.explain(error) : error;
+  }
+}
+
+async function printReversal(undo: Undo, run: UndoRun): Promise<void> {
+  const { options, range, terminal } = undo;
+  // A script cannot start over, so a trial run finds the rows that violate constraints.
+  await sessionOf(undo).run((sql) =>
+    options.skipConflicts ? run.attempt(sql).then(() => sql.exec('ROLLBACK')) : run.plan(sql),
+  );
+  endRun(undo, run);
+  await print(
+    terminal,
+    `-- Reverses ${textOfRange(range)} in one transaction, which commits only if all its checks pass.
+-- Run it in a session of its own, because foreign keys stay off if it stops early.\n`,
+  );
+  await run.script.print(printerOf(terminal));
+}
+
+function endRun({ steps, terminal }: Undo, { hasFollowedAll }: UndoRun): void {
+  steps.end();
+  if (hasFollowedAll) return;
+  say(
+    terminal,
+    'warning: the archive lacks some of the later writes, so those were compared by value only',
+  );
+}
+
+async function copy(undo: Undo, effect: RangeEffect, name: string): Promise<void> {
+  const { options, progress, queries, steps, terminal } = undo;
+  progress.end();
+  const [wanted = ''] = options.table ?? [];
+  const id = textOfId(effect.first);
+  const schema = schemaOf(effect.before, queries);
+  const table = tableIn(schema, wanted);
+  if (table === undefined)
+    throw new UsageError(`there was no table "${escaped(wanted)}" before commit ${id}`);
+  const stored = storedTableOf(table, schema);
+  if (stored === undefined)
+    throw new Failure(`the table ${escaped(table.name)} stores no rows to copy`);
+  if (name === '' || isNameInUse(name, (await sessionOf(undo).inspect(queries)).schema)) {
     throw new UsageError(
-      `there is nothing to undo: \`dqlited history ${shellWord(database)} ${textOfRange(range)}\` shows what was changed`,
+      `--copy-to needs a new name, but "${escaped(name)}" ${name ? 'already exists' : 'is empty'}`,
     );
   }
-  say(terminal, summaryOf(undo, effect, steps));
-  const skipsConflicts = options.skipConflicts === true;
-  const script = new UndoScript(reversal, { ...abilities, skipsConflicts });
-  if (options.sql) {
-    const session = new UndoSession(leader(), database);
-    // A script cannot start over, so a trial run finds the rows that violate constraints.
-    if (skipsConflicts) await session.run(script, 'ROLLBACK');
-    return printScript(undo, script, session.skipped);
+  const what = escaped(`${table.name}, as it was before commit ${id}, to ${name}`);
+  if (stored.omitted.length > 0) {
+    say(
+      terminal,
+      escaped(
+        `virtual generated columns are not stored, so the copy lacks ${stored.omitted.join(', ')}`,
+      ),
+    );
   }
-  await confirm(terminal, options, {
-    warning: `This changes the live database ${database}.`,
-    declined: 'nothing was changed',
-  });
-  report(undo, await new UndoSession(leader(), database).run(script, 'COMMIT'));
+  const source = { ...stored, rows: () => stored.rows(effect.before, effect.file) };
+  if (options.sql) {
+    await writeCopy(printerOf(terminal), name, source, () => {});
+    return printerOf(terminal)('COMMIT');
+  }
+  await confirmChange(undo, `This copies ${what} in`);
+  const { count } = await sessionOf(undo).transact(async ({ exec }) => ({
+    count: await writeCopy(exec, name, source, (done) => steps.show(`copying rows: ${done}`)),
+    commits: true,
+  }));
+  steps.end();
+  say(terminal, `copied ${counted(count, 'row')} of ${what}`);
+}
+
+function confirmChange(
+  { database, options, terminal }: Undo,
+  action = 'This changes',
+): Promise<void> {
+  const warning = `${action} the live database ${database}.`;
+  return confirm(terminal, options, { warning, declined: 'nothing was changed' });
 }
 
 function stepsOf({ tables, toCreate, toDrop, toRebuild }: Reversal): string[] {
@@ -145,97 +286,60 @@ function stepsOf({ tables, toCreate, toDrop, toRebuild }: Reversal): string[] {
   ];
 }
 
-function summaryOf({ range }: Undo, { count, first }: RangeEffect, steps: string[]): string {
+/** @throws UsageError if there are no steps */
+function summaryOf(
+  { database, range }: Undo,
+  { count, first, transactionCount }: RangeEffect,
+  steps: string[],
+): string {
+  if (steps.length === 0) {
+    throw new UsageError(
+      `there is nothing to undo: \`dqlited history ${shellWord(database)} ${textOfRange(range)}\` shows what was changed`,
+    );
+  }
   const time = new Date(first.timeMs).toISOString();
   const what = count === 1 ? 'commit' : `the ${count} commits`;
   const lines = [
     `To undo ${what} ${textOfRange(range)} of ${time}:`,
     ...steps.map((step) => `  ${escaped(step)}`),
   ];
-  if (count > 1 || !first.isSplit) {
+  const subject = count > 1 ? 'These commits' : 'This commit';
+  if (transactionCount === undefined) {
     lines.push(
-      `${count > 1 ? 'These commits' : 'This commit'} may hold several transactions, from different clients. To reverse only some changes, use --table and --kind.`,
+      `${subject} may hold several transactions, from different clients. To reverse only some changes, use --table and --kind.`,
+    );
+  } else if (transactionCount > 1) {
+    lines.push(
+      `${subject} ${count > 1 ? 'hold' : 'holds'} ${transactionCount} transactions. These changes are reversed whichever client made them: --table and --kind narrow them down.`,
     );
   }
   return lines.join('\n');
 }
 
-async function printScript(
-  { range, terminal }: Undo,
-  script: UndoScript,
-  skipped: readonly Skipped[],
-): Promise<void> {
-  await print(
-    terminal,
-    `-- Reverses ${textOfRange(range)} in one transaction, which commits only if all its checks pass.
--- Run it in a session of its own, because foreign keys stay off if it stops early.\n`,
-  );
-  await script.print(async (sql) => {
+function printerOf(terminal: Terminal): Write {
+  return async (sql) => {
     await print(terminal, terminal.out.isTTY ? escapedLines(String(sql)) : sql);
     await print(terminal, ';\n');
-  }, skipped);
+  };
 }
 
 /** @throws Failure if conflicts prevented the undo */
-function report({ range, terminal }: Undo, outcome: Outcome): void {
-  const { conflictCount, conflicts, isPossible } = outcome;
-  const label = isPossible ? 'skipped' : 'conflict';
+function report({ options, range, terminal }: Undo, outcome: Outcome, advice: UndoAdvice): void {
+  const { commits, conflictCount, conflicts, tables } = outcome;
+  const label = options.skipConflicts ? 'skipped' : 'conflict';
   for (const conflict of conflicts) say(terminal, `${label}: ${escaped(conflict)}`);
   if (conflictCount > conflicts.length) {
     say(terminal, `and ${conflictCount - conflicts.length} more, which the --sql script lists`);
   }
-  const rows = counted(conflictCount, 'row');
-  if (!isPossible) {
+  const [rows, copies] = [counted(conflictCount, 'row'), advice.copies(tables)];
+  if (!commits && !options.skipConflicts) {
     throw new Failure(
-      `nothing was changed, because later writes conflict with ${rows}: --skip-conflicts reverses the rest`,
+      `nothing was changed, because later writes conflict with ${rows}: --skip-conflicts reverses the rest${copies}`,
     );
   }
-  say(terminal, `undid ${textOfRange(range)}${conflictCount > 0 ? `, except for ${rows}` : ''}`);
-}
-
-/** Adds the `restore` command that brings back the state before the commit. */
-function withAlternative(
-  undo: Undo,
-  command: Command,
-  { first, simultaneous }: RangeEffect,
-  refusal: Refusal,
-): Failure {
-  const { database, options, range } = undo;
-  const flags = {
-    from: options.from,
-    cluster: options.cluster,
-    'backup-key-file': options.backupKeyFile,
-    'backup-endpoint': options.backupEndpoint,
-    'backup-region': options.backupRegion,
-    timeline: range.timeline > 1 ? String(range.timeline) : undefined,
-    at: new Date(first.timeMs).toISOString(),
-    database,
-    as: `${database}_before`,
-    ...connectionFlagsOf(command),
-  };
-  const words = Object.entries(flags).flatMap(([flag, value]) =>
-    value === undefined ? [] : [`--${flag} ${shellWord(value)}`],
-  );
-  const caveat = simultaneous
-    ? `, which also lacks ${textOfRange(simultaneous)} of the same millisecond`
-    : '';
-  return new Failure(
-    `${textOfRange(range)} cannot be undone exactly, because ${escaped(refusal.message)}. Nothing was changed. Select other tables with --table, or copy what you need from the earlier state${caveat}:\n  dqlited restore ${words.join(' ')}`,
-  );
-}
-
-/** Returns the flags by which the user chose the cluster, except the token, which is a secret. */
-function connectionFlagsOf(command: Command): Record<string, string> {
-  const typed = command.options.filter(
-    (option) =>
-      /^(servers|tls)/.test(option.name()) &&
-      command.getOptionValueSource(option.attributeName()) === 'cli',
-  );
-  return Object.fromEntries(
-    typed.map((option) => [option.name(), String(command.getOptionValue(option.attributeName()))]),
-  );
-}
-
-function shellWord(text: string): string {
-  return /^[\w.,/:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+  const left = conflictCount > 0 ? `, except for ${rows} that it left` : '';
+  const result = commits
+    ? `undid ${textOfRange(range)}${left}`
+    : `nothing was changed: every row conflicts, so it left ${rows}`;
+  say(terminal, `${result}${copies}`);
 }

@@ -157,6 +157,7 @@ const needs: {
 } = {
   leader: 'entry',
   newestEntry: 'entry',
+  archiveName: 'entry',
   client: 'entry',
   cluster: 'entry',
   logs: 'entry',

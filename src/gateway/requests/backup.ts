@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import { maxSnapshotIdLength } from '../../protocol/backup.ts';
+import { archiveNameOf } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -28,6 +29,17 @@ export function* archiveHeartbeat(session: Session, request: RequestOf<'archiveH
   let report = '';
   const response = session.shared.cluster.archiveHeartbeat(request.heartbeat).then((accepted) => {
     report = JSON.stringify({ accepted });
+  });
+  yield* session.task.pause((task) => waitForPromise(response, task), undefined);
+  session.reply({ kind: 'report', format: 1n, report });
+}
+
+/** Names the cluster's archive, so that a command can tell it from that of another cluster. */
+export function* archiveName(session: Session, { format }: RequestOf<'archiveName'>): Steps {
+  if (format !== 0n) throw DqliteError.of('badFormatVersion');
+  let report = '';
+  const response = session.shared.cluster.report(undefined).then(({ founding }) => {
+    report = archiveNameOf(founding);
   });
   yield* session.task.pause((task) => waitForPromise(response, task), undefined);
   session.reply({ kind: 'report', format: 1n, report });

@@ -55,7 +55,7 @@ export class Commits {
     for (;;) {
       const transaction = connection.takeCaptured();
       if (transaction === undefined) break;
-      this.propose(transaction);
+      this.propose(transaction, undefined, connection.takeDestructive());
     }
     conditions.dependOn(connection.takeDependency());
     const { dropReports } = connection;
@@ -85,10 +85,18 @@ export class Commits {
       this.propose(transaction, written?.transactions[i]?.command);
   }
 
-  /** Proposes a transaction that was published in the current event loop turn. */
-  propose(transaction: SpeculativeTransaction, command?: Uint8Array): void {
+  /**
+   * Proposes a transaction that was published in the current event loop turn.
+   * @param mayBeDestructive gives it a log entry of its own, so that `dqlited undo` can reverse it
+   * alone. See `Connection.takeDestructive`
+   */
+  propose(
+    transaction: SpeculativeTransaction,
+    command?: Uint8Array,
+    mayBeDestructive = true,
+  ): void {
     const { conditions, machine, onAnalyzed, onPublished, tracedAs } = this.#deps;
-    machine.submit(transaction, tracedAs(), command);
+    machine.submit(transaction, tracedAs(), command, mayBeDestructive);
     this.hasProposed = true;
     conditions.dependOnOwn(transaction.version);
     if (this.#analyzes) onAnalyzed(transaction.version);

@@ -1,3 +1,4 @@
+import type { RowWatcher } from './row-watcher.ts';
 import type { StackGuard } from './stack-guard.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
@@ -122,6 +123,8 @@ export interface SqliteBuild {
   /** The table through which SQLite calls function pointers. */
   readonly table: WebAssembly.Table;
   readonly stackGuard: StackGuard;
+  /** Absent if the build has no pre-update hook. */
+  readonly rowWatcher?: RowWatcher;
   /**
    * True if SQLite was compiled with `SQLITE_ENABLE_BATCH_ATOMIC_WRITE`, which lets the VFS write
    * several pages atomically.

@@ -9,6 +9,7 @@ import {
 } from './build.ts';
 import type { EngineHost } from './host.ts';
 import { quotedStringLogger } from './quoted-strings.ts';
+import { rowWatcher } from './row-watcher.ts';
 import { StackGuard } from './stack-guard.ts';
 import { refuse, type SystemImport, systemImports, writeLocalTime } from './system-imports.ts';
 import { WasmMemory } from './wasm-memory.ts';
@@ -78,6 +79,7 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
     memory,
     table,
     stackGuard,
+    rowWatcher: rowWatcher(table, call.sqlite3_preupdate_hook),
     batchAtomic: false,
     install(functions) {
       const first = table.grow(Object.keys(functions).length);
@@ -120,6 +122,7 @@ const wideNames = [
   'sqlite3_column_int64',
   'sqlite3_last_insert_rowid',
   'sqlite3_changes64',
+  'sqlite3_preupdate_hook',
   'sqlite3_column_decltype',
 ] as const;
 
@@ -135,6 +138,7 @@ interface WideApi {
   sqlite3_column_int64(statement: number, column: number): bigint;
   sqlite3_last_insert_rowid(connection: number): bigint;
   sqlite3_changes64(connection: number): bigint;
+  sqlite3_preupdate_hook(connection: number, hook: number, context: number): number;
   sqlite3_column_decltype(statement: number, column: number): number;
 }
 

@@ -1,0 +1,150 @@
+import { Failure } from '../base/errors.ts';
+import { foldedName, itemsOf, tokensAfter, tokensOf } from '../base/sql-tokens.ts';
+import { declaredColumn, TableText } from '../base/table-text.ts';
+import type { SqlValue } from '../changes/diff/change.ts';
+import type { Pages } from '../changes/diff/pages.ts';
+import type { SchemaEntry } from '../changes/diff/schema.ts';
+import { quotedName } from '../formats/sql-names.ts';
+import { bytesOf } from './literals.ts';
+import type { RowFile } from './row-file.ts';
+import { RowMap } from './row-map.ts';
+import { fullTextOf } from './table-shape.ts';
+import { begin } from './undo-script.ts';
+import { upload, type Write } from './upload.ts';
+import { type Row, rowidOf, rowsOf, tableIn } from './version-diff.ts';
+
+/** What the archive stores of a table. */
+export interface StoredTable {
+  readonly columns: readonly { readonly name: string; readonly type: string }[];
+  /** The virtual generated columns, which only the application may be able to compute. */
+  readonly omitted: readonly string[];
+  /** Yields the rows, each preceded by its rowid. */
+  rows(pages: Pages, file: RowFile): Iterable<Row>;
+}
+
+const rowidType = 'INTEGER PRIMARY KEY';
+const staged = 'temp.dqlited_undo_copy';
+const verdict = 'temp.dqlited_undo_verdict';
+
+/** Returns undefined for a virtual table that does not store its rows. */
+export function storedTableOf(
+  table: SchemaEntry,
+  schema: readonly SchemaEntry[],
+): StoredTable | undefined {
+  if (table.hasRows) return ordinaryTable(table);
+  const fullText = fullTextOf(table);
+  const content = tableIn(schema, fullText?.content ?? `${table.name}_content`);
+  if (!content?.hasRows) return spatialTable(table, schema);
+  if (fullText === undefined || fullText.content !== undefined) return ordinaryTable(content);
+  const columns = fullText.shape.columns.map(({ name }) => ({ name, type: '' }));
+  function* rows(pages: Pages): Generator<Row> {
+    for (const row of rowsOf(pages, content)) yield row.new?.slice(0, columns.length + 1) ?? [];
+  }
+  return { columns, omitted: [], rows };
+}
+
+/**
+ * Writes the statements that create a table with these rows, up to but not including COMMIT. The
+ * table has no constraints, defaults or collations, so it needs nothing from the application.
+ * Returns the number of rows.
+ */
+export async function writeCopy(
+  write: Write,
+  name: string,
+  { columns, rows }: Pick<StoredTable, 'columns'> & { rows(): Iterable<Row> },
+  onRows: (done: number) => void,
+): Promise<number> {
+  const values = columns.map((_, at) => `c${at}`);
+  const targets = columns.map((column) => quotedName(column.name));
+  const definitions = columns.map(({ type }, at) => `${targets[at]} ${type}`.trimEnd());
+  let count = 0;
+  for (const table of [staged, verdict]) await write(`DROP TABLE IF EXISTS ${table}`);
+  await write(`CREATE TABLE ${verdict} (ok CONSTRAINT "a step of the copy has failed" CHECK (ok))`);
+  await upload(write, [{ table: staged, columns: values, rows }], (added) => {
+    count += added;
+    onRows(count);
+  });
+  const taken = columns.map((column) => foldedName(column.name));
+  const rowid = ['rowid', '_rowid_', 'oid'].find((one) => !taken.includes(one));
+  if (rowid !== undefined && !columns.some(({ type }) => type === rowidType)) {
+    targets.push(rowid);
+    values.push('id');
+  }
+  const copy = `main.${quotedName(name)}`;
+  for (const sql of [
+    begin,
+    'SAVEPOINT dqlited_undo',
+    `CREATE TABLE ${copy} (${definitions.join(', ')})`,
+    `INSERT INTO ${copy} (${targets.join(', ')}) SELECT ${values.join(', ')} FROM ${staged}`,
+    // A shell may carry on after an error.
+    `INSERT OR ROLLBACK INTO ${verdict} SELECT count(*) = ${count} AND changes() = ${count} FROM ${copy}`,
+  ]) {
+    await write(sql);
+  }
+  return count;
+}
+
+function ordinaryTable(table: SchemaEntry): StoredTable {
+  const { definition, sql } = table;
+  const declared = new TableText(sql).columns.map(({ tokens }) => declaredColumn(tokens));
+  const columns = definition.columns.map((column) => {
+    const { affinity, name } = column;
+    const tokens = declared.find((one) => one.name === name)?.type ?? [];
+    const type = sql.slice(tokens[0]?.start ?? 0, tokens.at(-1)?.end ?? 0);
+    if (column === definition.rowidColumn) return { name, type: rowidType };
+    // Outside a STRICT table, the type ANY would convert text to numbers.
+    return { name, type: affinity === 'blob' && !/blob/i.test(type) ? '' : type };
+  });
+  function* rows(pages: Pages): Generator<Row> {
+    let number = 0n;
+    for (const row of rowsOf(pages, table)) {
+      yield [definition.order === undefined ? rowidOf(row) : ++number, ...(row.new ?? [])];
+    }
+  }
+  const names = declared.map(({ name }) => name);
+  return { columns, omitted: names.filter((name) => !definition.columnNames.includes(name)), rows };
+}
+
+/** An R*Tree keeps its coordinates in the nodes of its tree, and its other columns by rowid. */
+function spatialTable(
+  { name, sql }: SchemaEntry,
+  schema: readonly SchemaEntry[],
+): StoredTable | undefined {
+  const [module, list] = tokensAfter(tokensOf(sql), 'USING');
+  const type = { rtree: 'REAL', rtree_i32: 'INT' }[foldedName(module?.text ?? '')];
+  if (type === undefined) return undefined;
+  const columns = itemsOf(list?.inner ?? []).map(([first, second], at) =>
+    first?.word === '+'
+      ? { name: second?.text ?? '', type: '' }
+      : { name: first?.text ?? '', type: at === 0 ? rowidType : type },
+  );
+  const count = columns.filter((column) => column.type === type).length;
+  /** A node has a header of four bytes, and each cell has a rowid and the coordinates. */
+  const coordinatesOf = (node: Buffer, rowid: SqlValue): Row => {
+    for (let at = 4; at + 8 <= node.length; at += 8 + 4 * count) {
+      if (node.readBigInt64BE(at) !== rowid) continue;
+      const offsets = Array.from({ length: count }, (_, number) => at + 8 + 4 * number);
+      return offsets.map((one) =>
+        type === 'REAL' ? node.readFloatBE(one) : node.readInt32BE(one),
+      );
+    }
+    throw new Failure(`the R*Tree ${name} is corrupt`);
+  };
+  function* rows(pages: Pages, file: RowFile): Generator<Row> {
+    const nodes = new RowMap(file);
+    for (const node of rowsOf(pages, tableIn(schema, `${name}_node`))) {
+      nodes.put(String(node.key), node.new ?? []);
+    }
+    for (const row of rowsOf(pages, tableIn(schema, `${name}_rowid`))) {
+      const [rowid = null, number, ...others] = row.new ?? [];
+      const node = nodes.get(String(number))?.[1];
+      yield [
+        rowid,
+        rowid,
+        ...coordinatesOf(bytesOf(node instanceof Uint8Array ? node : ''), rowid),
+        ...others,
+      ];
+    }
+  }
+  return { columns, omitted: [], rows };
+}

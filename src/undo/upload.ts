@@ -1,0 +1,79 @@
+import { type SqlValue, sizeOfRow } from '../changes/diff/change.ts';
+import { RowDumper } from '../formats/sql-dump-rows.ts';
+import type { Value } from '../protocol/values.ts';
+import { bytesOf, literalOf } from './literals.ts';
+import type { Row } from './version-diff.ts';
+
+/** Takes one statement, without its semicolon. */
+export type Write = (sql: string | Buffer) => Promise<void>;
+
+/** A temporary table and its rows. Columns without a type store every value unchanged. */
+export interface Upload {
+  readonly table: string;
+  /** The columns after the first, which is `id INTEGER PRIMARY KEY`. */
+  readonly columns: readonly string[];
+  rows(): Iterable<Row>;
+}
+
+/** The approximate size of the values in one INSERT. */
+const statementBytes = 256 * 1024;
+
+/**
+ * Writes the statements that create and fill temporary tables. Their transaction never touches the
+ * database, so it neither keeps the write lock nor conflicts with another writer.
+ * @param onRows called with the number of rows in each statement
+ */
+export async function upload(
+  write: Write,
+  uploads: readonly Upload[],
+  onRows: (count: number) => void = () => {},
+): Promise<void> {
+  const longRows = new RowDumper((piece) => write(Buffer.from(piece).subarray(0, -2)));
+  for (const { columns, table } of uploads) {
+    await write(`CREATE TABLE ${table} (id INTEGER PRIMARY KEY, ${columns.join(', ')})`);
+  }
+  // BEGIN may start a concurrent transaction, which takes the lock for good once it is large.
+  await write('SAVEPOINT dqlited_upload');
+  for (const one of uploads) await fill(write, one, longRows, onRows);
+  await write('RELEASE dqlited_upload');
+  await longRows.end();
+}
+
+async function fill(
+  write: Write,
+  { columns, rows, table }: Upload,
+  longRows: RowDumper,
+  onRows: (count: number) => void,
+): Promise<void> {
+  let batch: string[] = [];
+  let bytes = 0;
+  const flush = async (): Promise<void> => {
+    if (batch.length > 0) await write(`INSERT INTO ${table} VALUES\n${batch.join(',\n')}`);
+    onRows(batch.length);
+    [batch, bytes] = [[], 0];
+  };
+  for (const row of rows()) {
+    const size = sizeOfRow(row);
+    if (bytes + size > statementBytes) await flush();
+    if (size <= statementBytes) {
+      batch.push(`(${row.map(literalOf).join()})`);
+      bytes += size;
+      continue;
+    }
+    await longRows.insert(Buffer.from(`INSERT INTO ${table} VALUES(`), row.map(cellOf));
+    // A value is NULL if one of its pieces was not stored, and the row must not count then.
+    const lost = columns.filter((_, at) => row[at + 1] !== null).map((name) => `${name} IS NULL`);
+    await write(`DELETE FROM ${table} WHERE id = ${row[0]} AND 1 IN (${lost.join(', ')})`);
+    onRows(1);
+  }
+  await flush();
+}
+
+/** Encodes a value for `RowDumper`, which splits long texts and blobs. */
+function cellOf(value: SqlValue): Value {
+  const isShort = value === null || typeof value === 'bigint' || typeof value === 'number';
+  const [tag, bytes] = isShort
+    ? ['=', Buffer.from(literalOf(value))]
+    : [value instanceof Uint8Array ? 'b' : 't', bytesOf(value)];
+  return { type: 'blob', value: Buffer.concat([Buffer.from(tag), bytes]) };
+}
