@@ -131,11 +131,12 @@ export class CloneGuard {
     return cloneVerdict({ ...inquiry, listed, look });
   }
 
-  async #inquiry(): Promise<Pick<CloneInquiry, 'recorded' | 'self'>> {
+  async #inquiry(): Promise<Pick<CloneInquiry, 'isMoving' | 'recorded' | 'self'>> {
     const { directory, identity } = this.#deps;
     const cluster = (await directory.founding())?.cluster;
     const recorded = (await directory.cluster()) ?? [];
-    return { self: { ...identity, cluster, run: this.#run }, recorded };
+    const isMoving = await directory.joining();
+    return { self: { ...identity, cluster, run: this.#run }, recorded, isMoving };
   }
 
   async #look(address: string, timeoutMs: number): Promise<Sighting | undefined> {

@@ -20,6 +20,11 @@ export interface CloneInquiry {
   readonly self: Pick<Report, 'address' | 'cluster' | 'id' | 'run'>;
   /** The members according to the data directory. */
   readonly recorded: readonly Entry[];
+  /**
+   * Whether this server is about to announce a new address. If not, a different address in
+   * `recorded` is just the name under which an operator has added it.
+   */
+  readonly isMoving: boolean;
   /** The addresses in --cluster or --join. */
   readonly listed: readonly string[];
   /** Queries an address. Resolves to undefined if no server can be reached there. */
@@ -64,7 +69,8 @@ export async function cloneVerdict(inquiry: CloneInquiry): Promise<CloneVerdict>
   await visit(elsewhere);
   const original = [self.address, ...elsewhere].find((at) => isTwin(self, seen.get(at)));
   if (original !== undefined) return { kind: 'clone', original };
-  if (former === undefined || known.includes(self.address)) return { kind: 'genuine' };
+  if (!inquiry.isMoving || former === undefined || known.includes(self.address))
+    return { kind: 'genuine' };
   const because = doubtAboutAddress(former, seen.get(former)) ?? doubtAboutList(inquiry, seen);
   return because === undefined ? { kind: 'genuine' } : { kind: 'unsure', because };
 }

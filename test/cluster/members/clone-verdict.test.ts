@@ -11,10 +11,10 @@ function running(id, address, { members = recorded, ...more } = {}) {
 }
 
 /** Returns the verdict of server 1. */
-function verdictIn(world, listed = newList, address = 'new1') {
+function verdictIn(world, listed = newList, address = 'new1', isMoving = true) {
   const self = { id: 1n, address, cluster: 'c', run: 'self' };
   const all = { ...running(1n, address, { run: 'self' }), ...world };
-  return cloneVerdict({ self, recorded, listed, look: async (at) => all[at] });
+  return cloneVerdict({ self, recorded, listed, isMoving, look: async (at) => all[at] });
 }
 
 t.test('with its own list, a server starts only among moved servers alone', async (t) => {
@@ -52,6 +52,10 @@ t.test('a server has moved if its list leads to a member', async (t) => {
   ]) {
     t.same(await verdictIn(world, listed), { kind: 'genuine' }, what);
   }
+});
+
+t.test('a server that was added under another name needs no list', async (t) => {
+  t.same(await verdictIn(running(2n, 'old2'), [], 'new1', false), { kind: 'genuine' });
 });
 
 t.test('a frozen process or a C server at the old address may be the original', async (t) => {
