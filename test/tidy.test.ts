@@ -59,8 +59,9 @@ const imports = {
   'admin/offline':
     'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore runtime/process cluster/consensus',
   'runtime/sql-threads': 'runtime/native storage vfs sql gateway/ports runtime/process',
+  'frontends/relay': 'protocol client gateway/ports gateway/sessions runtime/sockets',
   'frontends/dqlite':
-    'protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
+    'frontends/relay protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
     'protocol runtime/native gateway/ports runtime/process observe frontends/dqlite',
   'sqlite-file': 'protocol client admin formats runtime/sql-threads',

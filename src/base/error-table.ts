@@ -199,6 +199,16 @@ const ownErrors = {
     message: 'the lease under which this program was writing has ended',
     doc: 'Another instance may have taken over. Nothing was stored.',
   },
+  leaderTooOld: {
+    wire: 1,
+    message: 'cannot relay, because the leader runs C dqlite or a dqlited older than 0.6.0',
+    doc: 'Upgrade the leader, transfer leadership, or connect to the leader directly.',
+  },
+  memberUnreachable: {
+    wire: 1,
+    message: 'the leader cannot reach that member',
+    doc: 'The request was for another member, which did not respond.',
+  },
   noLeases: {
     wire: 1,
     message: 'dqlited run --exclusive needs dqlited 0.4.0 or newer on every member',

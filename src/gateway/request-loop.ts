@@ -68,14 +68,15 @@ export class RequestLoop {
 
   /** The client's identity and current activity. */
   get status(): Omit<SessionStatus, 'id'> {
-    const { identity, idleMs, open } = this.session;
+    const { identity, idleMs, open, routing } = this.session;
     const { statement } = this;
     const isOpen = open?.inTransaction === true;
+    const otherwise = routing === 'relaying' ? 'relay' : 'nothing';
     return {
       client: this.#output.client,
       user: identity.name,
       database: open && textOfName(open.name),
-      doing: statement !== undefined ? 'statement' : isOpen ? 'transaction' : 'nothing',
+      doing: statement !== undefined ? 'statement' : isOpen ? 'transaction' : otherwise,
       forMs: statement?.forMs ?? (isOpen ? idleMs : undefined),
       waitsFor: statement?.waitsFor,
       holdsWriteLock: open?.holdsLock === true,

@@ -3,7 +3,7 @@ import { ByteQueue } from './byte-queue.ts';
 import { wordBytes } from './words.ts';
 
 /** The handshake word that a client sends first, which selects the protocol version. */
-const protocolWords = { v1: 1n, legacy: 0x86104dd760433fe5n } as const;
+export const protocolWords = { v1: 1n, legacy: 0x86104dd760433fe5n } as const;
 
 /**
  * The protocol version that a client speaks. `legacy` clients receive the older form of the SERVER

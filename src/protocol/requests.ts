@@ -18,6 +18,7 @@ import {
 import { leaseRequestTable } from './leases.ts';
 import { pageRequestTable } from './page-access.ts';
 import { parameters } from './parameters.ts';
+import { relayRequestTable } from './relay.ts';
 import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './table.ts';
 
 /**
@@ -114,7 +115,7 @@ export const requestTable = {
   leader: {
     type: 0,
     schemas: [0],
-    doc: 'Asks which server is the leader.',
+    doc: 'Asks which server is the leader. Two values of `unused` ask for a `route` instead of a `server`: see `src/protocol/relay.ts`.',
     fields: { unused: uint64 },
   },
   newestEntry: {
@@ -361,6 +362,7 @@ export const requestTable = {
   },
   ...pageRequestTable,
   ...leaseRequestTable,
+  ...relayRequestTable,
   backupSnapshot: {
     type: 18,
     schemas: [backupSchema],

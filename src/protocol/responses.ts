@@ -13,6 +13,7 @@ import {
 } from './kinds.ts';
 import { leaseResponseTable } from './leases.ts';
 import { pageResponseTable } from './page-access.ts';
+import { relayResponseTable } from './relay.ts';
 import { clientRole } from './roles.ts';
 import { describedColumn, describedRowBatch, rowBatch, rowsType } from './rows.ts';
 import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './table.ts';
@@ -230,6 +231,7 @@ export const responseTable = {
   },
   ...pageResponseTable,
   ...leaseResponseTable,
+  ...relayResponseTable,
 } as const;
 
 /**

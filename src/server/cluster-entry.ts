@@ -86,6 +86,11 @@ export class ClusterEntry {
     return archiveNameOf(this.#founding);
   }
 
+  /** Undefined if the cluster has no name, or this server has not learned it yet. */
+  get clusterName(): string | undefined {
+    return this.#founding?.cluster;
+  }
+
   /** Builds the report that this server gives to other servers about itself. */
   async report(proposal: Founding | undefined): Promise<Report> {
     const search = this.#guard.because === undefined ? this.#search : undefined;

@@ -17,6 +17,7 @@ interface GatewayModules {
   readonly replication: Replication;
   readonly sql: StartedSql;
   readonly cluster: ClusterView;
+  readonly clusterName: () => string | undefined;
   readonly limits: SessionLimits;
   readonly slowStatements: SlowStatements;
 }
@@ -24,7 +25,7 @@ interface GatewayModules {
 /** Creates the gateway, which executes the requests of all front ends. */
 export function createGateway(
   { config, logger }: DaemonDependencies,
-  { cluster, limits, replication, resources, slowStatements, sql }: GatewayModules,
+  { cluster, clusterName, limits, replication, resources, slowStatements, sql }: GatewayModules,
 ): Gateway {
   const { access, identity } = resources;
   const gateway = new Gateway({
@@ -41,7 +42,12 @@ export function createGateway(
       return sql.createEngine();
     },
     sqlThreads: sql.threads,
-    server: { id: identity.id, failureDomain: config.failureDomain },
+    server: {
+      id: identity.id,
+      failureDomain: config.failureDomain,
+      clientAddress: config.clientAddress,
+      clusterName,
+    },
     cluster,
     onAudit: access.onAudit,
     identify: access.identifyUser,

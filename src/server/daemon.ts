@@ -140,6 +140,7 @@ export class Daemon {
       replication,
       sql,
       cluster,
+      clusterName: () => entry.clusterName,
       limits,
       slowStatements,
     });

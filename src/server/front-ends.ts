@@ -11,6 +11,7 @@ import { ownApplication } from '../frontends/dqlite/client-origin.ts';
 import { acceptHttp, type HttpPortDependencies } from '../frontends/dqlite/http-port.ts';
 import type { HttpServer } from '../frontends/http/http-server.ts';
 import { LazyHttpServer } from '../frontends/http/lazy-http-server.ts';
+import { RelayedSessions } from '../frontends/relay/relayed-sessions.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import { serveControl } from '../observe/control.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
@@ -19,6 +20,7 @@ import { clientReading } from '../runtime/sockets/client-reading.ts';
 import { probeSockets } from '../runtime/sockets/probes.ts';
 import type { StartReading } from '../runtime/sockets/reading.ts';
 import type { Invitations } from '../security/certificates/invitations.ts';
+import { electionTimeoutMs } from '../settings/config.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
@@ -57,6 +59,12 @@ export class FrontEnds {
     this.#connections = new ClientConnections({
       gateway: modules.gateway,
       identify: (origin) => access.identify(origin),
+      identifyRelayed: (client) => access.identifyRelayed(client, tls?.required === true),
+      relayedSessions: new RelayedSessions(
+        modules.gateway.shared.cluster,
+        electionTimeoutMs(config),
+      ),
+      dial: dialForClients(modules.resources),
       hasUsers: access.takesLogins,
       adoptPeer: (socket, peer, rest, origin) => {
         access.watchServer(socket, origin);
@@ -152,7 +160,8 @@ export class FrontEnds {
     httpListener.stopAccepting();
     // Give clients time to be redirected to the new leader. If their connections were simply
     // closed, they wouldn't know whether their requests had been executed.
-    if (hasSuccessor) await this.#connections.untilQuiet(deadline);
+    if (this.#connections.dismissRelays() || hasSuccessor)
+      await this.#connections.untilQuiet(deadline);
     await this.#connections.finishRequests(deadline);
     await this.#http.finishRequests(deadline);
     this.#control?.close();

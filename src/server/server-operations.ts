@@ -311,7 +311,7 @@ export class ServerOperations implements Operations {
 
   async sessions(): Promise<readonly ClientStatus[]> {
     const { gateway, subscriptions } = this.#modules;
-    const order = ['statement', 'transaction', 'subscription', 'nothing'];
+    const order = ['statement', 'transaction', 'subscription', 'relay', 'nothing'];
     return [...gateway.sessions(), ...subscriptions.list()]
       .sort((a, b) => order.indexOf(a.doing) - order.indexOf(b.doing))
       .slice(0, maxSessions);
@@ -320,7 +320,7 @@ export class ServerOperations implements Operations {
   async kill(id: number, by = localOperator): Promise<{ readonly ended: Killed }> {
     const { gateway, subscriptions } = this.#modules;
     const ended = subscriptions.kill(id) ? 'subscription' : gateway.interrupt(id);
-    if (ended === 'statement' || ended === 'transaction' || ended === 'subscription') {
+    if (['statement', 'transaction', 'subscription', 'relay'].includes(ended)) {
       this.#modules.resources.access.audit.record('client interrupted', {
         name: by,
         connection: id,

@@ -8,6 +8,7 @@ import {
   duration,
   flag,
   integer,
+  memberAddress,
   path,
   type SettingKind,
   size,
@@ -42,6 +43,13 @@ export const settings = {
     group: 'server',
     doc: 'Address to listen on, if it differs from --address',
     note: 'For example, 0.0.0.0:9001 in a container.',
+  }),
+  clientAddress: optional({
+    kind: memberAddress,
+    unset: 'none; drivers dial the leader',
+    group: 'server',
+    doc: 'Address of a load balancer or published port that dqlite drivers dial',
+    note: "The server names it as the leader's address, and relays sessions to the leader.",
   }),
   http: optional({
     kind: address,

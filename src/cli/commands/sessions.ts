@@ -29,6 +29,7 @@ const outcomes: { readonly [outcome in Killed]: string } = {
   statement: 'the statement was interrupted',
   transaction: 'the open transaction is rolled back',
   subscription: 'the subscription was ended',
+  relay: 'the relayed connection was closed, which ends its statement and its transaction',
   commit: 'the statement has already run, and is waiting to be replicated',
   nothing: 'this client has no running statement and no open transaction',
   gone: 'there is no such connection: see `dqlited sessions`',
@@ -82,7 +83,7 @@ Examples:
     const id = Number(text);
     const server = await serverOfClient(await selectedServers(options, terminal.environment), id);
     const { ended } = await server.ask('kill', id);
-    const isEnded = ended === 'statement' || ended === 'transaction' || ended === 'subscription';
+    const isEnded = ['statement', 'transaction', 'subscription', 'relay'].includes(ended);
     if (!isEnded) throw new Failure(outcomes[ended]);
     say(terminal, outcomes[ended]);
   });
@@ -130,6 +131,7 @@ export function sessionsTable(sessions: readonly ClientStatus[], sqlLength = 60)
 
 function textOf({ doing, sql }: ClientStatus): string {
   if (doing === 'transaction') return '(a transaction is open)';
+  if (doing === 'relay') return '(relayed to the leader)';
   const text = sql?.replaceAll(/\s+/g, ' ');
   if (doing === 'subscription') return text === undefined ? '(the feed)' : `(live) ${text}`;
   return text ?? '-';

@@ -14,6 +14,7 @@ import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { DataAge } from './data-age.ts';
 import { logsOfMembers } from './follower-monitor.ts';
 import { LeaderInquiry } from './leader-inquiry.ts';
+import { memberRequests } from './member-requests.ts';
 import { NewestEntryQueries } from './newest-entry.ts';
 
 /** The timeout for asking a server to identify itself. */
@@ -50,6 +51,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   const age = watchDataAge(deps);
   return {
     report,
+    members: memberRequests(dial),
     currentAt: () => age.currentAt,
     backupSnapshot: deps.backupSnapshot,
     archiveHeartbeat: deps.archiveHeartbeat,

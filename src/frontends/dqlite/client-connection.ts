@@ -1,16 +1,23 @@
 import type { Socket } from 'node:net';
+import { assert } from '../../base/assert.ts';
 import type { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { accessDeniedError, hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
+import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Output } from '../../gateway/ports/output.ts';
+import type { StartRelay } from '../../gateway/ports/relay.ts';
 import type { RequestLoop } from '../../gateway/request-loop.ts';
+import type { Session } from '../../gateway/sessions/session.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { responses } from '../../protocol/responses.ts';
 import { Writer } from '../../protocol/words.ts';
 import { type ConnectionWriter, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
-import { type Reading, releaseSocket, type StartReading } from '../../runtime/sockets/reading.ts';
+import { type Reading, releaseSocket } from '../../runtime/sockets/reading.ts';
 import { TlsWriter } from '../../runtime/sockets/tls-writes.ts';
+import { openRelay, type RelayDependencies } from '../relay/open-relay.ts';
+import type { Relay } from '../relay/relay.ts';
+import type { RelayedSessions } from '../relay/relayed-sessions.ts';
 import type { BusyPoll } from './busy-poll.ts';
 import type { ClientOrigin } from './client-origin.ts';
 import { type ClientProtocol, detectProtocol } from './detect-protocol.ts';
@@ -41,10 +48,13 @@ export type OtherProtocolHandler = (
 ) => Accepted | undefined;
 
 /** The dependencies shared by all client connections. */
-export interface ClientConnectionDependencies {
+export interface ClientConnectionDependencies extends RelayDependencies {
   readonly gateway: Gateway;
   /** Identifies a client. Called when its first bytes arrive. */
   readonly identify: (origin: ClientOrigin) => Identity;
+  /** Identifies a client that another server has authenticated. See `Output.adoptRelayed`. */
+  readonly identifyRelayed: (client: RequestOf<'relayFor'>['client']) => Identity;
+  readonly relayedSessions: RelayedSessions;
   readonly adoptPeer: AdoptPeer;
   /**
    * Returns the error for a client that may not use the dqlite protocol on this connection, or
@@ -54,7 +64,6 @@ export interface ClientConnectionDependencies {
   /** Starts serving HTTP. Returns undefined if `onOtherProtocol` must reject the client. */
   readonly speaksHttp: (reading: Reading, origin: ClientOrigin) => AcceptedHttp | undefined;
   readonly onOtherProtocol: OtherProtocolHandler;
-  readonly startReading: StartReading;
   readonly busyPoll: Pick<BusyPoll, 'asked' | 'responded'>;
   readonly responseBatcher: ResponseBatcher;
   readonly logger: Logger;
@@ -83,6 +92,9 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   #successor: Accepted | undefined;
   /** Set if the client speaks HTTP. This object then only passes on the data that arrives. */
   #http: AcceptedHttp | undefined;
+  /** Set once the session has moved to the leader. The local one then only holds the identity. */
+  #relay: Relay | undefined;
+  #client: string;
   #refused = false;
   #listening = true;
   readonly #writer: ConnectionWriter;
@@ -95,7 +107,10 @@ export class ClientConnection implements Accepted, GroupMember, Output {
    */
   #unauthenticated: Identity | undefined;
   #wasDeniedAccess = false;
-  readonly #onClose = (): void => this.#requests?.close();
+  readonly #onClose = (): void => {
+    this.#requests?.close();
+    this.#relay?.close();
+  };
 
   /**
    * @param accepted a socket that was accepted with `pauseOnConnect`. After this call, use
@@ -105,16 +120,21 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     const { busyPoll, logger, startReading } = deps;
     this.#deps = deps;
     this.#origin = origin;
+    this.#client = origin.address;
     this.#busyPoll = busyPoll;
     this.#reading = startReading(accepted, (bytes) => {
       if (this.#http !== undefined) return this.#http.receive(bytes);
       this.#receivedCount++;
+      if (this.#relay !== undefined) return this.#relay.send(bytes);
       busyPoll.asked();
       const requests = this.#requests ?? this.#begin(bytes);
       requests?.receive(bytes);
     });
     const { socket } = this.#reading;
-    const drained = (): void => this.#requests?.drained();
+    const drained = (): void => {
+      this.#requests?.drained();
+      this.#relay?.drained();
+    };
     this.#writer = TlsWriter.for(this.#reading, drained) ?? new SocketWriter(socket, drained);
     // Clients often disconnect with a reset or a broken pipe. A `close` event follows.
     socket.on('error', (error) => logger.debug({ err: error }, 'client connection failed'));
@@ -123,7 +143,11 @@ export class ClientConnection implements Accepted, GroupMember, Output {
 
   /** The address of the client. */
   get client(): string {
-    return this.#origin.address;
+    return this.#client;
+  }
+
+  get relay(): Relay | undefined {
+    return this.#relay;
   }
 
   get socket(): Socket {
@@ -193,6 +217,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   }
 
   close(): void {
+    this.#relay?.close();
     this.sendWaiting();
     const { socket } = this.#reading;
     // Drop a client that has unsent output, since it has stopped reading. TLS connections are
@@ -219,18 +244,58 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     const session = this.#requests?.session;
     if (session === undefined || session.ended) return;
     const { identity, task } = session;
+    // Only the leader knows whether a relayed request is in flight.
+    const isBusy = task.busy || this.#relay !== undefined;
     const wasDeniedAccess = this.#wasDeniedAccess;
     this.#wasDeniedAccess = identity !== this.#unauthenticated && hasNoAccess(identity);
-    if (!this.#wasDeniedAccess || (task.busy && !wasDeniedAccess)) return;
+    if (!this.#wasDeniedAccess || (isBusy && !wasDeniedAccess)) return;
     const error = accessDeniedError(identity);
     session.login.audit('refused', { reason: error.message });
     // Don't send the error while a request is in flight, because the client would wrongly conclude
     // that the request was not executed.
-    session.end(task.busy ? undefined : error);
+    session.end(isBusy ? undefined : error);
   }
 
   becomePeer(peer: RequestOf<'connect'>, rest: Buffer): void {
     this.#deps.adoptPeer(this.#release(), peer, rest, this.#origin);
+  }
+
+  async relayTo(leader: Leader): Promise<StartRelay> {
+    const session = this.#session;
+    const relay = await openRelay(this.#deps, session, leader, this.#origin.tls !== undefined);
+    // The request may have been abandoned meanwhile. Otherwise it resumes within this turn.
+    setImmediate(() => this.#relay !== relay && relay.close());
+    const writer = this.#writer;
+    return (unserved) => {
+      this.sendWaiting();
+      this.#relay = relay;
+      relay.start({
+        write: (bytes) => writer.write(bytes),
+        get bufferedBytes() {
+          return writer.bufferedBytes;
+        },
+        pauseReading: () => this.pauseReading(),
+        resumeReading: () => this.resumeReading(),
+        close: () => session.end(),
+      });
+      relay.send(unserved);
+    };
+  }
+
+  adoptRelayed({ client, relay }: RequestOf<'relayFor'>): Identity {
+    const { identifyRelayed, relayedSessions } = this.#deps;
+    const session = this.#session;
+    // An embedding application connects to other servers with the certificate of its own server.
+    const identity = client.proof === 'same process' ? session.identity : identifyRelayed(client);
+    this.#client = client.address;
+    relayedSessions.add(session, relay);
+    this.socket.once('close', () => relayedSessions.delete(session));
+    return identity;
+  }
+
+  get #session(): Session {
+    assert(this.#requests !== undefined, 'only a session uses its output');
+    return this.#requests.session;
   }
 
   /**

@@ -48,6 +48,13 @@ export class ClientConnections {
     return connection;
   }
 
+  /** Sends the clients of this server's relays elsewhere. Returns false if there are none. */
+  dismissRelays(): boolean {
+    const relays = [...this.#open].flatMap(({ relay }) => relay ?? []);
+    for (const relay of relays) relay.dismiss();
+    return relays.length > 0;
+  }
+
   /**
    * Resolves when no request is in flight and all clients have stopped sending, or at `deadline`.
    */
@@ -55,6 +62,8 @@ export class ClientConnections {
     let receivedCount = -1;
     let activeAt = 0;
     await until(() => {
+      // A connection that was accepted earlier may still become a relay.
+      this.dismissRelays();
       const now = performance.now();
       const before = receivedCount;
       receivedCount = 0;
@@ -78,7 +87,8 @@ export class ClientConnections {
   }
 
   #busy(): boolean {
-    return this.#deps.gateway.busySessionCount > 0;
+    if (this.#deps.gateway.busySessionCount > 0) return true;
+    return [...this.#open].some(({ relay }) => relay?.awaitsResponse);
   }
 }
 

@@ -163,6 +163,8 @@ const needs: {
   logs: 'entry',
   list: 'entry',
   describe: 'entry',
+  describeMember: 'entry',
+  relay: 'entry',
   interrupt: 'entry',
   accept: 'entry',
   setCounts: 'entry',
@@ -203,6 +205,7 @@ const needs: {
   forceRemove: 'cluster',
   transfer: 'cluster',
   weight: 'cluster',
+  weighMember: 'cluster',
   changeSetting: 'cluster',
   // This request needs cluster permission because it can propose the creation of a new cluster.
   inquire: 'cluster',
@@ -210,11 +213,14 @@ const needs: {
   connect: 'raft',
   actFor: 'raft',
   actForToken: 'raft',
+  relayFor: 'raft',
   statistics: 'raft',
   page: 'raft',
   changes: 'raft',
   archiveHeartbeat: 'raft',
   logIn: 'nothing',
+  // This request has no response, so the client would take a refusal for that of its own request.
+  endRelay: 'nothing',
 };
 
 /** Returns true if the request requires access to the client's open database. */

@@ -6,12 +6,15 @@ import type { Founding, Report } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { MemberLog, ResponseOf } from '../../protocol/responses.ts';
 import type { Transition } from '../../raft/events.ts';
+import type { MemberRequests } from './relay.ts';
 
 /** A leader's id and address. */
 export type Leader = NonNullable<Transition['leader']>;
 
 /** The requests that this server sends to other servers on behalf of its clients. */
 export interface ClusterView {
+  /** Absent if the server has no network, as in the simulator. */
+  readonly members?: MemberRequests;
   /**
    * Asks the voters who the leader is. A spare (a member that neither votes nor receives the log)
    * has no other way to find out, because the leader does not contact it. Resolves to undefined if

@@ -1,10 +1,11 @@
 import type { RequestOf } from '../../protocol/requests.ts';
+import type { RelayableOutput } from './relay.ts';
 
 /**
  * The outgoing side of a client connection. The transport implements it over a socket, and calls
  * `receive`, `drained` and `close` on the client's `RequestLoop`.
  */
-export interface Output {
+export interface Output extends Partial<RelayableOutput> {
   /** The client's address. */
   readonly client: string;
   /** Whether the server lacks the descriptors to let this connection open a database. */

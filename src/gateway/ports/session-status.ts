@@ -33,9 +33,9 @@ export type SessionStatus = {
   readonly database: string | undefined;
   /**
    * `statement` means that an SQL request is in flight, and `transaction` that the client is idle
-   * in a transaction.
+   * in a transaction. `relay` means that this server relays the session to the leader.
    */
-  readonly doing: 'statement' | 'transaction' | 'nothing';
+  readonly doing: 'statement' | 'transaction' | 'relay' | 'nothing';
   /**
    * How long the statement has been running, or how long the client has been idle in its
    * transaction, in whole milliseconds.
@@ -53,8 +53,9 @@ export type SessionStatus = {
  * The effect of an operator's request to interrupt a client.
  * - `statement`: the running statement fails with "interrupted".
  * - `transaction`: the transaction is rolled back, and the client finds out on its next request.
+ * - `relay`: the relayed connection is closed, which ends its session on the leader.
  * - `commit`: no effect, because the statement has finished and is being replicated.
  * - `nothing`: there was nothing to interrupt.
  * - `gone`: there is no such connection.
  */
-export type Interruption = 'statement' | 'transaction' | 'commit' | 'nothing' | 'gone';
+export type Interruption = 'statement' | 'transaction' | 'relay' | 'commit' | 'nothing' | 'gone';

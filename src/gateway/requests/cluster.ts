@@ -2,6 +2,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { ownCapabilities } from '../../protocol/capabilities.ts';
 import type { Server } from '../../protocol/log.ts';
+import { routeQuery } from '../../protocol/relay.ts';
 import { readFounding, toWireJson } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { type MemberLog, olderResponses, type ResponseOf } from '../../protocol/responses.ts';
@@ -9,6 +10,7 @@ import { roleOfClient } from '../../protocol/roles.ts';
 import type { Change, Transition } from '../../raft/events.ts';
 import { checkNewMember } from '../leases/lease-support.ts';
 import type { Leader } from '../ports/cluster-view.ts';
+import type { MemberRequests } from '../ports/relay.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { resultOf, waitForPromise } from '../waiting/waits.ts';
@@ -21,17 +23,25 @@ const noServer = { id: 0n, address: '' };
  * would reject the client's requests, and clients give up after a few rejections. A non-voter that
  * does not know the leader asks the voters.
  */
-export function leader(session: Session, _request: RequestOf<'leader'>): Steps | undefined {
+export function leader(session: Session, { unused }: RequestOf<'leader'>): Steps | undefined {
+  const wantsRoute = unused === routeQuery.waiting || unused === routeQuery.immediate;
+  const respond = wantsRoute ? replyWithRoute : nameLeader;
   const known = knownLeader(session);
   // A witness is a voter that serves no clients and normally hands over leadership if it is
   // elected. So if the leader is a witness, wait for its successor. If there is none in time,
   // report the witness, since it can at least add servers to the cluster.
-  if (known === undefined || known.isWitness) return findLeader(session);
-  nameLeader(session, known);
+  const isUnsettled = known === undefined || known.isWitness;
+  if (isUnsettled && unused !== routeQuery.immediate) return findLeader(session, respond);
+  respond(session, known);
   return undefined;
 }
 
-function* findLeader(session: Session): Steps {
+function* findLeader(session: Session, respond: typeof nameLeader): Steps {
+  respond(session, yield* currentLeader(session));
+}
+
+/** Waits out a leadership change, and returns the leader to which this server may send clients. */
+export function* currentLeader(session: Session): Steps<Leader | undefined> {
   yield* session.untilLeaderKnown();
   let found = knownLeader(session);
   if (found === undefined && !isVoter(session)) {
@@ -40,7 +50,7 @@ function* findLeader(session: Session): Steps {
     });
     yield* session.task.pause((task) => waitForPromise(search, task), undefined);
   }
-  nameLeader(session, found ?? noServer);
+  return found;
 }
 
 function knownLeader({ shared }: Session): Leader | undefined {
@@ -53,7 +63,21 @@ function isVoter({ shared }: Session): boolean {
   return servers.some(({ id, role }) => id === shared.server.id && role === 'voter');
 }
 
-function nameLeader(session: Session, { id, address }: { id: bigint; address: string }): void {
+/** Names the leader by its own address, to a client that chooses its own way there. */
+export function replyWithRoute(session: Session, leader: Leader | undefined): void {
+  const { id, address } = leader ?? noServer;
+  const { clusterName, id: self } = session.shared.server;
+  if (session.routing !== 'relayed') session.routing = 'direct';
+  session.reply({ kind: 'route', id, address, self, cluster: clusterName?.() ?? '' });
+}
+
+function nameLeader(session: Session, leader: Leader | undefined): void {
+  const { clientAddress, id: self } = session.shared.server;
+  const { id, address: own } = leader ?? noServer;
+  // A relayed session cannot follow the leader, so its driver must see that the leader has moved.
+  const reachesLeader = session.routing === 'relayed' ? id === self : leader !== undefined;
+  const address = reachesLeader ? (clientAddress ?? own) : own;
+  if (address === clientAddress && session.routing === 'unknown') session.routing = 'balanced';
   if (session.version === 'legacy') {
     olderResponses.write(session.writer, { kind: 'serverAddress', address });
   } else {
@@ -126,6 +150,33 @@ export function weight(session: Session, request: RequestOf<'weight'>): undefine
   session.shared.weight = request.weight;
   session.login.audit('cluster changed', request);
   session.reply({ kind: 'empty', unused: 0n });
+}
+
+export function* describeMember(session: Session, request: RequestOf<'describeMember'>): Steps {
+  const { address, members } = memberFor(session, request);
+  if (request.id === session.shared.server.id) describe(session, { kind: 'describe', format: 0n });
+  else session.reply(yield* resultOf(session.task, members.describe(address)));
+}
+
+export function* weighMember(session: Session, request: RequestOf<'weighMember'>): Steps {
+  const { address, members } = memberFor(session, request);
+  const { id, weight } = request;
+  if (id === session.shared.server.id) session.shared.weight = weight;
+  else yield* resultOf(session.task, members.setWeight(address, weight));
+  session.login.audit('cluster changed', { kind: 'weight', id, weight });
+  session.reply({ kind: 'empty', unused: 0n });
+}
+
+function memberFor(
+  session: Session,
+  { format, id }: { readonly format: bigint; readonly id: bigint },
+): { address: string; members: MemberRequests } {
+  if (format !== 0n) throw DqliteError.of('badFormatVersion');
+  mustLead(session);
+  const { cluster, consensus } = session.shared;
+  const member = consensus.latest.configuration.servers.find((server) => server.id === id);
+  if (member === undefined || cluster.members === undefined) throw DqliteError.of('serverNotFound');
+  return { address: member.address, members: cluster.members };
 }
 
 export function add(session: Session, { id, address }: RequestOf<'add'>): Steps {

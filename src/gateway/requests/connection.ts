@@ -57,6 +57,9 @@ export function interrupt(session: Session, _request: RequestOf<'interrupt'>): u
 }
 
 export function connect(session: Session, request: RequestOf<'connect'>): undefined {
+  // Raft would take the relay's certificate for the client's.
+  if (session.routing === 'relayed')
+    throw DqliteError.refusal('mayNotSpeakRaft', session.identity.name);
   session.becomePeer(request);
 }
 

@@ -9,6 +9,7 @@ import {
   changes,
   cluster,
   describe,
+  describeMember,
   forceAssign,
   forceRemove,
   inquire,
@@ -18,6 +19,7 @@ import {
   page,
   remove,
   transfer,
+  weighMember,
   weight,
 } from './cluster.ts';
 import {
@@ -38,6 +40,7 @@ import { list } from './list.ts';
 import { load } from './load.ts';
 import * as pageHandlers from './pages.ts';
 import { query } from './query.ts';
+import { endRelay, relay, relayFor, serveOrRelay, standsInForLeader } from './relay.ts';
 import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
 import { changeSetting, settings } from './settings.ts';
@@ -98,6 +101,11 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   archiveHeartbeat,
   archiveName,
   weight,
+  relay,
+  relayFor,
+  endRelay,
+  describeMember,
+  weighMember,
 };
 
 /**
@@ -114,11 +122,24 @@ function unlessWitness<R>(handler: Handler<R>): Handler<R> {
 
 export function handle(session: Session, request: Request): Steps | undefined {
   const handler = handlers[request.kind] as Handler<Request>;
+  if (session.open === undefined) return handleBeforeOpen(session, request, handler);
   const { clientMemory, memoryQueue } = session.shared;
   if ((memoryQueue.isHolding || clientMemory.delaysRequest()) && beginsWork(session, request)) {
     return handleWithMemory(session, request, handler);
   }
   return handler(session, request);
+}
+
+function handleBeforeOpen(
+  session: Session,
+  request: Request,
+  handler: Handler<Request>,
+): Steps | undefined {
+  // Drivers discard responses after an INTERRUPT until they see it acknowledged.
+  if (session.routing === 'dismissed' && request.kind !== 'interrupt')
+    throw DqliteError.of('notLeader');
+  if (!standsInForLeader(session, request)) return handler(session, request);
+  return serveOrRelay(session, request, () => handler(session, request));
 }
 
 /**

@@ -15,6 +15,7 @@ import {
 } from '../ports/access.ts';
 import { newest } from '../ports/freshness.ts';
 import type { Output } from '../ports/output.ts';
+import type { Routing } from '../ports/relay.ts';
 import type { Interruption } from '../ports/session-status.ts';
 import { type Steps, Task } from '../waiting/task.ts';
 import { waitFor, waitForTurn } from '../waiting/waits.ts';
@@ -54,6 +55,7 @@ export interface Client {
 export class Session implements MemoryHolder, Requester {
   readonly shared: Shared;
   readonly input: Input;
+  readonly output: Output;
   readonly responses: ResponseBuffer;
   readonly replies: Replies;
   readonly login: SessionLogin;
@@ -69,8 +71,8 @@ export class Session implements MemoryHolder, Requester {
   requestBytes = 0;
   /** The SQLite file that the client is uploading. */
   arriving: NewContent | undefined;
+  routing: Routing = 'unknown';
   readonly #events: SessionEvents;
-  readonly #output: Output;
   readonly #transactionMonitor: TransactionMonitor;
   #database: OpenDatabase | undefined;
   #ended = false;
@@ -86,7 +88,7 @@ export class Session implements MemoryHolder, Requester {
     this.login = new SessionLogin(shared, output, identity);
     this.trace = trace;
     this.#events = events;
-    this.#output = output;
+    this.output = output;
     const queueUpload = (sizeBytes: number, resume: () => void): Upload | undefined => {
       if (this.task.busy) return undefined;
       return shared.clientMemory.upload(sizeBytes, this.#database?.holdsLock === true, resume);
@@ -163,8 +165,7 @@ export class Session implements MemoryHolder, Requester {
     if (readOnlyFor !== undefined && !this.shared.machine.replicas.has(name)) {
       throw DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(name));
     }
-    this.#events.admit(this);
-    this.input.admit();
+    this.admit();
     this.replies.describes = format === 'described';
     this.#database = OpenDatabase.open(this.shared, {
       name,
@@ -177,6 +178,15 @@ export class Session implements MemoryHolder, Requester {
       accepted: () => this.accepted,
       cancelled: () => this.input.cancelled(),
     });
+  }
+
+  /**
+   * Counts the client toward --max-connections, which protects it from eviction.
+   * @throws DqliteError `tooManyConnections`
+   */
+  admit(): void {
+    this.#events.admit(this);
+    this.input.admit();
   }
 
   /**
@@ -301,6 +311,10 @@ export class Session implements MemoryHolder, Requester {
    * if no statement is running.
    */
   interrupt(): Interruption {
+    if (this.routing === 'relaying') {
+      this.end();
+      return 'relay';
+    }
     if (this.task.busy) {
       if (this.onInterrupt === undefined) return this.task.interrupt() ? 'statement' : 'commit';
       this.onInterrupt();
@@ -336,7 +350,7 @@ export class Session implements MemoryHolder, Requester {
     if (reported instanceof DqliteError) this.replies.fail(reported, this.#database);
     this.responses.flush();
     this.close();
-    this.#output.close();
+    this.output.close();
   }
 
   /**
@@ -369,7 +383,7 @@ export class Session implements MemoryHolder, Requester {
     const rest = this.input.takeRest();
     this.responses.flush();
     this.close();
-    this.#output.becomePeer(peer, rest);
+    this.output.becomePeer(peer, rest);
   }
 
   /**

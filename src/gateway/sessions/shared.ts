@@ -83,6 +83,10 @@ export interface SharedDependencies {
 export interface ServerDescription {
   readonly id: ServerId;
   readonly failureDomain: bigint;
+  /** The address that drivers are given as the leader's. See --client-address. */
+  readonly clientAddress?: string | undefined;
+  /** Returns the name of the cluster. Some clusters have none. */
+  readonly clusterName?: () => string | undefined;
 }
 
 /** The state shared by all sessions on this server. */

@@ -11,6 +11,8 @@ export interface SocketHandle {
   readonly useUserBuffer?: unknown;
   /** The file descriptor, or -1 if the socket is closed. */
   readonly fd?: number;
+  reading?: boolean;
+  readStop?(): number;
 }
 
 interface Inside {
@@ -37,6 +39,14 @@ export function takeHandle(socket: Socket): SocketHandle | undefined {
   if (!canReadIntoMemory(handle)) return undefined;
   inside._handle = null;
   return handle;
+}
+
+/** Prepares a new outgoing connection for `StartReading`, which expects a socket that nobody reads. */
+export function stopReading(socket: Socket): void {
+  const handle = (socket as unknown as Inside)._handle;
+  if ('encrypted' in socket || !canReadIntoMemory(handle)) return;
+  handle.reading = false;
+  handle.readStop?.();
 }
 
 /** Returns true if the handle can read into a caller-supplied buffer (the `onread` option). */

@@ -84,6 +84,12 @@ export class Access {
     return new NamedIdentity({ name, proof }, password, () => this.#entries);
   }
 
+  /** Like `identify`, for a user whose current password another server has verified. */
+  identifyLoggedIn(name: string): Identity | undefined {
+    const password = this.#entries.get(name)?.password;
+    return password && this.identify(name, 'password', password);
+  }
+
   /** The names that may connect as servers of the cluster. */
   get serverNames(): readonly string[] {
     const entries = [...this.#entries].filter(([, { rights }]) => rights.speaksRaft);

@@ -12,8 +12,9 @@ import {
   type Rights,
   serverRights,
 } from '../../gateway/ports/access.ts';
-import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
+import { type Grant, hasExpired, parseGrant, TokenIdentity } from '../../gateway/ports/grant.ts';
 import { Audit } from '../../observe/audit.ts';
+import type { RequestOf } from '../../protocol/requests.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Access, AccessDependencies } from './access.ts';
 import { Lockout } from './lockout.ts';
@@ -122,7 +123,7 @@ export class ClientAccess {
     const identity = this.#access?.identify(name, proof) ?? {
       name,
       proof,
-      rights: this.#rightsWithoutFile(tls),
+      rights: this.#rightsWithoutFile(proof, tls !== undefined),
     };
     const isKnown = identity.rights?.known !== false;
     if (proof === 'certificate' && isKnown) this.lockout.recordLogin(address);
@@ -139,9 +140,9 @@ export class ClientAccess {
    * access to data requires a credential. Without TLS, however, peers have no credential and are
    * indistinguishable from clients, so plaintext connections are given the permissions of a server.
    */
-  #rightsWithoutFile(tls: ClientOrigin['tls']): Rights | undefined {
-    if (!this.takesTokens || tls?.certificate !== undefined) return undefined;
-    return tls === undefined ? serverRights : noRights;
+  #rightsWithoutFile(proof: Identity['proof'], usesTls: boolean): Rights | undefined {
+    if (!this.takesTokens || proof === 'certificate') return undefined;
+    return usesTls ? noRights : serverRights;
   }
 
   /**
@@ -171,6 +172,40 @@ export class ClientAccess {
     const isAnybody = proof === anybody.proof && !this.isRestricted;
     if (isAnybody) return anybody;
     return this.#access?.identify(name, proof) ?? { name, proof, rights: undefined };
+  }
+
+  /**
+   * Identifies a client whose credential a relay has verified. This server's own settings decide
+   * what that credential permits, so a relay with laxer settings grants nothing.
+   * @throws DqliteError `tlsNeeded`, `certificateNeeded`, `wrongLogin`, `wrongToken`
+   */
+  identifyRelayed(client: RequestOf<'relayFor'>['client'], requiresTls: boolean): Identity {
+    if (requiresTls && client.usesTls === 0) throw DqliteError.of('tlsNeeded');
+    if (requiresTls && client.proof !== 'certificate' && !this.takesLogins)
+      throw DqliteError.of('certificateNeeded');
+    const identity = this.#relayedIdentity(client);
+    const { name, proof } = identity;
+    if (this.isRestricted || name !== anybody.name)
+      this.audit.connected({ name, proof, client: client.address });
+    return identity;
+  }
+
+  #relayedIdentity(client: RequestOf<'relayFor'>['client']): Identity {
+    const { name, usesTls } = client;
+    const proof = client.proof as Identity['proof'];
+    if (proof === 'token') {
+      const grant = parseGrant(client.grant);
+      if (grant !== undefined && (this.takesTokens || !this.isRestricted))
+        return this.identifyGrant(grant);
+      throw DqliteError.of('wrongToken', 'the leader does not accept it');
+    }
+    if (proof === 'password' && this.takesLogins) {
+      const user = this.#access?.identifyLoggedIn(name);
+      if (user === undefined) throw DqliteError.of('wrongLogin');
+      return user;
+    }
+    const rights = this.#rightsWithoutFile(proof, usesTls !== 0);
+    return this.#access?.identify(name, proof) ?? { name, proof, rights };
   }
 
   /**

@@ -25,6 +25,11 @@ const questions = {
     text: 'The client will be notified that an operator ended the subscription.',
     action: 'End subscription',
   },
+  relay: {
+    title: 'Close this connection?',
+    text: 'The leader will end its statement and roll back its transaction.',
+    action: 'Close connection',
+  },
 } as const;
 
 /** Shows what clients are currently doing, and which statements have cost the most. */
@@ -108,12 +113,13 @@ async function end({ id }: Session): Promise<void> {
 
 function Doing({ session: { doing, sql } }: { session: Session }) {
   if (doing === 'transaction') return <em>open transaction</em>;
+  if (doing === 'relay') return <em>relayed to the leader</em>;
   if (doing === 'subscription' && sql === undefined) return <em>change feed</em>;
   return sql === undefined ? <>–</> : <code class="text">{sql}</code>;
 }
 
 function stateOf({ doing, holdsWriteLock, waitsFor }: Session): string {
-  if (doing === 'nothing') return '–';
+  if (doing === 'nothing' || doing === 'relay') return '–';
   const awaited = doing === 'transaction' ? 'its client' : waitsFor;
   const runs = awaited === undefined || awaited === 'an SQL thread';
   const state = runs ? 'running' : `waiting for ${awaited}`;
