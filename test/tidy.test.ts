@@ -191,6 +191,7 @@ const sharedWithClient = {
     'kinds',
     'open-flags',
     'parameters',
+    'relay',
     'requests',
     'responses',
     'values',

@@ -1,4 +1,5 @@
 import {
+  askRoute,
   ClientError,
   Connection,
   connectToLeader,
@@ -6,6 +7,7 @@ import {
   refusedForMs,
   ServerList,
 } from '../../packages/client/src/internal.ts';
+import { hostOf } from '../base/address.ts';
 import { errorTable } from '../base/errors.ts';
 import type { Role } from '../protocol/log.ts';
 import { type Founding, type Report, readReport, toWireJson } from '../protocol/report.ts';
@@ -114,6 +116,53 @@ export class Cluster {
     await this.#askLeader({ kind: 'transfer', id }, 'empty', signal);
   }
 
+  /** Looks up a member's name in advance, unless the member is behind a tunnel. Never rejects. */
+  async resolve({ address }: Member, signal?: AbortSignal): Promise<void> {
+    const host = hostOf(address);
+    if (host === undefined || this.#servers.isHidden(address)) return;
+    await this.#servers.dial.resolver?.resolve(host, signal).catch(() => {});
+  }
+
+  /** Returns a member's failure domain and weight. */
+  describe({ address, id }: Member, signal?: AbortSignal): Promise<Description> {
+    const direct = { kind: 'describe', format: 0n } as const;
+    return this.#askMember(
+      address,
+      direct,
+      { kind: 'describeMember', format: 0n, id },
+      'metadata',
+      signal,
+    );
+  }
+
+  /** Sets a member's weight until it restarts. */
+  async setWeight({ address, id }: Member, weight: bigint, signal?: AbortSignal): Promise<void> {
+    const indirect = { kind: 'weighMember', format: 0n, id, weight } as const;
+    await this.#askMember(address, { kind: 'weight', weight }, indirect, 'empty', signal);
+  }
+
+  /** Sends `direct` to a member if its address leads there, and else `indirect` to the leader. */
+  async #askMember<K extends Response['kind']>(
+    address: string,
+    direct: Request,
+    indirect: Request,
+    kind: K,
+    signal: AbortSignal | undefined,
+  ): Promise<ResponseOf<K>> {
+    const leader = await connectToLeader(this.#servers, signal, refusedForMs);
+    try {
+      if (leader.isIndirect) return await leader.ask(indirect, kind, signal);
+      const member = await this.#servers.connectToMember(address, signal).catch((error) => {
+        // An older leader cannot pass the request on.
+        if (leader.route?.self === undefined) throw error;
+      });
+      if (member === undefined) return await leader.ask(indirect, kind, signal);
+      return await member.ask(direct, kind, signal).finally(() => member.close());
+    } finally {
+      leader.close();
+    }
+  }
+
   async #change(
     plain: Request,
     forced: Request,
@@ -208,7 +257,8 @@ export async function leaderKnownBy(
   signal?: AbortSignal,
   dial?: Dial,
 ): Promise<{ id: bigint; address: string } | undefined> {
-  const leader = await askServer(address, { kind: 'leader', unused: 0n }, 'server', signal, dial);
+  const connection = await Connection.open(address, signal, dial ?? connectTo, maxResponseBytes);
+  const leader = await askRoute(connection, signal).finally(() => connection.close());
   return leader.id === 0n ? undefined : { id: leader.id, address: leader.address };
 }
 

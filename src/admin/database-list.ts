@@ -29,20 +29,24 @@ export async function listDatabases(
   dial: Dial,
 ): Promise<readonly ListedDatabase[]> {
   const connection = await Connection.open(address, signal, dial);
-  try {
-    connection.send({ kind: 'list', format: 2n });
-    const response = await connection.receive(signal);
-    const { databases } =
-      response.kind === 'databases' ? response : connection.expect(response, 'databasesWithTables');
-    const listed = databases.map((database) => ({
-      name: textOfName(database.name),
-      exactName: database.name,
-      sizeBytes: database.sizeBytes,
-      writtenMs: database.writtenMs === 0 ? undefined : database.writtenMs,
-      tables: 'tables' in database ? Number(database.tables) : undefined,
-    }));
-    return listed.sort((a, b) => (a.name < b.name ? -1 : 1));
-  } finally {
-    connection.close();
-  }
+  return listDatabasesOn(connection, signal).finally(() => connection.close());
+}
+
+/** Like `listDatabases`, on an open connection. */
+export async function listDatabasesOn(
+  connection: Connection,
+  signal: AbortSignal | undefined,
+): Promise<readonly ListedDatabase[]> {
+  connection.send({ kind: 'list', format: 2n });
+  const response = await connection.receive(signal);
+  const { databases } =
+    response.kind === 'databases' ? response : connection.expect(response, 'databasesWithTables');
+  const listed = databases.map((database) => ({
+    name: textOfName(database.name),
+    exactName: database.name,
+    sizeBytes: database.sizeBytes,
+    writtenMs: database.writtenMs === 0 ? undefined : database.writtenMs,
+    tables: 'tables' in database ? Number(database.tables) : undefined,
+  }));
+  return listed.sort((a, b) => (a.name < b.name ? -1 : 1));
 }

@@ -5,7 +5,7 @@ import { inheritedValue, problemOfSetting, withDefaults } from '../protocol/data
 import { nameOfText } from '../protocol/kinds.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
-import { type ListedDatabase, listDatabases } from './database-list.ts';
+import type { ListedDatabase } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
 import { asStandaloneFile } from './dump.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
@@ -209,17 +209,8 @@ export class Databases {
     return { before: before.sizeBytes, after: after?.sizeBytes ?? 0 };
   }
 
-  /**
-   * Lists the databases on the leader. First confirms that the leader has applied its Raft log, so
-   * that the list reflects every acknowledged write.
-   */
   #listed(): Promise<readonly ListedDatabase[]> {
-    const { dial, signal } = this.#leader;
-    return this.#leader.withRetries(async () => {
-      const confirmed = await this.#leader.openDumps();
-      confirmed.close();
-      return listDatabases(confirmed.address, signal, dial);
-    });
+    return this.#leader.withRetries(() => this.#leader.listDatabases());
   }
 
   async #find(name: string): Promise<ListedDatabase | undefined> {

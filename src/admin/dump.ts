@@ -89,6 +89,12 @@ export class DumpConnection {
     socket.write(handshakeWord);
   }
 
+  /** Makes the connection lead to the leader, whichever server has accepted it. */
+  async relay(): Promise<void> {
+    this.#send({ kind: 'relay', format: 0n });
+    await this.#responseIfSupported();
+  }
+
   /**
    * Ensures that subsequent dumps include every write acknowledged so far. Without this check, the
    * server could be a deposed leader, or a new leader that has not yet applied its log. C servers

@@ -7,6 +7,8 @@ import {
   refusedForMs,
   ServerList,
 } from '../../packages/client/src/internal.ts';
+import { errorTable } from '../base/errors.ts';
+import { type ListedDatabase, listDatabasesOn } from './database-list.ts';
 import { DumpConnection } from './dump.ts';
 
 const retryPauseMs = 100;
@@ -50,15 +52,28 @@ export class LeaderAccess {
    * must close it.
    */
   async openDumps(): Promise<DumpConnection> {
-    const leader = await this.withConnection(async ({ address }) => address);
-    const dumps = await DumpConnection.open(leader, this.signal, this.dial);
+    const leader = await this.withConnection(async (connection) => connection);
+    const dumps = await DumpConnection.open(leader.dialed, this.signal, this.dial);
     try {
+      if (leader.isIndirect) await dumps.relay();
       await dumps.confirmLeader();
       return dumps;
     } catch (error) {
       dumps.close();
       throw error;
     }
+  }
+
+  /** Lists the databases, as of every write that was acknowledged before this call. */
+  listDatabases(): Promise<readonly ListedDatabase[]> {
+    return this.withConnection(async (connection) => {
+      // See `DumpConnection.confirmLeader`.
+      connection.send({ kind: 'newestEntry', after: 0 });
+      const response = await connection.receive(this.signal);
+      if (response.kind === 'failure' && response.code !== errorTable.unrecognizedSchema.wire)
+        throw ClientError.ofFailure(response.code, response.message);
+      return listDatabasesOn(connection, this.signal);
+    });
   }
 
   /**

@@ -37,9 +37,7 @@ async function isCurrent(address: string, dial: Dial, signal: AbortSignal): Prom
   const [any] = await listDatabases(address, signal, dial);
   if (any === undefined) {
     // There is nothing to read, so the server is current only if the leader has no databases either.
-    const leader = await new LeaderAccess([address], dial, signal).openDumps();
-    leader.close();
-    return (await listDatabases(leader.address, signal, dial)).length === 0;
+    return (await new LeaderAccess([address], dial, signal).listDatabases()).length === 0;
   }
   const connection = await Connection.open(address, signal, dial);
   try {

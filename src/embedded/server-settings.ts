@@ -13,6 +13,12 @@ export interface ServerSettings {
    */
   readonly listen?: string;
   /**
+   * Address of a load balancer or published port that dqlite drivers dial.
+   * The server names it as the leader's address, and relays sessions to the leader.
+   * Default: none; drivers dial the leader
+   */
+  readonly clientAddress?: string;
+  /**
    * Additional address to listen on, for HTTP only.
    * Without TLS, other machines can reach only the metrics and health endpoints there.
    * Default: none; HTTP is served on the main port

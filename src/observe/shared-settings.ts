@@ -30,6 +30,7 @@ export function sharedSettings(config: Config): SharedSettings {
       '--backup-keep': `${backupKeep} ms`,
       '--backup-key-file': presence(backupKeyFile),
     }),
+    '--client-address': presence(config.clientAddress),
     '--access': presence(config.access),
     '--jwt-key-file': presence(config.jwtKeyFile),
     '--max-database-size': String(maxDatabaseSize ?? 'not set'),

@@ -14,6 +14,18 @@ export const routeQuery = {
   immediate: 0x64716c69746564_02n,
 } as const;
 
+/** What a server says about the leader and about itself. */
+export interface Route {
+  /** The leader's id, or 0 if the server knows no leader. */
+  readonly id: bigint;
+  /** The leader's own address, or an empty string. */
+  readonly address: string;
+  /** The server's own id. C servers and releases before 0.6.0 omit it, and cannot relay. */
+  readonly self?: bigint;
+  /** The name of the server's cluster, or an empty string if that is unknown. */
+  readonly cluster: string;
+}
+
 /** These are DESCRIBE messages of format 0, which are harmless if a C server ignores the schema. */
 const firstSchema = extensionSchema + 48;
 

@@ -90,7 +90,8 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
     });
     const listen = await listenFor(identity.address);
     protection ??= await protect(listen, false);
-    const dial = tls?.dial ?? connectTo;
+    const connect: Dial = tls?.dial ?? connectTo;
+    const dial = Object.assign(connect.bind(undefined), connect, { avoidsRelays: true });
     return {
       access,
       descriptors,

@@ -1,4 +1,5 @@
 import {
+  askRoute,
   type Connection,
   connectToLeader,
   Deadline,
@@ -50,11 +51,9 @@ export class LeaderMonitor {
   async #isUnchanged(): Promise<boolean> {
     const connection = this.#connection;
     if (connection === undefined) return false;
-    return connection
-      .ask({ kind: 'leader', unused: 0n }, 'server', Deadline.of({ timeoutMs: silenceMs }))
-      .then(
-        ({ address }) => address === connection.address,
-        () => false,
-      );
+    return askRoute(connection, Deadline.of({ timeoutMs: silenceMs })).then(
+      ({ address }) => address === connection.address,
+      () => false,
+    );
   }
 }

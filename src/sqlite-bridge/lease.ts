@@ -5,7 +5,7 @@ import {
   Deadline,
   eitherOf,
   pause,
-  ServerList,
+  type ServerList,
 } from '../../packages/client/src/internal.ts';
 import { askAboutLease, type LeaseRequest } from '../admin/leases.ts';
 import { errorTable, isExpected } from '../base/errors.ts';
@@ -121,8 +121,8 @@ export class Lease {
     try {
       if (this.#connection?.closed !== false) {
         const limit = eitherOf(AbortSignal.timeout(maxTimeoutMs), signal);
-        const wary = new WaryServerList(servers, this.#suspect, headStartMs);
-        this.#connection = await connectToLeader(wary, limit);
+        const suspect = { address: this.#suspect, delayMs: headStartMs };
+        this.#connection = await connectToLeader(servers, limit, undefined, suspect);
       }
       const sentAtMs = nowMs();
       const deadline = new Deadline(performance.now() + this.#timeoutMs, signal);
@@ -160,39 +160,12 @@ async function failOnceDeposed(
   servers: ServerList,
   signal: AbortSignal,
 ): Promise<never> {
-  const leader = await connectToLeader(new WaryServerList(servers, address, maxTimeoutMs), signal);
+  const leader = await connectToLeader(servers, signal, undefined, {
+    address,
+    delayMs: maxTimeoutMs,
+  });
   leader.close();
   throw new ClientError('notLeader', `${address} has stopped responding`);
-}
-
-/**
- * Asks a suspect server last. A leader that is cut off from its followers keeps calling itself the
- * leader for seconds after they have elected another.
- */
-class WaryServerList extends ServerList {
-  readonly #servers: ServerList;
-  readonly #suspect: string | undefined;
-  readonly #headStartMs: number;
-
-  constructor(servers: ServerList, suspect: string | undefined, headStartMs: number) {
-    super(servers.addresses);
-    this.#headStartMs = headStartMs;
-    this.#servers = servers;
-    this.#suspect = suspect;
-  }
-
-  override async connect(address: string, signal: AbortSignal): Promise<Connection> {
-    if (address === this.#suspect) await pause(this.#headStartMs, signal);
-    return this.#servers.connect(address, signal);
-  }
-
-  override behind(address: string, signal: AbortSignal): Promise<string[]> {
-    return this.#servers.behind(address, signal);
-  }
-
-  override learn(...news: Parameters<ServerList['learn']>): void {
-    this.#servers.learn(...news);
-  }
 }
 
 /** Waits for `ms`, or until `signal` aborts. */

@@ -10,13 +10,14 @@ import { dumpFiles } from '../../src/admin/dump.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/ports.ts';
 import { clientErrorOf } from './client-error.ts';
+import { databaseUrl } from './target.ts';
 
 /** A query that returns 1, 2, 3… and never ends. */
 const endless = 'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM s) SELECT x FROM s';
 
 t.test('one server', async (t) => {
-  const daemon = await daemonFor(t);
-  const database: Database = await connect({ servers: [daemon.address], database: 'app' });
+  const url = await databaseUrl(t);
+  const database: Database = await connect(url);
   t.teardown(() => database.close());
 
   await t.test('exec returns the last rowid and the number of changed rows', async (t) => {
@@ -70,9 +71,7 @@ t.test('one server', async (t) => {
   await t.test(
     'an integer is a number when that is exact; the option `integers` makes all of them bigints',
     async (t) => {
-      const exact = await connect({
-        servers: [daemon.address],
-        database: 'app',
+      const exact = await connect(url, {
         integers: 'bigint',
       });
       t.teardown(() => exact.close());

@@ -10,11 +10,12 @@ import {
   SqlError,
   sql,
 } from '../../packages/client/src/index.ts';
-import { daemonFor } from '../support/daemon.ts';
 import { clientErrorOf } from './client-error.ts';
+import { databaseUrl, givenUrl } from './target.ts';
 
-const daemon = await daemonFor(t);
-const database = await connect(`dqlite://${daemon.address}/app?timeoutMs=20000`);
+const url = await databaseUrl(t);
+const address = new URL(url).host;
+const database = await connect(url, { timeoutMs: 20_000 });
 t.teardown(() => database.close());
 await database.exec('CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT UNIQUE, n INTEGER)');
 
@@ -258,19 +259,19 @@ t.test('diagnostics and events tell what the client does', async (t) => {
   const messages: RequestMessage[] = [];
   const listen = (message: unknown) => void messages.push(message as RequestMessage);
   subscribe('dqlited:request', listen);
-  const other = await connect({ servers: ['127.0.0.1:1', daemon.address], database: 'app' });
+  const other = await connect(url, { servers: ['127.0.0.1:1', address] });
   t.teardown(() => other.close());
   await other.query('SELECT 1');
   await other.prepare('DELETE FROM notes').exec();
   await other.exec('nonsense').catch(() => {});
   unsubscribe('dqlited:request', listen);
   const [select, prepared, deletion, failed] = messages;
-  t.match(select, { sql: 'SELECT 1', server: daemon.address, error: undefined });
+  t.match(select, { sql: 'SELECT 1', server: givenUrl ? String : address, error: undefined });
   t.match([prepared, deletion], [{ sql: 'DELETE FROM notes' }, { sql: 'DELETE FROM notes' }]);
   t.match(failed, { sql: 'nonsense', error: SqlError });
 
   const leaders: string[] = [];
-  const late = await connect({ servers: [daemon.address], database: 'app', connections: 2 });
+  const late = await connect(url, { connections: 2 });
   t.teardown(() => late.close());
   late.on('leader', (address) => leaders.push(address));
   await Promise.all([late.query('SELECT 1'), late.query('SELECT 2')]);

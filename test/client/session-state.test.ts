@@ -3,17 +3,16 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { ClientError, connect, libsqlClient } from '../../packages/client/src/index.ts';
-import { daemonFor } from '../support/daemon.ts';
+import { databaseUrl } from './target.ts';
 
 t.setTimeout(300_000);
 
-const daemon = await daemonFor(t);
+const url = await databaseUrl(t);
 let count = 0;
 
 /** Connects to a new database with a table `t`. */
 async function open(t, options = {}) {
-  const database = await connect({
-    servers: [daemon.address],
+  const database = await connect(url, {
     database: `d${++count}`,
     ...options,
   });

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { errorTable } from '../../../src/base/error-table.ts';
 import { WireError } from '../../../src/base/errors.ts';
 import { Framer } from '../../../src/protocol/framer.ts';
+import type { Route } from '../../../src/protocol/relay.ts';
 import { type Request, requests } from '../../../src/protocol/requests.ts';
 import { decodeResponse, type Response, type ResponseOf } from '../../../src/protocol/responses.ts';
 import { Writer } from '../../../src/protocol/words.ts';
@@ -39,7 +40,10 @@ interface Receiver {
  * malformed response.
  */
 export class Connection {
-  readonly address: string;
+  /** The address that the socket is connected to. */
+  readonly dialed: string;
+  /** Set once the connection is known to lead to the leader. */
+  route: Route | undefined;
   readonly #socket: Socket;
   readonly #framer: Framer;
   readonly #writer = new Writer();
@@ -86,12 +90,31 @@ export class Connection {
 
   /** @param socket a socket whose data the caller forwards to `#received` */
   private constructor(address: string, socket: Socket, maxResponseBytes: number) {
-    this.address = address;
+    this.dialed = address;
     this.#framer = new Framer(maxResponseBytes);
     this.#socket = socket;
     socket.on('error', (error) => this.#fail(connectionError(address, error)));
     for (const event of ['end', 'close']) socket.on(event, () => this.#closedByServer());
     socket.write(handshakeWord);
+  }
+
+  /** The server's address. For the leader, it is the leader's own, even through a tunnel or relay. */
+  get address(): string {
+    return this.route?.address ?? this.dialed;
+  }
+
+  /** Whether another server relays this connection to the leader. */
+  get isRelayed(): boolean {
+    return this.route?.self !== undefined && this.route.self !== this.route.id;
+  }
+
+  /** Whether the connection has reached the leader in another way than at its own address. */
+  get isIndirect(): boolean {
+    return this.isRelayed || this.address !== this.dialed;
+  }
+
+  onClose(listener: () => void): void {
+    this.#socket.once('close', listener);
   }
 
   get closed(): boolean {
@@ -182,7 +205,7 @@ export class Connection {
 
   /** Closes the connection as if the network had failed. */
   giveUp(reason: string): void {
-    this.#fail(new ClientError('connection', `connection to ${this.address}: ${reason}`));
+    this.#fail(new ClientError('connection', `connection to ${this.dialed}: ${reason}`));
   }
 
   /** @param error what waiting and later calls fail with */
@@ -255,11 +278,11 @@ export class Connection {
   }
 
   #closedByServer(): void {
-    this.#fail(new ClientError('connection', `${this.address} closed the connection`));
+    this.#fail(new ClientError('connection', `${this.dialed} closed the connection`));
   }
 
   #unexpected(what: string): ClientError {
-    const error = new ClientError('protocol', `${this.address} sent ${what}`);
+    const error = new ClientError('protocol', `${this.dialed} sent ${what}`);
     this.#fail(error);
     return error;
   }

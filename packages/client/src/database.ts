@@ -127,9 +127,7 @@ export class Database extends Queries {
     // Start at a random server, so that clients spread their subscriptions across the cluster.
     const first = Math.floor(Math.random() * options.servers.length);
     this.#subscriptions = new Subscriptions({
-      addresses: () => [
-        ...new Set([...options.servers.slice(first), ...servers.addresses, ...servers.pinned]),
-      ],
+      addresses: () => servers.inTurn(first),
       database,
       dial,
       timeoutMs: this.#timeoutMs,

@@ -25,6 +25,7 @@ export { connectToLeader, NoServerError, refusedForMs, ServerList } from './lead
 export { type LiveTable, resultLines, resultTables } from './live-results.ts';
 export type { ChangesOptions } from './options.ts';
 export { notExecuted, partlyExecuted, shouldRetry } from './retry.ts';
+export { askRoute } from './route.ts';
 export { SessionState } from './session-state.ts';
 export {
   connectionError,

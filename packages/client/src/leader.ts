@@ -1,11 +1,14 @@
-import { hostOf } from '../../../src/base/address.ts';
 import { anySignal } from '../../../src/base/signals.ts';
-import type { ResponseOf } from '../../../src/protocol/responses.ts';
-import { Connection } from './connection.ts';
+import type { Route } from '../../../src/protocol/relay.ts';
+import type { Connection } from './connection.ts';
 import { pause, untilAborted } from './deadline.ts';
-import { knownServersBehind, serversBehind } from './dialing/shared-names.ts';
 import { ClientError, NoLeaderError } from './errors.ts';
-import { type Dial, dialWithNode, refusalOf } from './socket.ts';
+import { directOrRelayed, watchRelay } from './relay.ts';
+import { askMembers, askRoute, type KnownCluster } from './route.ts';
+import type { ServerList } from './server-list.ts';
+import { refusalOf } from './socket.ts';
+
+export { ServerList } from './server-list.ts';
 
 /**
  * The initial backoff between rounds of leader discovery. It doubles each round, up to
@@ -41,61 +44,7 @@ const recheckMs = 100;
 const maxRedirects = 3;
 
 const noAddress = 'the option `servers` needs at least one address';
-
-/**
- * The known server addresses of a cluster: those given by the caller, plus the members reported by
- * the leader.
- */
-export class ServerList {
-  readonly #given: readonly string[];
-  readonly #dial: Dial;
-  #members: readonly string[] = [];
-  #lastLeader: string | undefined;
-
-  /** @param dial see `openSocket` */
-  constructor(given: readonly string[], dial: Dial = dialWithNode) {
-    this.#given = given;
-    this.#dial = dial;
-  }
-
-  /**
-   * All addresses in order of preference: the last known leader, voters, other members, and finally
-   * those given by the caller.
-   */
-  get addresses(): string[] {
-    const last = this.#lastLeader === undefined ? [] : [this.#lastLeader];
-    return [...new Set([...last, ...this.#members, ...this.#given])];
-  }
-
-  /** The pinned addresses of the servers behind the caller's names, as of their last lookups. */
-  get pinned(): string[] {
-    const shared = this.#given.filter((address) => !this.#members.includes(address));
-    return shared.flatMap((address) => knownServersBehind(address, this.#dial.resolver));
-  }
-
-  /** Returns the pinned addresses behind `address`, if it may stand for several servers. */
-  async behind(address: string, signal: AbortSignal): Promise<string[]> {
-    if (this.#members.includes(address)) return [];
-    return serversBehind(address, this.#dial.resolver, signal);
-  }
-
-  /** Connects to one server. */
-  connect(address: string, signal: AbortSignal): Promise<Connection> {
-    return Connection.open(address, signal, this.#dial);
-  }
-
-  /** Records the current leader and the members that it reported. */
-  learn(leader: string, members: ResponseOf<'servers'>['servers']): void {
-    this.#lastLeader = leader;
-    const voters = members.filter(({ role }) => role === 'voter');
-    const others = members.filter(({ role }) => role !== 'voter');
-    this.#members = [...voters, ...others].map(({ address }) => address);
-    // Resolve the members' names now, in case DNS is down when the leader fails.
-    for (const host of this.#members.flatMap((address) => hostOf(address) ?? [])) {
-      this.#dial.resolver?.refresh(host);
-    }
-  }
-}
+const tooOld = 'cannot relay, because it runs C dqlite or a dqlited older than 0.6.0';
 
 /**
  * How long a CLI command keeps retrying while every server refuses connections. This is long enough
@@ -117,8 +66,27 @@ export class NoServerError extends NoLeaderError {
 type LeaderReplies = Map<string, string | Error>;
 
 /**
- * Finds the leader by querying all servers in parallel, and connects to it. Retries with
- * exponential backoff until `signal` aborts. Adds the members that the leader reports to `servers`.
+ * A server to ask last. A leader that is cut off from its followers keeps calling itself the leader
+ * for seconds after they have elected another.
+ */
+export interface Suspect {
+  readonly address: string | undefined;
+  readonly delayMs: number;
+}
+
+/** The state of one round of leader discovery. */
+interface Round {
+  readonly servers: ServerList;
+  readonly suspect: Suspect | undefined;
+  readonly responses: LeaderReplies;
+  /** Why a server has refused to relay, in this round or an earlier one, keyed by its address. */
+  readonly relayProblems: Map<string, string>;
+}
+
+/**
+ * Finds the leader by querying all servers in parallel, and connects to it, through one of them if
+ * necessary. Retries with exponential backoff until `signal` aborts. Adds the members that the
+ * leader reports to `servers`.
  * @param refusedForMs how long to keep retrying while every server refuses connections
  * @throws ClientError `noLeader`, listing each server's response, or `misuse` if no address is
  * usable
@@ -127,16 +95,19 @@ export async function connectToLeader(
   servers: ServerList,
   signal: AbortSignal | undefined,
   refusedForMs = Number.POSITIVE_INFINITY,
+  suspect?: Suspect,
 ): Promise<Connection> {
   const startedAt = performance.now();
+  const relayProblems = new Map<string, string>();
   let pauseMs = firstPauseMs;
   for (;;) {
     const responses: LeaderReplies = new Map();
-    const leader = await askAll(servers, responses, signal);
+    const round = { servers, suspect, responses, relayProblems };
+    const leader = await askAll(round, signal);
     if (leader !== undefined) {
       try {
-        const response = await leader.ask({ kind: 'cluster', format: 1n }, 'servers', signal);
-        servers.learn(leader.address, response.servers);
+        servers.learn(leader, await askMembers(leader, signal));
+        if (leader.isRelayed) watchRelay(leader, (limit) => connectToLeader(servers, limit));
         return leader;
       } catch (error) {
         leader.close();
@@ -146,12 +117,12 @@ export async function connectToLeader(
     const errors = [...responses.values()].filter(isFinal);
     if (errors.length === responses.size) throw errors[0] ?? new ClientError('misuse', noAddress);
     if (performance.now() - startedAt > refusedForMs && isRefusedByAll(responses)) {
-      throw noLeader(responses, undefined);
+      throw noLeader(round, undefined);
     }
     try {
       await pause(pauseMs, signal);
     } catch (error) {
-      throw noLeader(responses, error);
+      throw noLeader(round, error);
     }
     pauseMs = Math.min(2 * pauseMs, maxPauseMs);
   }
@@ -162,10 +133,10 @@ export async function connectToLeader(
  * or undefined if none does.
  */
 async function askAll(
-  servers: ServerList,
-  responses: LeaderReplies,
+  round: Round,
   signal: AbortSignal | undefined,
 ): Promise<Connection | undefined> {
+  const { responses, servers } = round;
   const found = new AbortController();
   const attempt = AbortSignal.timeout(attemptTimeoutMs);
   const ended = anySignal([found.signal, attempt, ...(signal === undefined ? [] : [signal])]);
@@ -177,9 +148,10 @@ async function askAll(
   };
   const attempts: Promise<Connection>[] = [];
   const ask = (address: string, replies: LeaderReplies): Promise<Connection> => {
-    const one = askOne(servers, address, replies, ended);
+    const one = askOne({ ...round, responses: replies }, address, ended);
     attempts.push(one);
-    one.catch(failed);
+    // A hidden member is expected to fail, which must not cut short the slower way through a relay.
+    if (!servers.isHidden(address)) one.catch(failed);
     return one;
   };
   // The response under a name speaks for all servers behind it, so theirs are not recorded.
@@ -190,7 +162,7 @@ async function askAll(
   try {
     winner = await untilAborted(Promise.any(searches), signal);
   } catch (error) {
-    if (!(error instanceof AggregateError)) throw noLeader(responses, error);
+    if (!(error instanceof AggregateError)) throw noLeader(round, error);
   } finally {
     found.abort();
     clearTimeout(again);
@@ -208,36 +180,53 @@ async function askAll(
 /**
  * Queries the server at `address` and follows its redirects. Rejects if they do not end at a
  * leader.
+ * @param referral the cluster of the server that named this address, and the redirects so far
  */
 async function askOne(
-  servers: ServerList,
+  round: Round,
   address: string,
-  responses: LeaderReplies,
   signal: AbortSignal,
-  redirects = 0,
+  referral?: { readonly cluster: KnownCluster; readonly redirects: number },
 ): Promise<Connection> {
+  const { responses, servers } = round;
   const noteFailure = (error: Error): never => {
     if (!signal.aborted) responses.set(address, error);
     throw error;
   };
+  await delayIfSuspect(round, address, signal);
+  const startedAt = performance.now();
   const connection = await servers.connect(address, signal).catch(noteFailure);
+  const latencyMs = performance.now() - startedAt;
   try {
-    let named = await leaderNamedBy(connection, signal).catch(noteFailure);
-    while (named !== address) {
+    let route = await askRoute(connection, signal).catch(noteFailure);
+    await servers.confirm(connection, route, signal, referral?.cluster).catch(noteFailure);
+    const redirects = (referral?.redirects ?? 0) + 1;
+    while (!isFromLeader(route, address)) {
+      const named = route.address;
       responses.set(address, named === '' ? 'knows no leader' : `names ${named}`);
-      if (named === '' || redirects === maxRedirects) {
+      if (named === '' || redirects > maxRedirects) {
         throw new ClientError('noLeader', `${address} did not redirect to a leader`);
       }
-      const next = named;
-      const outcome = await followUnlessReplaced(connection, next, signal, (ended) =>
-        askOne(servers, next, responses, ended, redirects + 1),
-      );
-      if (typeof outcome !== 'string') {
+      const cluster = await clusterOf(servers, connection, route, signal);
+      const direct = (ended: AbortSignal) => askOne(round, named, ended, { cluster, redirects });
+      const relayed = (ended: AbortSignal) => askToRelay(round, address, named, ended);
+      const { dial } = servers;
+      const mayRelay = referral === undefined && dial.avoidsRelays !== true;
+      const canRelay = mayRelay && route.self !== undefined;
+      if (mayRelay && !canRelay && cluster.hiddenMembers) round.relayProblems.set(address, tooOld);
+      const outcome = await followUnlessReplaced(connection, named, signal, (ended) => {
+        if (!canRelay) return direct(ended);
+        if (named === address) return relayed(ended);
+        return directOrRelayed({ dial, direct, latencyMs, leader: named, relayed }, ended);
+      });
+      if ('dialed' in outcome) {
         connection.close();
         return outcome;
       }
-      named = outcome;
+      route = outcome;
     }
+    if (route.address !== address) await delayIfSuspect(round, route.address, signal);
+    connection.route = route;
     return connection;
   } catch (error) {
     connection.close();
@@ -245,18 +234,65 @@ async function askOne(
   }
 }
 
+function isFromLeader({ address, id, self }: Route, dialed: string): boolean {
+  return self === undefined ? address === dialed : self === id && address !== '';
+}
+
+async function delayIfSuspect(
+  { suspect }: Round,
+  address: string,
+  signal: AbortSignal,
+): Promise<void> {
+  if (address === suspect?.address) await pause(suspect.delayMs, signal);
+}
+
+/** Returns what is needed to recognize the leader that a server has named. */
+async function clusterOf(
+  servers: ServerList,
+  referrer: Connection,
+  { address: named, cluster: name }: Route,
+  signal: AbortSignal,
+): Promise<KnownCluster> {
+  if (servers.isTrusted(named)) return { name };
+  const members = await askMembers(referrer, signal);
+  const isListed = members.some(({ address }) => address === referrer.dialed);
+  return { name, hiddenMembers: isListed ? undefined : members };
+}
+
+/** Connects to the leader `named` through the server at `address`. */
+async function askToRelay(
+  round: Round,
+  address: string,
+  named: string,
+  signal: AbortSignal,
+): Promise<Connection> {
+  await delayIfSuspect(round, named, signal);
+  const connection = await round.servers.connect(address, signal);
+  try {
+    connection.route = await connection.ask({ kind: 'relay', format: 0n }, 'route', signal);
+    // A newly elected leader may be reachable without a relay.
+    if (connection.address === named || !connection.isRelayed) return connection;
+    throw new ClientError('notLeader', 'the leader has changed');
+  } catch (error) {
+    connection.close();
+    if (error instanceof ClientError && error.code === 'refused')
+      round.relayProblems.set(address, error.message);
+    throw error;
+  }
+}
+
 /**
  * Connects to `named`, the address that the server behind `referrer` reported as the leader's, and
  * resolves to the connection. A hung leader accepts connections but never responds, so `referrer`
- * is polled in the meantime. If it reports a different leader first, resolves to that leader's
- * address instead.
+ * is polled in the meantime. If it reports a different leader first, resolves to that report
+ * instead.
  */
 async function followUnlessReplaced(
   referrer: Connection,
   named: string,
   signal: AbortSignal,
   follow: (signal: AbortSignal) => Promise<Connection>,
-): Promise<Connection | string> {
+): Promise<Connection | Route> {
   const decided = new AbortController();
   const ended = anySignal([signal, decided.signal]);
   const following = follow(ended);
@@ -264,7 +300,7 @@ async function followUnlessReplaced(
   const replaced = otherLeaderThan(named, referrer, ended).catch(() => following);
   try {
     const outcome = await Promise.race([following, replaced]);
-    if (typeof outcome === 'string') following.then((late) => late.close()).catch(() => {});
+    if (!('dialed' in outcome)) following.then((late) => late.close()).catch(() => {});
     return outcome;
   } finally {
     decided.abort();
@@ -275,20 +311,12 @@ async function otherLeaderThan(
   named: string,
   referrer: Connection,
   signal: AbortSignal,
-): Promise<string> {
+): Promise<Route> {
   for (;;) {
     await pause(recheckMs, signal);
-    const present = await leaderNamedBy(referrer, signal);
-    if (present !== named && present !== '') return present;
+    const present = await askRoute(referrer, signal);
+    if (present.address !== named && present.address !== '') return present;
   }
-}
-
-/**
- * Returns the leader's address according to this server, or an empty string if it knows of none.
- */
-async function leaderNamedBy(connection: Connection, signal: AbortSignal): Promise<string> {
-  const { address } = await connection.ask({ kind: 'leader', unused: 0n }, 'server', signal);
-  return address;
 }
 
 /**
@@ -305,7 +333,7 @@ function isRefusedByAll(responses: LeaderReplies): boolean {
   return [...responses.values()].every((response) => refusalOf(response) !== undefined);
 }
 
-function noLeader(responses: LeaderReplies, cause: unknown): Error {
+function noLeader({ relayProblems, responses }: Round, cause: unknown): Error {
   if (cause instanceof ClientError && cause.code === 'aborted') return cause;
   if (isRefusedByAll(responses)) {
     const refusals = [...responses].map(
@@ -315,7 +343,8 @@ function noLeader(responses: LeaderReplies, cause: unknown): Error {
   }
   const details = [...responses].map(([address, response]) => {
     const text = response instanceof Error ? (refusalOf(response) ?? response.message) : response;
-    return `${address}: ${text}`;
+    const problem = relayProblems.get(address);
+    return `${address}: ${text}${problem === undefined ? '' : `, but ${problem}`}`;
   });
   return new ClientError('noLeader', `found no leader (${details.join('; ')})`, { cause });
 }

@@ -1,6 +1,6 @@
 import type { OpenConnection } from './connection-pool.ts';
 import { DatabaseConnection, type OpenOptions } from './database-connection.ts';
-import { eitherOf } from './deadline.ts';
+import { eitherOf, untilAborted } from './deadline.ts';
 import { ClientError } from './errors.ts';
 import { connectToLeader, type ServerList } from './leader.ts';
 import { notExecuted, pauseAfter } from './retry.ts';
@@ -59,7 +59,7 @@ export function onAnyServer(
   options: OpenOptions,
 ): OpenConnection {
   return async (signal) => {
-    const addresses = [...servers.addresses, ...servers.pinned];
+    const addresses = await untilAborted(servers.usable(), signal);
     const address = addresses[Math.floor(Math.random() * addresses.length)];
     if (address === undefined) throw new ClientError('noLeader', 'no server is known');
     const limit = eitherOf(signal, AbortSignal.timeout(openMs));

@@ -33,6 +33,8 @@ export interface Dial {
   readonly resolver?: Resolver | undefined;
   /** The credentials to send at the start of each connection. */
   readonly login?: Login;
+  /** Set on a server's dialer, because members must reach each other at their own addresses. */
+  readonly avoidsRelays?: boolean;
 }
 
 /**

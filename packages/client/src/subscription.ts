@@ -7,7 +7,7 @@ import { connectionError, type Dial, openSocket, refusalOf } from './socket.ts';
 /** The cluster and database that a subscription reads from. */
 export interface Source {
   /** Returns the server addresses in the order to try them. */
-  addresses(): readonly string[];
+  addresses(): Iterable<string> | AsyncIterable<string>;
   readonly dial: Dial;
   readonly database: string;
   /** How long to keep retrying while no server is available. */
@@ -68,7 +68,7 @@ export async function* linesOf(
   const failures = new Map<string, ClientError>();
   let failsSince = performance.now();
   for (;;) {
-    for (const address of source.addresses()) {
+    for await (const address of source.addresses()) {
       let hasServed = false;
       try {
         for await (const line of linesFrom(address, source, subject)) {

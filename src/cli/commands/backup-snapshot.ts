@@ -1,8 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
+import {
+  connectToLeader,
+  refusedForMs,
+  ServerList,
+} from '../../../packages/client/src/internal.ts';
 import { pollSnapshot } from '../../admin/backup.ts';
-import { Cluster } from '../../admin/cluster.ts';
 import { isUncertain } from '../../admin/leader-access.ts';
 import { Failure } from '../../base/errors.ts';
 import type { SnapshotProgress } from '../../protocol/backup.ts';
@@ -62,7 +66,7 @@ async function takeSnapshot(
   terminal: Terminal,
 ): Promise<SnapshotProgress> {
   const bar = new ProgressBar(terminal, 'snapshot');
-  const poll = await pollerFor(options);
+  const poll = pollerFor(options);
   let healthyAt = performance.now();
   let lastReported: string | undefined;
   try {
@@ -88,25 +92,21 @@ async function takeSnapshot(
 }
 
 /** Returns a function that polls one request through whichever server is the leader. */
-async function pollerFor({
+function pollerFor({
   acknowledge = false,
   dial,
   servers,
   timeout,
-}: SnapshotOptions): Promise<() => Promise<SnapshotProgress>> {
+}: SnapshotOptions): () => Promise<SnapshotProgress> {
   const request = { id: randomUUID(), acknowledges: acknowledge };
-  const { members } = await new Cluster(servers, dial).members(AbortSignal.timeout(timeout));
-  const cluster = new Cluster(
-    [...new Set([...servers, ...members.map(({ address }) => address)])],
-    dial,
-  );
+  const list = new ServerList(servers, dial);
   return async () => {
-    const leader = await cluster.leader(AbortSignal.timeout(timeout));
-    return pollSnapshot(leader, request, AbortSignal.timeout(pollTimeoutMs), dial).catch(
-      (error: Error) => {
+    const leader = await connectToLeader(list, AbortSignal.timeout(timeout), refusedForMs);
+    return pollSnapshot(leader, request, AbortSignal.timeout(pollTimeoutMs), dial)
+      .finally(() => leader.close())
+      .catch((error: Error) => {
         if (!isUncertain(error)) throw error;
         return { state: 'waiting', problem: error.message };
-      },
-    );
+      });
   };
 }

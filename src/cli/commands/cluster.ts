@@ -1,8 +1,7 @@
 import type { Command } from 'commander';
-import { ClientError, type Dial, signalOf } from '../../../packages/client/src/internal.ts';
+import { ClientError, signalOf } from '../../../packages/client/src/internal.ts';
 import { Cluster, describeServer, type Member, setWeight } from '../../admin/cluster.ts';
 import { afterOtherChanges, ensureRole } from '../../admin/member-changes.ts';
-import { hostOf } from '../../base/address.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { escaped } from '../../base/terminal-text.ts';
@@ -72,9 +71,9 @@ function addReading(cluster: Command, terminal: Terminal): void {
       const reported = await cluster.logs(signal);
       const logs = reported.length > 0 || local === undefined ? reported : logsInStatus(local);
       const details = await Promise.all(
-        members.map(async ({ id, address }) => ({
-          ...(await probe(address, options.dial, signal)),
-          log: logs.find((log) => log.id === id),
+        members.map(async (member) => ({
+          ...(await probe(cluster, member, signal)),
+          log: logs.find((log) => log.id === member.id),
         })),
       );
       const text = options.json
@@ -98,8 +97,11 @@ function addReading(cluster: Command, terminal: Terminal): void {
     .argument('[server]', 'the id or address of the server (default: the leader)')
     .action(async (server: string | undefined, options: ReadOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
-      const at = await addressOf(server, options, signal);
-      const { failureDomain, weight } = await describeServer(at, signal, options.dial);
+      const target = await targetOf(server, options, signal);
+      const at = typeof target === 'string' ? target : target.address;
+      const { failureDomain, weight } = await (typeof target === 'string'
+        ? describeServer(target, signal, options.dial)
+        : new Cluster(options.servers, options.dial).describe(target, signal));
       const fields = { address: at, failureDomain, weight };
       const lines = [
         ['address', at],
@@ -119,7 +121,9 @@ function addChanges(cluster: Command, terminal: Terminal): void {
     .argument('<weight>', 'a non-negative integer', parserOf(unsigned64(0n)))
     .action(async (server: string, weight: bigint, options: ServersOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
-      await setWeight(await addressOf(server, options, signal), weight, signal, options.dial);
+      const target = await targetOf(server, options, signal);
+      if (typeof target === 'string') await setWeight(target, weight, signal, options.dial);
+      else await new Cluster(options.servers, options.dial).setWeight(target, weight, signal);
     });
   withServers(cluster.command('add'), changeTimeoutMs)
     .description('add a server that was started with --no-bootstrap')
@@ -199,29 +203,33 @@ async function memberOf(
   throw new UsageError(`no server ${server} in the cluster: it has ${known}`);
 }
 
-/** Resolves a server id or address to an address. Undefined selects the leader. */
-async function addressOf(
+/**
+ * Resolves a server id or address, where undefined selects the leader. An address is returned as it
+ * is if the cluster does not list it promptly, because a server can be asked without a cluster.
+ */
+async function targetOf(
   server: string | undefined,
   options: ServersOptions,
   signal: AbortSignal | undefined,
-): Promise<string> {
-  if (server === undefined) return new Cluster(options.servers, options.dial).leader(signal);
-  return /^\d+$/.test(server) ? (await memberOf(server, options, signal)).address : server;
+): Promise<Member | string> {
+  const named = server ?? (await new Cluster(options.servers, options.dial).leader(signal));
+  if (server === undefined || /^\d+$/.test(server)) return memberOf(named, options, signal);
+  if (options.servers.includes(server)) return server;
+  const limit = AbortSignal.timeout(Math.min(probeTimeoutMs, Math.ceil(options.timeout / 2)));
+  return memberOf(server, options, limit).catch(() => server);
 }
 
 async function probe(
-  at: string,
-  dial: Dial,
+  cluster: Cluster,
+  member: Member,
   signal: AbortSignal | undefined,
 ): Promise<Omit<MemberDetails, 'log'>> {
   try {
     // Slow DNS must not make a member look unreachable.
-    const host = hostOf(at);
-    if (host !== undefined) await dial.resolver?.resolve(host, signal);
-    const { failureDomain, weight } = await describeServer(
-      at,
+    await cluster.resolve(member, signal);
+    const { failureDomain, weight } = await cluster.describe(
+      member,
       AbortSignal.timeout(probeTimeoutMs),
-      dial,
     );
     return { reachable: true, failureDomain, weight };
   } catch {

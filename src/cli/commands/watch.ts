@@ -107,7 +107,7 @@ async function sourceOf(database: string, options: WatchOptions, signal: AbortSi
   const { dial, servers, timeout } = options;
   const list = new ServerList(servers, dial);
   (await connectToLeader(list, AbortSignal.timeout(timeout), refusedForMs)).close();
-  const addresses = () => [...new Set([...servers, ...list.addresses, ...list.pinned])];
+  const addresses = () => list.inTurn();
   return { addresses, database, dial, signal, timeoutMs: timeout } satisfies Source;
 }
 

@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import { Cluster } from '../../admin/cluster.ts';
-import { listDatabases } from '../../admin/database-list.ts';
+import { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { rowFormats } from '../../formats/row-printers.ts';
@@ -68,9 +68,9 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
     doc: 'list the databases of the cluster',
     counts: [0, 0],
     run: async (session) => {
-      const signal = session.limit();
-      const leader = await clusterOf(session).leader(signal);
-      const databases = await listDatabases(leader, signal, session.options.dial);
+      const { dial, servers } = session.options;
+      const leader = new LeaderAccess(servers, dial, session.limit());
+      const databases = await leader.withRetries(() => leader.listDatabases());
       await session.output.write(databases.map(({ name }) => `${escaped(name)}\n`).join(''));
     },
   },

@@ -1,7 +1,7 @@
 import type { Dial } from '../../../packages/client/src/internal.ts';
 import { describeServer, setWeight } from '../../admin/cluster.ts';
 import { DqliteError } from '../../base/errors.ts';
-import type { MemberRequests } from '../../gateway/ports/relay.ts';
+import type { MemberRequests } from '../../gateway/ports/cluster-view.ts';
 
 const timeoutMs = 2000;
 

@@ -261,7 +261,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   }
 
   async relayTo(leader: Leader): Promise<StartRelay> {
-    const session = this.#session;
+    const session = this.#session();
     const relay = await openRelay(this.#deps, session, leader, this.#origin.tls !== undefined);
     // The request may have been abandoned meanwhile. Otherwise it resumes within this turn.
     setImmediate(() => this.#relay !== relay && relay.close());
@@ -284,7 +284,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
 
   adoptRelayed({ client, relay }: RequestOf<'relayFor'>): Identity {
     const { identifyRelayed, relayedSessions } = this.#deps;
-    const session = this.#session;
+    const session = this.#session();
     // An embedding application connects to other servers with the certificate of its own server.
     const identity = client.proof === 'same process' ? session.identity : identifyRelayed(client);
     this.#client = client.address;
@@ -293,7 +293,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     return identity;
   }
 
-  get #session(): Session {
+  #session(): Session {
     assert(this.#requests !== undefined, 'only a session uses its output');
     return this.#requests.session;
   }

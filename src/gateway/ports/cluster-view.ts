@@ -6,10 +6,17 @@ import type { Founding, Report } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { MemberLog, ResponseOf } from '../../protocol/responses.ts';
 import type { Transition } from '../../raft/events.ts';
-import type { MemberRequests } from './relay.ts';
 
 /** A leader's id and address. */
 export type Leader = NonNullable<Transition['leader']>;
+
+/** The requests that the leader sends to a member that its client cannot reach. */
+export interface MemberRequests {
+  /** Rejects with `memberUnreachable`. */
+  describe(address: string): Promise<ResponseOf<'metadata'>>;
+  /** Rejects with `memberUnreachable`. */
+  setWeight(address: string, weight: bigint): Promise<void>;
+}
 
 /** The requests that this server sends to other servers on behalf of its clients. */
 export interface ClusterView {

@@ -1,5 +1,4 @@
 import type { RequestOf } from '../../protocol/requests.ts';
-import type { ResponseOf } from '../../protocol/responses.ts';
 import type { Identity } from './access.ts';
 import type { Leader } from './cluster-view.ts';
 
@@ -29,12 +28,4 @@ export interface RelayableOutput {
    * @throws DqliteError if this server would refuse a direct connection from that client
    */
   adoptRelayed(introduction: RequestOf<'relayFor'>): Identity;
-}
-
-/** The requests that the leader sends to a member that its client cannot reach. */
-export interface MemberRequests {
-  /** Rejects with `memberUnreachable`. */
-  describe(address: string): Promise<ResponseOf<'metadata'>>;
-  /** Rejects with `memberUnreachable`. */
-  setWeight(address: string, weight: bigint): Promise<void>;
 }

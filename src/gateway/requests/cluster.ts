@@ -9,8 +9,7 @@ import { type MemberLog, olderResponses, type ResponseOf } from '../../protocol/
 import { roleOfClient } from '../../protocol/roles.ts';
 import type { Change, Transition } from '../../raft/events.ts';
 import { checkNewMember } from '../leases/lease-support.ts';
-import type { Leader } from '../ports/cluster-view.ts';
-import type { MemberRequests } from '../ports/relay.ts';
+import type { Leader, MemberRequests } from '../ports/cluster-view.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { resultOf, waitForPromise } from '../waiting/waits.ts';

@@ -1,0 +1,109 @@
+// Plan: long 50s, covers src/frontends/relay src/gateway/requests/relay.ts, downloads
+
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { temporaryDirectory } from '../../support/daemon.ts';
+import { isolatedNetworks } from '../../support/networks.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
+import { goReport, pythonReport } from '../interop/reports.ts';
+import { goProgram, pythonProgram, shellProgram, type Tool } from '../interop/tools.ts';
+import { needsHaproxy, runIn, startBalancer } from './load-balancer.ts';
+import { secureCluster } from './secure-cluster.ts';
+
+t.setTimeout(900_000);
+
+const port = 7000;
+const address = `127.0.0.1:${port}`;
+const root = join(import.meta.dirname, '../../..');
+const interop = join(root, 'test/suites/interop');
+
+/** Returns a network namespace that can reach nothing but a load balancer for the cluster. */
+async function behindBalancer(t: Test, { addresses: servers }: TestCluster, ca?: string) {
+  const [network = ''] = await isolatedNetworks(t, ['10.0.0.9']);
+  await startBalancer(t, { ca, network, port, servers });
+  return network;
+}
+
+/** Runs a program of the interop suite. Its report differs only in the number of members. */
+function checkReport(
+  t: Test,
+  network: string,
+  name: string,
+  tool: Tool,
+  more: string[],
+  wanted: object,
+) {
+  return t.test(name, { skip: tool.missing ?? false }, async (t) => {
+    if (tool.missing !== undefined) return;
+    const { stdout } = await runIn(network, [tool.command, ...tool.args, address, name, ...more]);
+    const ofThree = JSON.stringify(wanted)
+      .replace('"nodes":1', '"nodes":3')
+      .replace('"nodes":["0"]', '"nodes":["0","0","0"]');
+    t.same(JSON.parse(stdout), JSON.parse(ofThree));
+  });
+}
+
+t.test('drivers work behind a load balancer', needsHaproxy, async (t) => {
+  const network = await behindBalancer(
+    t,
+    await TestCluster.of(t, 3, ['--client-address', address]),
+  );
+  await checkReport(t, network, 'go1', goProgram(join(interop, 'go/v1')), [], goReport('go1', 200));
+  await checkReport(t, network, 'python', pythonProgram(), [], pythonReport('python'));
+});
+
+t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
+  const { ca, cluster, ops } = await secureCluster(t, ['--client-address', address]);
+  const network = await behindBalancer(t, cluster, ca);
+  await checkReport(
+    t,
+    network,
+    'go3',
+    goProgram(join(interop, 'go/v3')),
+    [ops],
+    goReport('go3', 300),
+  );
+
+  const python = pythonProgram();
+  await t.test('python', { skip: python.missing ?? false }, async (t) => {
+    if (python.missing !== undefined) return;
+    const line = [python.command, join(interop, 'python/over-tls.py'), address, ops, 'SELECT 42'];
+    for (const _ of cluster.nodes) t.equal((await runIn(network, line)).stdout, '42\n');
+  });
+
+  await t.test('the dqlite shell', { skip: shellProgram().missing ?? false }, async (t) => {
+    const directory = await temporaryDirectory(t);
+    const line = [
+      'dqlite',
+      '--cert',
+      join(ops, 'tls.crt'),
+      '--key',
+      join(ops, 'tls.key'),
+      '-s',
+      address,
+      'shell',
+    ];
+    const shell = async (text: string) => (await runIn(network, [...line, text], directory)).stdout;
+    await shell('CREATE TABLE t (v)');
+    for (const { address: member, id } of cluster.nodes) {
+      await shell(`INSERT INTO t VALUES (${id})`);
+      t.equal(await shell('SELECT count(*) FROM t'), `${id}\n`);
+      t.equal(await shell('.leader'), `${address}\n`);
+      t.match(await shell('.cluster'), member);
+      await shell(`.dump ${address} shell`);
+      const dumped = await runIn(
+        network,
+        ['sqlite3', 'shell', 'SELECT count(*) FROM t'],
+        directory,
+      );
+      t.equal(dumped.stdout, `${id}\n`);
+    }
+  });
+
+  for (const name of ['queries', 'client', 'session-state']) {
+    const url = `TEST_DATABASE_URL=dqlite://${address}/${name}?tls=${ops}`;
+    const line = ['env', url, process.execPath, '--import=tsx', `test/client/${name}.test.ts`];
+    const { code, stdout } = await runIn(network, line, root).catch((error) => error);
+    t.equal(code, undefined, `the TypeScript client passes ${name}.test.ts`, { stdout });
+  }
+});

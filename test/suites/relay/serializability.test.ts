@@ -1,0 +1,80 @@
+// Plan: long 45s, nightly 130s, covers src/frontends/relay src/gateway/requests/relay.ts
+
+import { setTimeout as pause } from 'node:timers/promises';
+import t from 'tap';
+import { askControl } from '../../../src/observe/control.ts';
+import { lastingPort } from '../../support/server-process.ts';
+import { numberSetting } from '../../support/settings.ts';
+import { SqlConnection } from '../../support/sql-connection.ts';
+import { type Node, TestCluster } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
+import { violationsOf } from '../serializability/check.ts';
+import { Clients } from '../serializability/clients.ts';
+import { kinds } from '../serializability/kinds.ts';
+import { needsHaproxy, startBalancer } from './load-balancer.ts';
+
+const rounds = numberSetting('RELAY_ROUNDS', { short: 1, full: 1, nightly: 4 });
+const seed = numberSetting('RELAY_SEED', 1);
+
+t.setTimeout((rounds + 1) * 300_000);
+
+t.test(
+  'relayed transactions have an order, whatever happens to the servers',
+  needsHaproxy,
+  async (t) => {
+    const port = await lastingPort();
+    const cluster = await TestCluster.of(t, 3, ['--client-address', `127.0.0.1:${port}`]);
+    await startBalancer(t, { port, servers: cluster.addresses });
+    const setUp = await SqlConnection.open(port, 'app');
+    await setUp.exec(
+      'CREATE TABLE lists (id INTEGER PRIMARY KEY, items TEXT, filler BLOB); CREATE TABLE receipts (id INTEGER PRIMARY KEY, value)',
+    );
+    setUp.close();
+    const clients = new Clients(16, () => [port], seed);
+    const successes = () => [...clients.succeeded.values()].reduce((sum, count) => sum + count, 0);
+    const untilProgress = () => {
+      const wanted = successes() + 100;
+      return until(
+        () => successes() >= wanted,
+        () => 'transactions succeed',
+        3,
+      );
+    };
+    const relayedBy = async ({ directory }: Node) =>
+      (await askControl(directory, 'sessions', 20_000)).filter(({ doing }) => doing === 'relay')
+        .length;
+    const kill = async (node: Node) => {
+      await node.process.kill();
+      await cluster.start(node);
+    };
+    const freeze = async ({ process: { processId } }: Node, round: number) => {
+      process.kill(processId, 'SIGSTOP');
+      // Only the longer freeze outlasts the health checks.
+      await pause(round % 2 === 0 ? 2500 : 7000);
+      process.kill(processId, 'SIGCONT');
+    };
+
+    let interrupted = 0;
+    for (let round = 0; round < rounds; round++) {
+      for (const fault of [kill, freeze]) {
+        await untilProgress();
+        const counts = await Promise.all(cluster.nodes.map(relayedBy));
+        interrupted += Math.max(...counts);
+        await fault(cluster.nodes[counts.indexOf(Math.max(...counts))] as Node, round);
+        await untilProgress();
+        await fault(await cluster.leader(), round);
+      }
+    }
+    await untilProgress();
+    await until(
+      () => clients.succeeded.size === Object.keys(kinds).length,
+      () => 'every kind succeeds',
+    );
+    await clients.stop();
+
+    t.comment(`RELAY_SEED=${seed}: ${successes()} successes`, Object.fromEntries(clients.errors));
+    t.ok(interrupted > 0, `${interrupted} sessions lost their relay`);
+    t.strictSame(clients.wrongReceipts.slice(0, 3), []);
+    t.strictSame(violationsOf(clients.history).slice(0, 3), []);
+  },
+);
