@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
-import { parseAddress } from '../../base/address.ts';
+import { parsePinnedAddress } from '../../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { packagedService, serviceConfig } from '../local-server.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -58,7 +58,7 @@ Example:
       const directory =
         options.dir ??
         (server.address === undefined ? directoryOf(tls.files.cert) : defaultDirectory);
-      const signing = await authorityFor(address, directory);
+      const signing = await authorityFor(server.address ?? address, directory);
       for (const hosts of servers.length === 0 ? [undefined] : servers) {
         const request = { authority: signing.authority, hosts };
         const made = await server.ask('invite', request);
@@ -102,7 +102,7 @@ async function authorityFor(address: string, directory: string) {
   );
   const authority = await readValidAuthority(directory);
   const fingerprints = splitCertificates(authority.certificate).map(fingerprintOf);
-  const endpoint = parseAddress(address);
+  const endpoint = parsePinnedAddress(address);
   const shown =
     endpoint &&
     (await authorityOf(endpoint, fingerprints).catch((error: Error) => {
