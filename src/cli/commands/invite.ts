@@ -64,6 +64,7 @@ Example:
         const made = await server.ask('invite', request);
         if ('refused' in made) throw new Failure(made.refused);
         const { formatToken } = await import('../../security/certificates/token.ts');
+        // A remote server adds its own address, which may differ behind a load balancer.
         const token = { address, authority: signing.fingerprint, ...made };
         const text = formatToken(token);
         await print(terminal, `${text}\n`);

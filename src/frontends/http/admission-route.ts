@@ -30,6 +30,8 @@ export function invitationRoute(operations: Operations): Route {
       const made = await operations.invite(request, exchange.identity.name);
       if ('refused' in made) throw new HttpError(409, 'REFUSED', made.refused);
       exchange.json({
+        // Behind a load balancer, the client cannot know which server holds the invitation.
+        address: (await operations.status()).address,
         id: made.id.toString('base64url'),
         secret: made.secret.toString('base64url'),
       });

@@ -2,7 +2,9 @@
 
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { temporaryDirectory } from '../../support/daemon.ts';
+import { parseToken } from '../../../src/security/certificates/token.ts';
+import { auditOf } from '../../support/audit.ts';
+import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { goReport, pythonReport } from '../interop/reports.ts';
@@ -53,7 +55,7 @@ t.test('drivers work behind a load balancer', needsHaproxy, async (t) => {
 });
 
 t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
-  const { ca, cluster, ops } = await secureCluster(t, ['--client-address', address]);
+  const { ca, certificates, cluster, ops } = await secureCluster(t, ['--client-address', address]);
   const network = await behindBalancer(t, cluster, ca);
   await checkReport(
     t,
@@ -98,6 +100,12 @@ t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
       );
       t.equal(dumped.stdout, `${id}\n`);
     }
+  });
+
+  await t.test('a join token names the server that has issued it', async (t) => {
+    const line = ['cluster', 'invite', '-s', address, '--tls-dir', ops, '--dir', certificates];
+    const token = parseToken((await runIn(network, [program, ...line])).stdout.trim());
+    t.equal(auditOf(cluster.at(token.address).process.log(), 'server invited').length, 1);
   });
 
   for (const name of ['queries', 'client', 'session-state']) {
