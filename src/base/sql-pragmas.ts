@@ -11,8 +11,13 @@ export interface PragmaTraits {
   readonly writes?: 'withArgument' | 'always';
   /** The cache from which SQLite computes the result, and which must be refreshed first. */
   readonly reports?: 'schema' | 'integrity';
-  /** The value is separate for each database of a connection. */
-  readonly perDatabase?: true;
+  /**
+   * The value is separate for each database of a connection. With `allByDefault`, a pragma that
+   * names no database sets it on all.
+   */
+  readonly perDatabase?: true | 'allByDefault';
+  /** SQLite keeps the previous value unless the argument, in lower case, matches this. */
+  readonly accepts?: RegExp;
   /** SQLite returns the new value when it is set. */
   readonly confirms?: true;
   /** The setting cannot affect a plain read, which may therefore run on a shared connection. */
@@ -21,11 +26,8 @@ export interface PragmaTraits {
   readonly ignored?: true;
   /** A new value takes effect only outside a transaction, or only before the lock is requested. */
   readonly setBefore?: 'transaction' | 'lock';
-  /**
-   * The forms that clients may not use. Those on temporary databases would bypass the emulation in
-   * emulated-pragmas.ts, which sees only the main database.
-   */
-  readonly denied?: 'set' | 'setOnTemporary' | 'onTemporary';
+  /** Clients may not set a value. */
+  readonly denied?: true;
 }
 
 const report = { changes: 'nothing' } as const;
@@ -40,21 +42,21 @@ const maintenance = { changes: 'database', writes: 'always' } as const;
 
 /** Every pragma of SQLite. A test compares this table with `PRAGMA pragma_list`. */
 export const pragmaTable: Readonly<Record<string, PragmaTraits>> = {
-  analysis_limit: { ...neutralSetting, confirms: true },
+  analysis_limit: { ...neutralSetting, confirms: true, accepts: /^(\d+|0x[\da-f]+)$/ },
   application_id: stored,
   auto_vacuum: { ...neutralSetting, writes: 'withArgument', perDatabase: true },
   automatic_index: setting,
-  busy_timeout: { ...neutralSetting, setBefore: 'lock', denied: 'onTemporary' },
+  busy_timeout: { ...neutralSetting, setBefore: 'lock', confirms: true },
   // The memory of the page cache is shared by all clients.
-  cache_size: { ...ignoredSetting, denied: 'setOnTemporary' },
-  cache_spill: { ...neutralSetting, perDatabase: true },
+  cache_size: { ...ignoredSetting, perDatabase: true },
+  cache_spill: { ...ignoredSetting, perDatabase: true },
   case_sensitive_like: setting,
   cell_size_check: setting,
   checkpoint_fullfsync: neutralSetting,
   collation_list: report,
   compile_options: report,
   count_changes: setting,
-  data_version: report,
+  data_version: { ...report, confirms: true },
   database_list: report,
   defer_foreign_keys: neutralSetting,
   empty_result_callbacks: setting,
@@ -66,36 +68,41 @@ export const pragmaTable: Readonly<Record<string, PragmaTraits>> = {
   full_column_names: setting,
   fullfsync: neutralSetting,
   function_list: report,
-  // The heap limits apply to the whole engine, which all clients share.
-  hard_heap_limit: { ...setting, denied: 'set' },
+  // The limit would apply to the whole engine, which all clients share.
+  hard_heap_limit: { ...setting, denied: true },
   ignore_check_constraints: neutralSetting,
   incremental_vacuum: maintenance,
   index_info: schemaReport,
   index_list: schemaReport,
   index_xinfo: schemaReport,
   integrity_check: integrityReport,
-  journal_mode: { ...fixed, denied: 'setOnTemporary' },
+  journal_mode: { ...fixed, perDatabase: 'allByDefault', confirms: true },
   journal_size_limit: { ...ignoredSetting, perDatabase: true, confirms: true },
   legacy_alter_table: neutralSetting,
-  locking_mode: { ...fixed, denied: 'onTemporary' },
-  max_page_count: { ...setting, perDatabase: true },
+  locking_mode: { ...fixed, perDatabase: true, confirms: true },
+  max_page_count: {
+    ...setting,
+    perDatabase: true,
+    confirms: true,
+    accepts: /^(?![0x]+$)(\d+|0x[\da-f]+)$/,
+  },
   mmap_size: { ...ignoredSetting, perDatabase: true, confirms: true },
   module_list: report,
   optimize: maintenance,
   page_count: report,
-  page_size: { ...fixed, denied: 'setOnTemporary' },
+  page_size: { ...fixed, perDatabase: true },
   pragma_list: report,
   query_only: neutralSetting,
   quick_check: integrityReport,
-  read_uncommitted: { ...ignoredSetting, denied: 'onTemporary' },
+  read_uncommitted: ignoredSetting,
   recursive_triggers: neutralSetting,
   reverse_unordered_selects: setting,
   schema_version: stored,
-  secure_delete: { ...neutralSetting, perDatabase: true, confirms: true },
+  secure_delete: { ...neutralSetting, perDatabase: 'allByDefault', confirms: true },
   short_column_names: setting,
   shrink_memory: report,
-  soft_heap_limit: { ...setting, denied: 'set' },
-  synchronous: { ...ignoredSetting, denied: 'setOnTemporary' },
+  soft_heap_limit: { ...ignoredSetting, confirms: true },
+  synchronous: { ...ignoredSetting, perDatabase: true },
   table_info: schemaReport,
   table_list: schemaReport,
   table_xinfo: schemaReport,
@@ -104,8 +111,8 @@ export const pragmaTable: Readonly<Record<string, PragmaTraits>> = {
   threads: { ...neutralSetting, confirms: true },
   trusted_schema: setting,
   user_version: stored,
-  wal_autocheckpoint: { ...ignoredSetting, denied: 'setOnTemporary' },
-  wal_checkpoint: { ...fixed, denied: 'onTemporary' },
+  wal_autocheckpoint: { ...ignoredSetting, confirms: true },
+  wal_checkpoint: { ...fixed, confirms: true },
   writable_schema: setting,
 };
 

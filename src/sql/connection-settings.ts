@@ -1,3 +1,6 @@
+import { pragmaOf } from '../base/sql-kinds.ts';
+import { pragmaTraits } from '../base/sql-pragmas.ts';
+
 /** The PRAGMA statements that reproduce a connection's settings on a new connection. */
 export type Settings = readonly string[];
 
@@ -12,7 +15,7 @@ export function outlastsTransaction(setting: string): boolean {
  * write to the database.
  */
 export function isOnlyCompiled(setting: string): boolean {
-  return setting.startsWith('PRAGMA auto_vacuum=');
+  return pragmaOf(setting)?.name === 'auto_vacuum';
 }
 
 /**
@@ -23,9 +26,18 @@ const maxSettings = 256;
 /** The maximum length of a setting. Valid names and values are short words or numbers. */
 const maxLength = 256;
 
+interface Setting {
+  readonly name: string;
+  /** Undefined if the pragma needs no database name. */
+  readonly schema: string | undefined;
+  readonly argument: string;
+  readonly sql: string;
+}
+
 /** The settings that a client has changed on one SQL connection. */
 export class ConnectionSettings {
-  readonly #byName = new Map<string, string>();
+  /** Keyed by `targetOf`. */
+  readonly #byTarget = new Map<string, Setting>();
   #all: Settings = [];
 
   /** All settings. The same array instance is returned until one of them changes. */
@@ -38,19 +50,56 @@ export class ConnectionSettings {
    * not set it.
    */
   get(name: string): string | undefined {
-    return this.#byName.get(name);
+    return this.#byTarget.get(name)?.sql;
   }
 
-  set(name: string, argument: string): void {
-    const isKnown = this.#byName.has(name) || this.#byName.size < maxSettings;
-    if (!isKnown || name.length > maxLength || !/^\w+$/.test(name)) return;
-    const setting = `PRAGMA ${name}='${argument.slice(0, maxLength).replaceAll("'", "''")}'`;
-    if (this.#byName.get(name) === setting) return;
-    this.#byName.set(name, setting);
-    this.#all = [...this.#byName.values()];
+  /** Returns the argument with which the client has set a pragma, if it has. */
+  argument(name: string, schema: string): string | undefined {
+    return this.#byTarget.get(targetOf(name, neededSchema(name, schema)))?.argument;
+  }
+
+  /** @param named the database that the pragma names */
+  set(name: string, given: string, named?: string): void {
+    const schema = neededSchema(name, named);
+    const target = targetOf(name, schema);
+    const isKnown = this.#byTarget.has(target) || this.#byTarget.size < maxSettings;
+    if (!isKnown || target.length > maxLength || !/^\w+$/.test(name)) return;
+    if (schema === undefined && pragmaTraits(name).perDatabase === 'allByDefault') {
+      this.#deleteIf((one) => one.name === name && one.schema !== undefined);
+    }
+    const argument = given.slice(0, maxLength);
+    if (this.#byTarget.get(target)?.argument === argument) return;
+    const sql = `PRAGMA ${target}='${argument.replaceAll("'", "''")}'`;
+    this.#byTarget.set(target, { name, schema, argument, sql });
+    this.#list();
   }
 
   delete(name: string): void {
-    if (this.#byName.delete(name)) this.#all = [...this.#byName.values()];
+    this.#deleteIf((one) => one.name === name);
   }
+
+  /** Forgets the settings of a database that has been detached. */
+  deleteSchema(schema: string): void {
+    this.#deleteIf((one) => one.schema === schema);
+  }
+
+  #deleteIf(matches: (setting: Setting) => boolean): void {
+    for (const [target, setting] of this.#byTarget)
+      if (matches(setting)) this.#byTarget.delete(target);
+    if (this.#byTarget.size < this.#all.length) this.#list();
+  }
+
+  #list(): void {
+    this.#all = Array.from(this.#byTarget.values(), ({ sql }) => sql);
+  }
+}
+
+/** Returns the database that a pragma names, unless the pragma means the same without it. */
+function neededSchema(name: string, schema: string | undefined): string | undefined {
+  const { perDatabase } = pragmaTraits(name);
+  return perDatabase === 'allByDefault' || (perDatabase && schema !== 'main') ? schema : undefined;
+}
+
+function targetOf(name: string, schema: string | undefined): string {
+  return schema === undefined ? name : `"${schema.replaceAll('"', '""')}".${name}`;
 }

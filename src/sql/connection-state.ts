@@ -2,11 +2,10 @@ import { DqliteError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { Database } from '../vfs/versions/database.ts';
-import { outOfMemory } from './connection-errors.ts';
-import { isOnlyCompiled, type Settings } from './connection-settings.ts';
+import { isOnlyCompiled, outlastsTransaction, type Settings } from './connection-settings.ts';
 import type { ConnectionState, InSteps, Statement, TemporaryDatabase } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
-import { quotedName } from './own-sql.ts';
+import { quotedName, runOwn } from './own-sql.ts';
 import { isDeterministic } from './sqlite-failures.ts';
 
 /** The number of pages copied per step, which takes about a tenth of a millisecond. */
@@ -19,7 +18,13 @@ export function* readState(connection: CoreConnection): InSteps<ConnectionState>
   const { customized, foreignKeyMode, hasTemporary, settings } = connection;
   const temporary: TemporaryDatabase[] = [];
   if (!hasTemporary) return { customized, foreignKeyMode, settings, temporary };
-  for (const name of temporaryNames(connection)) {
+  for (const name of connection.schemas.temporaryNames) {
+    const isMemory = connection.attachments.isMemory(name);
+    const schemaVersion = numberOf(connection, name, 'schema_version');
+    if (numberOf(connection, name, 'page_count') === 0) {
+      temporary.push({ name, isMemory, schemaVersion, pages: new Uint8Array(0) });
+      continue;
+    }
     const copy = new Database(connection.database.store.forCopies, '');
     try {
       const main = connection.core.open(copy);
@@ -29,11 +34,13 @@ export function* readState(connection: CoreConnection): InSteps<ConnectionState>
         main.close();
       }
       while (copy.speculativeCount > 0) copy.commitOldest();
-      temporary.push({ name, pages: yield* pagesOf(copy) });
+      temporary.push({ name, isMemory, schemaVersion, pages: yield* pagesOf(copy) });
     } finally {
       copy.close();
     }
   }
+  // Reading the databases has reset `defer_foreign_keys`.
+  applySettings(connection, settings);
   return { customized, foreignKeyMode, settings, temporary };
 }
 
@@ -58,6 +65,9 @@ export function applySettings(connection: CoreConnection, settings: Settings): v
   for (const setting of settings) {
     if (connection.settings.includes(setting)) continue;
     try {
+      // Load the schema first, because that would end a transaction of its own.
+      if (!outlastsTransaction(setting) && connection.autocommit)
+        compile(connection, 'SELECT 1 FROM main.sqlite_schema')?.finalize();
       if (isOnlyCompiled(setting)) compile(connection, setting)?.finalize();
       else run(connection, setting);
     } catch (error) {
@@ -74,10 +84,13 @@ function* writeTemporary(
   connection: CoreConnection,
   temporary: readonly TemporaryDatabase[],
 ): InSteps<void> {
-  const present = new Set(temporaryNames(connection));
-  for (const { name, pages } of temporary) {
-    const isPresent = present.delete(name);
-    if (name !== 'temp') attach(connection, name, isPresent);
+  attachAll(
+    connection,
+    temporary.filter(({ name }) => name !== 'temp'),
+  );
+  for (const { name, pages, schemaVersion } of temporary) {
+    // Reading `temp` also opens it.
+    if (pages.length === 0 && numberOf(connection, name, 'page_count') === 0) continue;
     const copy = new Database(connection.database.store.forCopies, '');
     try {
       for (let at = 0; at < pages.length; at += pagesPerStep * pageBytes) {
@@ -93,28 +106,28 @@ function* writeTemporary(
     } finally {
       copy.close();
     }
+    if (!connection.isQueryOnly && connection.readOnlyFor === undefined) {
+      runOwn(connection, `PRAGMA ${quotedName(name)}.schema_version=${schemaVersion}`);
+    }
   }
-  for (const name of present) if (name !== 'temp') run(connection, `DETACH ${quotedName(name)}`);
 }
 
-/**
- * Attaches a database that will be the target of a copy. If the database is already attached but
- * still empty, it is detached and attached again. An interrupted write may have fixed its page
- * size, which SQLite could then not change to match the source.
- */
-function attach(connection: CoreConnection, name: string, isPresent: boolean): void {
-  if (isPresent && !isUnwritten(connection, name)) return;
-  if (isPresent) run(connection, `DETACH ${quotedName(name)}`);
-  run(connection, `ATTACH '' AS ${quotedName(name)}`);
+/** Makes the connection have exactly these attached databases, in this order. */
+function attachAll(connection: CoreConnection, wanted: readonly TemporaryDatabase[]): void {
+  const present = connection.schemas.temporaryNames.filter((name) => name !== 'temp');
+  let kept = 0;
+  for (const { isMemory, name } of wanted) {
+    if (present[kept] !== name || connection.attachments.isMemory(name) !== isMemory) break;
+    kept++;
+  }
+  for (const name of present.slice(kept)) run(connection, `DETACH ${quotedName(name)}`);
+  for (const { isMemory, name } of wanted.slice(kept)) {
+    run(connection, `ATTACH '${isMemory ? ':memory:' : ''}' AS ${quotedName(name)}`);
+  }
 }
 
-function isUnwritten(connection: CoreConnection, name: string): boolean {
-  const statement = compile(connection, `PRAGMA ${quotedName(name)}.page_count`);
-  try {
-    return statement?.step() === true && statement.columnInteger(0) === 0n;
-  } finally {
-    statement?.finalize();
-  }
+function numberOf(connection: CoreConnection, schema: string, pragma: string): number {
+  return Number(runOwn(connection, `PRAGMA ${quotedName(schema)}.${pragma}`)[0]?.[0]);
 }
 
 /** Identifies one database on a connection. */
@@ -156,19 +169,6 @@ function* pagesOf(database: Database): InSteps<Uint8Array> {
 
 function* slices(pages: Uint8Array): Iterable<Uint8Array> {
   for (let at = 0; at < pages.length; at += pageBytes) yield pages.subarray(at, at + pageBytes);
-}
-
-/** Returns the names of all databases on a connection except `main`. */
-function temporaryNames(connection: CoreConnection): string[] {
-  const names: string[] = [];
-  const { statement } = connection.prepare(Buffer.from('PRAGMA database_list'));
-  if (statement === undefined) throw outOfMemory(connection.core);
-  try {
-    while (statement.step()) names.push(Buffer.from(statement.columnBytes(1)).toString());
-  } finally {
-    statement.finalize();
-  }
-  return names.filter((name) => name !== 'main');
 }
 
 function compile(connection: CoreConnection, sql: string): Statement | undefined {

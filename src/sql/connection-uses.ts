@@ -1,6 +1,8 @@
 import { pragmaTraits } from '../base/sql-pragmas.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { latin1At } from '../vfs/files/linear-memory.ts';
+import type { PragmaCall } from './authorizer.ts';
+import { newHistory } from './connection-history.ts';
 import { ConnectionSettings } from './connection-settings.ts';
 import type { WriteWatcher } from './engine.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
@@ -21,7 +23,6 @@ const action = {
   createTemporaryView: 6,
   delete: 9,
   insert: 18,
-  pragma: 19,
   read: 20,
   transaction: 22,
   update: 23,
@@ -73,6 +74,7 @@ export class ConnectionUses {
    */
   hasTemporary = false;
   readonly settings = new ConnectionSettings();
+  readonly history = newHistory();
   /**
    * Set when a setting, a temporary table or the list of attached databases changes. It is cleared
    * when a captured state is applied to the connection (see `writeState`).
@@ -204,7 +206,7 @@ export class ConnectionUses {
         if (!isOwnTable(memory, first)) break;
         this.introspects = true;
         this.bound = true;
-        this.#noteCachedResult(textAt(memory, first).replace(pragmaTables, ''));
+        this.#notePragmaName(textAt(memory, first).replace(pragmaTables, ''));
         break;
       case action.function:
         this.#noteFunction(textAt(memory, second));
@@ -224,19 +226,13 @@ export class ConnectionUses {
           this.#customize();
         }
         break;
-      case action.pragma:
-        this.#notePragma(
-          textAt(memory, first),
-          second === 0 ? undefined : textAt(memory, second),
-          isTemporary(memory, database),
-        );
-        break;
       case action.transaction:
       case action.savepoint:
         this.controls = true;
         break;
       case action.analyze:
         this.analyzes = true;
+        this.history.hasAnalyzed = true;
         break;
       case action.createTemporaryIndex:
       case action.createTemporaryTable:
@@ -278,7 +274,8 @@ export class ConnectionUses {
     this.changed = true;
   }
 
-  #noteCachedResult(pragma: string): void {
+  #notePragmaName(pragma: string): void {
+    this.analyzes ||= pragma === 'optimize';
     const { reports } = pragmaTraits(pragma);
     this.showsSchema ||= reports === 'schema';
     this.checksIntegrity ||= reports === 'integrity';
@@ -295,22 +292,28 @@ export class ConnectionUses {
     this.namesVectorIndex ||= name === 'libsql_vector_idx';
   }
 
-  #notePragma(name: string, argument: string | undefined, isOfTemporary: boolean): void {
-    const { changes, confirms = false, perDatabase, readNeutral } = pragmaTraits(name);
+  /**
+   * Records a pragma that SQLite is compiling.
+   * @param isEmulated true if the server emulates it, and calls `set` itself
+   */
+  notePragma({ argument, name, schema }: PragmaCall, isEmulated: boolean): void {
+    const { accepts, changes, confirms = false, ignored, perDatabase } = pragmaTraits(name);
     this.pragmaCount++;
-    this.#noteCachedResult(name);
-    this.analyzes ||= name === 'optimize';
+    this.#notePragmaName(name);
     this.confirms = argument !== undefined && confirms;
-    if (argument === undefined) return;
-    if (isOfTemporary && perDatabase) {
-      this.#customize();
-      return;
-    }
+    if (argument === undefined || isEmulated || accepts?.test(argument) === false) return;
+    if (perDatabase && !ignored && (schema ?? 'main') !== 'main') this.#customize();
     // SQLite ignores changes to `foreign_keys` inside a transaction.
     if (changes !== 'connection' || (name === 'foreign_keys' && this.#inTransaction())) return;
-    this.settings.set(name, argument);
+    this.set(name, argument, schema);
+  }
+
+  /** Records a setting, so that it follows the session. */
+  set(name: string, argument: string, schema: string | undefined): void {
+    const { ignored, readNeutral } = pragmaTraits(name);
+    this.settings.set(name, argument, schema);
     this.changed = true;
-    this.customized ||= !readNeutral;
+    this.customized ||= !(readNeutral || ignored);
   }
 }
 

@@ -10,6 +10,8 @@ import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { alterColumn } from './alter-column.ts';
 import { columnChangeOf } from './alter-column-syntax.ts';
+import { Attachments } from './attachments.ts';
+import type { PragmaCall } from './authorizer.ts';
 import { Confinement } from './confinement.ts';
 import {
   corruptionError,
@@ -21,7 +23,12 @@ import {
 import type { Settings } from './connection-settings.ts';
 import { applySettings, readState, writeState } from './connection-state.ts';
 import { ConnectionUses } from './connection-uses.ts';
-import { EmulatedPragmas, type EmulatedResult } from './emulated-pragmas.ts';
+import {
+  type EmulatedPragma,
+  emulatedRow,
+  emulatePragma,
+  markForDeletion,
+} from './emulated-pragmas.ts';
 import type {
   ConnectionState,
   Counts,
@@ -38,6 +45,7 @@ import type {
 import { briefAllocations, maxAllocations } from './engines/compile-budget.ts';
 import type { CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
+import { LoadedSchemas } from './engines/loaded-schemas.ts';
 import { enforceForeignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
@@ -64,6 +72,9 @@ export class SqliteConnection implements CoreConnection {
   readonly file: MainFile;
   readonly pointer: number;
   readonly uses = new ConnectionUses(() => !this.autocommit);
+  readonly history = this.uses.history;
+  readonly schemas: LoadedSchemas;
+  readonly attachments: Attachments = new Attachments(this);
   readonly dropReports: DropReport[] = [];
   readonly confinement: Confinement = new Confinement(this);
   readonly schemaLog = new SchemaLog();
@@ -71,12 +82,10 @@ export class SqliteConnection implements CoreConnection {
   readonly statements = new Set<Statement>();
   shouldStop: StopCheck | undefined;
   deniesSelects = false;
-  readonly #pragmas = new EmulatedPragmas();
-  /**
-   * The server's emulated result for the first pragma that SQLite compiled for the current
-   * statement. Undefined if SQLite handles that pragma itself.
-   */
-  #firstResult: EmulatedResult | undefined;
+  /** The first pragma that SQLite compiled for the current statement, if the server emulates it. */
+  #emulated: EmulatedPragma | undefined;
+  /** The value of `history.statisticsEpoch` when SQLite last loaded the schema. */
+  #statisticsEpoch: number | undefined = 0;
   #schemaEpoch: number;
   /** The schema cookie of the newest database version at the time SQLite last loaded the schema. */
   #schemaCookie: number;
@@ -90,6 +99,7 @@ export class SqliteConnection implements CoreConnection {
     this.core = core;
     this.file = file;
     this.pointer = pointer;
+    this.schemas = new LoadedSchemas(core.build.memory, pointer);
     this.#schemaEpoch = file.database.schemaEpoch;
     this.#schemaCookie = file.database.schemaCookie;
   }
@@ -138,6 +148,15 @@ export class SqliteConnection implements CoreConnection {
     return this.uses.customized;
   }
 
+  get defersForeignKeys(): boolean {
+    return this.settings.length > 0 && this.uses.settings.get('defer_foreign_keys') !== undefined;
+  }
+
+  set defersForeignKeys(isOn: boolean) {
+    if (isOn !== this.defersForeignKeys)
+      this.applySettings([`PRAGMA defer_foreign_keys='${isOn}'`]);
+  }
+
   get hasTemporary(): boolean {
     return this.uses.hasTemporary;
   }
@@ -173,7 +192,7 @@ export class SqliteConnection implements CoreConnection {
   }
 
   get busyTimeoutMs(): number {
-    return this.#pragmas.busyTimeoutMs;
+    return Number(emulatedRow(this, 'busy_timeout')[0]);
   }
 
   get isQueryOnly(): boolean {
@@ -202,14 +221,31 @@ export class SqliteConnection implements CoreConnection {
     return this.#forServer(() => this.core.holds(this, sql));
   }
 
-  /**
-   * Called by SQLite while it compiles a pragma. Returns the server's emulated result, or undefined
-   * to let SQLite handle the pragma.
-   */
-  handlePragma(name: string, argument: string | undefined): PragmaResult | undefined {
-    const result = this.#pragmas.handle(this.file, name, argument);
-    if (this.uses.pragmaCount === 1) this.#firstResult = this.#pragmas.lastResult;
-    return result;
+  interceptPragma(call: PragmaCall): boolean {
+    const { uses } = this;
+    if (uses.paused) return false;
+    const emulated = emulatePragma(this, call);
+    uses.notePragma(call, emulated !== undefined);
+    if (uses.pragmaCount === 1) this.#emulated = emulated;
+    // For a client that may only read, more tables to check could only make the pragma fail.
+    if (call.name === 'optimize' && !this.file.readOnly)
+      this.schemas.markPlanned(this.history.plannedTables);
+    // Virtual tables read pragmas too, and need SQLite's own values.
+    return emulated !== undefined && call.argument !== undefined;
+  }
+
+  /** Called through the VFS for a pragma on the main database. Returns undefined to leave it to SQLite. */
+  handlePragma(name: string): PragmaResult | undefined {
+    if (name === 'delete_database') {
+      const result = markForDeletion(this.file);
+      if (typeof result === 'string') return { code: resultCode.error, text: result };
+      this.#emulated = result;
+      return { code: resultCode.ok };
+    }
+    // A build without `pragmaFunctions` can at least show the emulated settings as text.
+    const isReal = name === 'data_version' || name === 'page_size' || this.uses.paused;
+    const [value] = isReal || this.core.build.extensions ? [] : emulatedRow(this, name);
+    return value === undefined ? undefined : { code: resultCode.ok, text: String(value) };
   }
 
   get stateChanged(): boolean {
@@ -304,7 +340,7 @@ export class SqliteConnection implements CoreConnection {
     const isPragma = pragmaCount > 0 && firstKeyword(sql, offset) === 'PRAGMA';
     // Only the first pragma that SQLite compiled belongs to the client. Later pragmas, and any
     // compiled for other kinds of statement, were issued by virtual tables.
-    const result = isPragma ? this.#firstResult : undefined;
+    const result = isPragma ? this.#emulated : undefined;
     const isVectorIndex =
       namesVectorIndex && leadingTokens(sql, 2, offset).join() === 'CREATE,INDEX';
     if (result === undefined && !isVectorIndex)
@@ -356,7 +392,7 @@ export class SqliteConnection implements CoreConnection {
     const { core } = this;
     const start = core.text.place(sql, offset);
     if (start === 0) throw outOfMemory(core);
-    this.#firstResult = undefined;
+    this.#emulated = undefined;
     this.file.hasInterrupted = false;
     this.uses.begin('compile');
     core.compileBudget.begin(this.shouldStop, this.#allocations, sql.length - offset);
@@ -553,14 +589,23 @@ export class SqliteConnection implements CoreConnection {
   /**
    * Makes SQLite reload the schema if it may have cached one from a discarded transaction (see
    * `Database.schemaEpoch`). SQLite cannot detect this itself, because it only compares schema
-   * cookies, and a discarded transaction and a committed one may have set the same cookie.
+   * cookies, and a discarded transaction and a committed one may have set the same cookie. New
+   * statistics do not change the cookie either.
    */
   refreshSchema(): void {
     if (this.#hasPartialSchema) this.forgetSchema();
     const { schemaEpoch } = this.database;
-    if (schemaEpoch === this.#schemaEpoch || !this.file.idle) return;
+    const { statisticsEpoch } = this.history;
+    const isCurrent =
+      schemaEpoch === this.#schemaEpoch && statisticsEpoch === this.#statisticsEpoch;
+    if (isCurrent || !this.file.idle) return;
+    this.#statisticsEpoch = statisticsEpoch;
     this.#schemaEpoch = schemaEpoch;
     this.forgetSchema();
+  }
+
+  expireStatistics(): void {
+    this.#statisticsEpoch = undefined;
   }
 
   /** Makes SQLite reload the schema. */

@@ -1,145 +1,223 @@
-import { isOn } from '../base/sql-pragmas.ts';
+import { isSameName } from '../base/sql-kinds.ts';
+import { isOn, pragmaTraits } from '../base/sql-pragmas.ts';
+import { pageBytes } from '../protocol/commands.ts';
 import type { MainFile } from '../vfs/files/main-file.ts';
-import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import type { PragmaResult } from '../vfs/files/vfs.ts';
+import type { PragmaCall } from './authorizer.ts';
+import type { CoreConnection } from './engines/core.ts';
+import { ownRows, sqlError } from './own-sql.ts';
 
-type Value = number | string;
+export type PragmaValue = number | string;
+
+/** The database that a pragma applies to. `file` and `memory` are the kinds of attached ones. */
+interface Target {
+  readonly connection: CoreConnection;
+  readonly schema: string;
+  readonly kind: 'main' | 'temp' | 'file' | 'memory';
+}
 
 /** Describes how the server emulates a pragma. */
-interface Presented {
-  /**
-   * The value on a new connection. If undefined, SQLite handles `PRAGMA name`, and the server only
-   * intercepts `PRAGMA name = x`.
-   */
-  readonly value?: Value;
-  /**
-   * Converts an argument to the value that SQLite would store. If undefined, the value never
-   * changes.
-   */
-  readonly set?: (argument: string) => Value;
-  /** True if `PRAGMA name = argument` also returns a row with the new value. */
-  readonly confirms?: boolean;
-  /** The name of the result column. Defaults to the name of the pragma. */
-  readonly column?: string;
+interface Emulation {
+  /** The names of the result columns. Defaults to the name of the pragma. */
+  readonly columns?: readonly string[];
+  /** Returns the result row, given the last argument that the pragma has accepted. */
+  row(argument: string | undefined, target: Target): PragmaValue[];
+  /** Returns false if the argument changes nothing. */
+  accepts(argument: string, target: Target): boolean;
 }
+
+const offWords = ['off', 'no', 'false'];
+const always = (): boolean => true;
+const never = (): boolean => false;
+
+/** The journal modes that each kind of database can have, starting with the default. */
+const fileModes = ['delete', 'persist', 'off', 'truncate', 'memory'] as const;
+const journalModes = {
+  main: ['wal'],
+  temp: fileModes,
+  file: fileModes,
+  memory: ['memory', 'off'],
+} as const;
+
+/** The memory that native SQLite counts for a cached page. */
+const cachedPageBytes = pageBytes + 136;
 
 /**
  * Pragmas that the server emulates instead of passing them to SQLite.
  *
- * SQLite runs with unusual settings here: an in-memory rollback journal, a small page cache (all
- * pages are in memory anyway), and limited space for temporary files. Clients are shown the
- * settings of a typical WAL-mode connection instead. Many programs set some of these pragmas when
- * they connect. The new value is remembered, but only `busy_timeout` has an effect, because the
- * server is responsible for durability and locking.
+ * SQLite runs with unusual settings here: a rollback journal, a small page cache (all pages are in
+ * memory anyway), and limited space for temporary files. Clients are shown the settings of a
+ * typical WAL-mode connection instead. A new value is remembered, but only `busy_timeout` has an
+ * effect, because the server is responsible for durability, locking and memory.
  */
-export const presentedPragmas: Readonly<Record<string, Presented>> = {
-  journal_mode: { value: 'wal', confirms: true },
-  synchronous: { value: 0, set: safetyLevel },
-  wal_autocheckpoint: { value: 1000, set: (text) => Math.max(0, integer(text)), confirms: true },
+export const emulatedPragmas: Readonly<Record<string, Emulation>> = {
   busy_timeout: {
-    value: 0,
-    set: (text) => Math.max(0, integer(text)),
-    confirms: true,
-    column: 'timeout',
+    columns: ['timeout'],
+    row: (ms = '0') => [Math.max(0, integer(ms))],
+    accepts: (ms) => int32(ms) !== undefined,
   },
-  locking_mode: { value: 'normal', confirms: true },
-  read_uncommitted: { value: 0, set: (text) => (isOn(text) ? 1 : 0) },
-  page_size: {},
-  cache_size: { value: -2000, set: integer },
-  temp_store: { value: 0, set: temporaryStore },
+  cache_size: {
+    row: (size, { kind }) => [integer(size ?? (kind === 'temp' ? '0' : '-2000'))],
+    accepts: always,
+  },
+  cache_spill: { row: (size = 'on', target) => [spillPages(size, target)], accepts: always },
+  data_version: { row: (_, target) => [dataVersion(target)], accepts: never },
   // SQLite omits this pragma when it is built without UTF-16 support.
-  encoding: { value: 'UTF-8' },
+  encoding: { row: () => ['UTF-8'], accepts: never },
+  journal_mode: {
+    row: (mode = '', target) => [journalMode(mode, target) ?? ''],
+    accepts: (mode, target) => target.kind !== 'main' && journalMode(mode, target) !== undefined,
+  },
+  locking_mode: {
+    row: (_, { kind }) => [kind === 'main' ? 'normal' : 'exclusive'],
+    accepts: never,
+  },
+  page_size: { row: () => [pageBytes], accepts: never },
+  read_uncommitted: { row: (flag = '0') => [isOn(flag) ? 1 : 0], accepts: always },
+  soft_heap_limit: {
+    row: (bytes = '0') => [Number(bytes)],
+    accepts: (bytes) => /^(\d{1,15}|0x[\da-f]{1,13})$/.test(bytes),
+  },
+  synchronous: {
+    row: (level, { kind }) => [
+      safetyLevel(level ?? (kind === 'main' || kind === 'temp' ? 'off' : 'full')),
+    ],
+    accepts: (_, { kind }) => kind !== 'temp',
+  },
+  temp_store: { row: (store = '0') => [temporaryStore(store)], accepts: always },
+  wal_autocheckpoint: { row: (pages = '1000') => [Math.max(0, integer(pages))], accepts: always },
+  wal_checkpoint: {
+    columns: ['busy', 'log', 'checkpointed'],
+    // The main database has an empty write-ahead log, and the others have none.
+    row: (_, { kind }) => (kind === 'main' ? [0, 0, 0] : [0, -1, -1]),
+    accepts: never,
+  },
 };
 
-/** The result of `PRAGMA wal_checkpoint`: success, with an empty write-ahead log. */
-const checkpointed: EmulatedRow = { busy: 0, log: 0, checkpointed: 0 };
-
-/** A result row, keyed by column name. */
-export type EmulatedRow = Readonly<Record<string, Value>>;
-
-/** The result of an emulated pragma. */
-export interface EmulatedResult {
-  /** Undefined if the pragma returns no row. */
-  readonly row: EmulatedRow | undefined;
-  /**
-   * True if the pragma set a value and its row merely echoes that value. See `Statement.confirms`.
-   */
+/** A compiled pragma that the server emulates. */
+export interface EmulatedPragma {
+  /** Empty if the pragma returns no row. */
+  readonly columns: readonly string[];
+  /** These fields have the same meaning as in `Statement`. */
   readonly confirms: boolean;
-}
-
-/** Emulates pragmas for one SQL connection, and remembers the values that its client has set. */
-export class EmulatedPragmas {
-  readonly #values = new Map<string, Value>();
-  /** The result of the last pragma, or undefined if it was left to SQLite. */
-  lastResult: EmulatedResult | undefined;
-
-  get busyTimeoutMs(): number {
-    return Number(this.#values.get('busy_timeout') ?? 0);
-  }
-
+  readonly repeats: boolean;
   /**
-   * Called by SQLite while it compiles `PRAGMA name` or `PRAGMA name = argument`. Returns undefined
-   * to let SQLite handle the pragma.
+   * Applies the argument, if there is one, and returns the row.
+   * @throws DqliteError
    */
-  handle(file: MainFile, name: string, argument: string | undefined): PragmaResult | undefined {
-    this.lastResult = undefined;
-    if (name === 'delete_database') return this.#deleteDatabase(file);
-    if (name === 'wal_checkpoint') return this.#emulate(checkpointed, true);
-    const presented = Object.hasOwn(presentedPragmas, name) ? presentedPragmas[name] : undefined;
-    if (presented === undefined) return undefined;
-    const { set, confirms = false, column = name } = presented;
-    const setting = argument !== undefined;
-    if (setting && set !== undefined) this.#values.set(name, set(argument));
-    if (setting && !confirms) return this.#emulate(undefined, true);
-    const value = this.#values.get(name) ?? presented.value;
-    return value === undefined ? undefined : this.#emulate({ [column]: value }, setting);
-  }
-
-  #emulate(row: EmulatedRow | undefined, confirms: boolean): PragmaResult {
-    this.lastResult = { row, confirms };
-    if (row === undefined) return { code: resultCode.ok };
-    return { code: resultCode.ok, text: Object.values(row).join('|') };
-  }
-
-  /**
-   * Marks the transaction so that committing it deletes the database. As in C dqlite, the mark is
-   * ignored if the transaction writes anything afterwards.
-   */
-  #deleteDatabase(file: MainFile): PragmaResult {
-    const { transaction } = file;
-    if (transaction === undefined) {
-      return refusal(
-        'PRAGMA delete_database must be run in a write transaction. Use BEGIN IMMEDIATE to start one.',
-      );
-    }
-    if (transaction.changedPages > 0) {
-      return refusal('PRAGMA delete_database must be the only statement run in the transaction.');
-    }
-    transaction.deletion = true;
-    return this.#emulate(undefined, true);
-  }
-}
-
-function integer(argument: string): number {
-  return Number.parseInt(argument, 10) | 0;
+  run(): readonly PragmaValue[];
 }
 
 /**
- * Converts an argument of `PRAGMA synchronous` to its numeric level. As in SQLite, an unknown name
- * means NORMAL.
+ * Compiles a pragma, which applies its argument as in SQLite. Returns undefined to let SQLite handle
+ * the pragma. The authorizer calls this, so it neither throws nor runs SQL.
  */
+export function emulatePragma(
+  connection: CoreConnection,
+  call: PragmaCall,
+): EmulatedPragma | undefined {
+  const { argument, name, schema = 'main' } = call;
+  const emulation = Object.hasOwn(emulatedPragmas, name) ? emulatedPragmas[name] : undefined;
+  if (emulation === undefined) return undefined;
+  const { confirms, perDatabase } = pragmaTraits(name);
+  const { schemas, uses } = connection;
+  const apply = (): void => {
+    if (argument === undefined) return;
+    const isForAll = perDatabase === 'allByDefault' && call.schema === undefined;
+    for (const one of isForAll ? ['main', ...schemas.temporaryNames] : [schema]) {
+      if (emulation.accepts(argument, targetOf(connection, one))) uses.set(name, argument, one);
+    }
+  };
+  apply();
+  return {
+    columns: argument === undefined || confirms ? (emulation.columns ?? [name]) : [],
+    confirms: argument !== undefined || name === 'wal_checkpoint',
+    repeats: false,
+    run() {
+      if (schemaNamed(connection, schema) === undefined)
+        throw sqlError(`unknown database ${schema}`);
+      apply();
+      return emulatedRow(connection, name, schema);
+    },
+  };
+}
+
+/** Returns the current result of an emulated pragma, or no values for any other. */
+export function emulatedRow(
+  connection: CoreConnection,
+  name: string,
+  schema = 'main',
+): PragmaValue[] {
+  const argument = connection.uses.settings.argument(name, schema);
+  const emulation = Object.hasOwn(emulatedPragmas, name) ? emulatedPragmas[name] : undefined;
+  return emulation?.row(argument, targetOf(connection, schema)) ?? [];
+}
+
+/** Returns a database's name as the connection spells it, or undefined if there is none. */
+export function schemaNamed({ schemas }: CoreConnection, name: string): string | undefined {
+  return ['main', 'temp', ...schemas.temporaryNames].find((one) => isSameName(one, name));
+}
+
+/**
+ * Compiles `PRAGMA delete_database`, which marks the transaction so that committing it deletes the
+ * database. As in C dqlite, the mark is ignored if the transaction writes anything afterwards.
+ * Returns the error message if the pragma is refused.
+ */
+export function markForDeletion({ transaction }: MainFile): EmulatedPragma | string {
+  if (transaction === undefined) {
+    return 'PRAGMA delete_database must be run in a write transaction. Use BEGIN IMMEDIATE to start one.';
+  }
+  if (transaction.changedPages > 0) {
+    return 'PRAGMA delete_database must be the only statement run in the transaction.';
+  }
+  transaction.deletion = true;
+  return { columns: [], confirms: true, repeats: true, run: () => [] };
+}
+
+function targetOf(connection: CoreConnection, schema: string): Target {
+  if (schema === 'main' || schema === 'temp') return { connection, schema, kind: schema };
+  return { connection, schema, kind: connection.attachments.isMemory(schema) ? 'memory' : 'file' };
+}
+
+/** SQLite's own counter would take a session's commits on SQL threads for those of others. */
+function dataVersion({ connection, kind }: Target): number {
+  let version = 1;
+  if (kind !== 'main') return version;
+  ownRows(connection, 'PRAGMA main.data_version', [], () => {
+    version += (connection.version?.number ?? 0) - connection.history.dataVersionBase;
+  });
+  return version;
+}
+
+function journalMode(prefix: string, { kind }: Target): string | undefined {
+  return journalModes[kind].find((mode) => mode.startsWith(prefix));
+}
+
+function spillPages(argument: string, { connection, schema }: Target): number {
+  if (int32(argument) === 0 || offWords.includes(argument)) return 0;
+  const sizes = [argument, connection.uses.settings.argument('cache_size', schema) ?? '-2000'];
+  // A negative size is in KiB.
+  const pagesOf = (size: number): number =>
+    size < 0 ? Math.floor((-1024 * size) / cachedPageBytes) : size;
+  return Math.max(1, ...sizes.map(integer).map(pagesOf));
+}
+
+function integer(argument: string): number {
+  return int32(argument) ?? 0;
+}
+
+/** Parses the 32-bit integer at the start of an argument, if there is one. */
+function int32(argument: string): number | undefined {
+  const value = Number(/^(?:0x[\da-f]+|[-+]?\d+)/.exec(argument)?.[0]);
+  return (value | 0) === value ? value : undefined;
+}
+
+/** Converts an argument of `PRAGMA synchronous`. As in SQLite, an unknown name means NORMAL. */
 function safetyLevel(argument: string): number {
-  const names: Readonly<Record<string, number>> = { off: 0, no: 0, false: 0, full: 2, extra: 3 };
-  if (!/^\d/.test(argument)) return names[argument.toLowerCase()] ?? 1;
-  const level = integer(argument) & 7;
-  return level === 7 ? 0 : level;
+  if (/^\d/.test(argument)) return (integer(argument) & 7) % 7;
+  if (offWords.includes(argument)) return 0;
+  return 2 + ['full', 'extra'].indexOf(argument);
 }
 
 function temporaryStore(argument: string): number {
-  const names: Readonly<Record<string, number>> = { default: 0, file: 1, memory: 2 };
-  return names[argument.toLowerCase()] ?? integer(argument);
-}
-
-function refusal(text: string): PragmaResult {
-  return { code: resultCode.error, text };
+  return /^[0-2]/.test(argument) ? Number(argument[0]) : 1 + ['file', 'memory'].indexOf(argument);
 }

@@ -6,6 +6,7 @@ import type { Concurrent } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
+import type { ConnectionHistory } from './connection-history.ts';
 import type { Settings } from './connection-settings.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import type { Fingerprint } from './normalize/fingerprint.ts';
@@ -21,8 +22,8 @@ export interface Engine {
    */
   readonly build: string;
   /**
-   * Opens an SQL connection with the default settings (docs/reference/configuration.md, "Connection
-   * defaults"). A `reader` connection has a larger page cache and cannot write.
+   * Opens an SQL connection with the default settings (docs/reference/compatibility.md,
+   * "Pragmas"). A `reader` connection has a larger page cache and cannot write.
    */
   connect(database: PagedDatabase, use?: ConnectionUse): Connection;
   /**
@@ -138,6 +139,11 @@ export interface Connection {
    * changes.
    */
   readonly settings: Settings;
+  readonly history: ConnectionHistory;
+  /** Reloads the planner's statistics before the next transaction. */
+  expireStatistics(): void;
+  /** True if `PRAGMA defer_foreign_keys` is on. The end of any transaction, even a read, resets it. */
+  defersForeignKeys: boolean;
   /** The value of `PRAGMA busy_timeout`, which is 0 unless the client has set it. */
   readonly busyTimeoutMs: number;
   /** Applies these settings, leaving all others unchanged. */
@@ -319,6 +325,10 @@ export type StopCheck = (beforeLongStep?: boolean) => boolean;
  */
 export interface TemporaryDatabase {
   readonly name: string;
+  /** See `Attachments.isMemory`. */
+  readonly isMemory: boolean;
+  /** The value of `PRAGMA schema_version`, which copying the pages changes. */
+  readonly schemaVersion: number;
   /** All pages in order, in shared memory. */
   readonly pages: Uint8Array;
 }
@@ -437,6 +447,10 @@ export interface Statement extends ParameterSink {
   readonly table?: string | undefined;
   /** The tables that the statement selects rows from. See `tablesRead`. */
   readonly reads?: readonly string[];
+  /** True if `PRAGMA count_changes` may give it a column when SQLite recompiles it. */
+  readonly mayGainColumn?: boolean;
+  /** The tables that its plan adds to `ConnectionHistory.plannedTables`. */
+  readonly plannedTables?: readonly string[];
   /** Overwrites `work` with the work done since the last call, if SQLite has run the statement. */
   takeWork(work: Work): void;
   clearBindings(): void;
@@ -480,6 +494,15 @@ export interface Statement extends ParameterSink {
  */
 export function isWrite({ explains, readOnly }: Pick<Statement, 'explains' | 'readOnly'>): boolean {
   return !readOnly && !explains;
+}
+
+/** Like `isWrite`, but also true for `PRAGMA optimize`, which decides only while it runs. */
+export function mayWrite({
+  analyzes,
+  explains,
+  readOnly,
+}: Pick<Statement, 'analyzes' | 'explains' | 'readOnly'>): boolean {
+  return (!readOnly || analyzes) && !explains;
 }
 
 /** A column's default. Text is given as bytes, because it need not be valid UTF-8. */

@@ -30,7 +30,6 @@ export class RemoteStatement implements Statement {
   readonly details: StatementDetails;
   readonly controls = false;
   readonly volatile = false;
-  readonly analyzes = false;
   readonly confirms = false;
   readonly repeats = false;
 
@@ -49,6 +48,10 @@ export class RemoteStatement implements Statement {
 
   get readOnly(): boolean {
     return this.details.readOnly;
+  }
+
+  get analyzes(): boolean {
+    return this.details.analyzes;
   }
 
   get explains(): boolean {

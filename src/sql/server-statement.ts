@@ -1,6 +1,6 @@
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import { outOfRange } from './connection-errors.ts';
-import type { EmulatedResult } from './emulated-pragmas.ts';
+import type { EmulatedPragma, PragmaValue } from './emulated-pragmas.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
 import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
 import { valueByValue } from './sqlite-statement.ts';
@@ -21,21 +21,21 @@ export class ServerStatement implements Statement {
   readonly analyzes = false;
   readonly explains = false;
   readonly confirms: boolean;
+  readonly repeats: boolean;
   readonly #names: readonly string[];
-  readonly #values: readonly (number | string)[];
-  readonly #write: (() => void) | undefined;
+  readonly #action: EmulatedPragma | (() => void);
+  #values: readonly PragmaValue[] = [];
   #stepped = false;
 
-  /** @param action the result of a pragma, or a function that performs the write */
-  constructor(sql: Uint8Array, action: EmulatedResult | (() => void)) {
+  /** @param action a pragma, or a function that performs the write */
+  constructor(sql: Uint8Array, action: EmulatedPragma | (() => void)) {
     const isWrite = typeof action === 'function';
-    const { row = {}, confirms } = isWrite ? { confirms: false } : action;
     this.sql = sql;
     this.readOnly = !isWrite;
-    this.#write = isWrite ? action : undefined;
-    this.confirms = confirms;
-    this.#names = Object.keys(row);
-    this.#values = Object.values(row);
+    this.confirms = !isWrite && action.confirms;
+    this.repeats = isWrite || action.repeats;
+    this.#names = isWrite ? [] : action.columns;
+    this.#action = action;
   }
 
   get fingerprint(): Fingerprint {
@@ -44,10 +44,6 @@ export class ServerStatement implements Statement {
 
   get columnCount(): number {
     return this.#names.length;
-  }
-
-  get repeats(): boolean {
-    return this.columnCount === 0;
   }
 
   parameterName(): undefined {
@@ -79,7 +75,8 @@ export class ServerStatement implements Statement {
   clearBindings(): void {}
 
   step(): boolean {
-    this.#write?.();
+    if (typeof this.#action === 'function') this.#action();
+    else if (!this.#stepped) this.#values = this.#action.run();
     const hasRow = this.columnCount > 0 && !this.#stepped;
     this.#stepped = hasRow;
     return hasRow;

@@ -20,6 +20,11 @@ export function isFailedConstraint(error: unknown): error is DqliteError {
   return baseCodeOf(error) === baseCode.constraint;
 }
 
+/** Returns true for "database is locked". */
+export function isBusy(error: unknown): boolean {
+  return baseCodeOf(error) === baseCode.busy;
+}
+
 /** SQLITE_CONSTRAINT_FOREIGNKEY */
 export const failedForeignKey = 787;
 

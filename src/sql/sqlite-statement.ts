@@ -1,12 +1,18 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
-import { foldCase, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
+import {
+  firstKeyword,
+  foldCase,
+  type TransactionControl,
+  transactionControlOf,
+} from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { outOfMemory } from './connection-errors.ts';
+import { addPlanned } from './connection-history.ts';
 import type { TableRead } from './connection-uses.ts';
 import { type Statement, type StorageClass, storageClass, type Work } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
@@ -17,6 +23,7 @@ import { isRecording, runRecorded } from './provisional-drops.ts';
 import { type Binding, type SchemaChange, schemaChangeOf } from './schema-log.ts';
 import {
   refreshFullTextIndexes,
+  refreshPlannedTables,
   refreshSchemaPragmas,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
@@ -52,6 +59,7 @@ export class SqliteStatement implements Statement {
   readonly readOnly: boolean;
   readonly parameterCount: number;
   connectionBound: boolean;
+  plannedTables: readonly string[] = [];
   overruns = 0;
   #takenVmSteps = 0;
   readonly controls: boolean;
@@ -71,6 +79,10 @@ export class SqliteStatement implements Statement {
   readonly #showsSchema: boolean;
   readonly #checksIntegrity: boolean;
   readonly #setsLike: boolean;
+  readonly #attaches: boolean;
+  readonly #isAnalyze: boolean;
+  /** True for a write such as VACUUM, whose database the authorizer does not report. */
+  readonly #mayWriteAnywhere: boolean;
   /** False for the server's own SQL, and for EXPLAIN. */
   readonly #usesTables: boolean;
   /** What the authorizer has reported, and after how many recompilations. */
@@ -110,7 +122,6 @@ export class SqliteStatement implements Statement {
     this.connectionBound = connection.uses.bound;
     this.controls = connection.uses.controls;
     this.volatile = connection.uses.volatile;
-    this.analyzes = connection.uses.analyzes;
     this.confirms = connection.uses.confirms;
     this.#insertsInto = [...connection.uses.insertsInto];
     this.inserts = this.#insertsInto.length > 0;
@@ -126,7 +137,15 @@ export class SqliteStatement implements Statement {
     this.#showsSchema = (explains && !connection.uses.paused) || (showsSchema && this.readOnly);
     this.#checksIntegrity = checksIntegrity && this.readOnly;
     const showsConnection = (isPragma || introspects) && this.readOnly && this.columnCount > 0;
-    this.repeats = !(attaches || explains || showsConnection);
+    // The authorizer does not report `ANALYZE sqlite_schema`, which reloads the statistics.
+    const mayBeAnalyze = !this.readOnly && (this.table?.startsWith('sqlite_') ?? true);
+    this.#isAnalyze = mayBeAnalyze && firstKeyword(this.#sqlInPlace()) === 'ANALYZE';
+    this.analyzes = !explains && (this.#isAnalyze || connection.uses.analyzes);
+    this.repeats = this.analyzes || !(attaches || explains || showsConnection);
+    this.#attaches = attaches;
+    this.#mayWriteAnywhere =
+      this.analyzes || !(this.readOnly || this.controls || connection.uses.writesMain);
+    if (this.table !== undefined || this.analyzes) this.#notePlanned();
     this.#control = this.controls ? transactionControlOf(this.sql) : undefined;
     // DROP TABLE IF EXISTS names no table to the authorizer if it is prepared before there is one.
     const mayChangeSchema = connection.uses.changesSchema || this.table === undefined;
@@ -195,6 +214,17 @@ export class SqliteStatement implements Statement {
     this.#takenVmSteps = vmSteps;
   }
 
+  get mayGainColumn(): boolean {
+    const { customized, settings } = this.#connection.uses;
+    return (
+      customized &&
+      settings.get('count_changes') !== undefined &&
+      !this.readOnly &&
+      !this.#changesSchema &&
+      this.table !== undefined
+    );
+  }
+
   get columnCount(): number {
     return this.#api().sqlite3_column_count(this.#live());
   }
@@ -259,7 +289,7 @@ export class SqliteStatement implements Statement {
   }
 
   step(): boolean {
-    if (this.#showsSchema || this.#checksIntegrity) this.#refreshCaches();
+    if (this.#showsSchema || this.#checksIntegrity || this.analyzes) this.#refreshCaches();
     // SQLite recompiles a pragma on every run, and the authorizer denies `case_sensitive_like`
     // while any statement is active. So first end any internal statement that an R*Tree has left
     // active (see like-pragma.ts).
@@ -311,6 +341,7 @@ export class SqliteStatement implements Statement {
 
   #refreshCaches(): void {
     if (this.#api().sqlite3_stmt_busy(this.#live()) !== 0) return;
+    if (this.analyzes && !this.#isAnalyze) refreshPlannedTables(this.#connection);
     if (this.#showsSchema) refreshSchemaPragmas(this.#connection);
     if (this.#checksIntegrity) refreshFullTextIndexes(this.#connection);
   }
@@ -330,7 +361,18 @@ export class SqliteStatement implements Statement {
     // SQLite may have recompiled the statement after a view was redefined, so it may now depend on
     // the connection.
     if (this.#connection.uses.bound) this.connectionBound = true;
+    if (this.#isAnalyze) uses.history.hasAnalyzed = true;
+    if (this.#mayWriteAnywhere) uses.changed ||= uses.hasTemporary;
+    if (this.#attaches && code === resultCode.done) this.#connection.attachments.update();
     return this.#onRow(code);
+  }
+
+  /** Call this whenever SQLite may have planned a query for this statement. */
+  #notePlanned(): void {
+    const tables = this.#connection.schemas.takePlanned();
+    if (tables.length === 0) return;
+    this.plannedTables = tables;
+    addPlanned(this.#connection.history, tables);
   }
 
   #stepWrite(): number {
@@ -347,6 +389,7 @@ export class SqliteStatement implements Statement {
     this.#hasBegun = hasMore;
     const reported = this.#connection.uses.takeReads();
     if (reported === undefined) return;
+    this.#notePlanned();
     // Unless SQLite has recompiled the statement, these are the reads of a virtual table.
     const compiled = this.#api().sqlite3_stmt_status(this.#live(), status.reprepare, 0);
     if (compiled === this.#reportedOf) return;

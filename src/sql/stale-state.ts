@@ -41,6 +41,15 @@ export function refreshSchemaPragmas(connection: CoreConnection): void {
 }
 
 /**
+ * Makes SQLite recompile `PRAGMA optimize` with the schema already loaded, so that the session's
+ * `plannedTables` can be marked in it.
+ */
+export function refreshPlannedTables(connection: CoreConnection): void {
+  runOwn(connection, 'SELECT 1 FROM main.sqlite_schema WHERE 0');
+  connection.core.expireStatements(connection);
+}
+
+/**
  * Refreshes the cached structure of the FTS5 indexes. Call this before running one of
  * `integrityPragmas`, because FTS5 revalidates that cache when a cursor opens, but not for an
  * integrity check.

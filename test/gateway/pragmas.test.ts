@@ -1,12 +1,12 @@
 import t from 'tap';
 import { isOn, pragmaTable } from '../../src/base/sql-pragmas.ts';
-import { presentedPragmas } from '../../src/sql/emulated-pragmas.ts';
+import { emulatedPragmas } from '../../src/sql/emulated-pragmas.ts';
 import { Harness } from './harness.ts';
 
 t.test(
   'the table describes exactly the pragmas that SQLite has or the server emulates',
   async (t) => {
-    const names = new Set([...Object.keys(presentedPragmas), 'wal_checkpoint']);
+    const names = new Set(Object.keys(emulatedPragmas));
     for (const otherEngine of [false, true]) {
       const client = await new Harness({ moving: 'all', otherEngine }).open();
       const listed = await client.query('SELECT name FROM pragma_pragma_list ORDER BY name');

@@ -10,6 +10,8 @@ const schema = `CREATE TABLE t (v); INSERT INTO t VALUES (1); CREATE TABLE copy 
 
 /** A single-column query for each module, and its expected result. */
 const queries = {
+  pragma_encoding: ['SELECT encoding FROM pragma_encoding', 'UTF-8'],
+  pragma_data_version: ['SELECT data_version > 0 FROM pragma_data_version', '1'],
   fts5: ["SELECT a FROM f('hello')", 'hello world'],
   fts5vocab: ['SELECT term FROM v', 'hello world'],
   rtree: ['SELECT id FROM r WHERE a < 1', '7'],
@@ -35,7 +37,7 @@ for (const moving of ['none', 'all']) {
       t.match(await first.exec(schema), /^result/);
       const modules = (await first.query('PRAGMA module_list')).split(' ');
       t.strictSame(
-        modules.filter((name) => queries[name] === undefined),
+        modules.filter((name) => queries[name] === undefined && !name.startsWith('pragma_')),
         [],
         'each module has a query',
       );

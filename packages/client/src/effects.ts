@@ -2,6 +2,7 @@ import {
   callsWithoutArguments,
   creationOf,
   hasKeyword,
+  leadingTokens,
   mainKeyword,
   onlyReads,
   type Pragma,
@@ -37,8 +38,9 @@ export interface Effects {
   readonly control: TransactionControl | undefined;
   /**
    * Set for a PRAGMA that changes a connection setting. `sql` is the statement that reapplies it.
+   * `schema` is the database that it applies to, in upper case.
    */
-  readonly setting: (Pragma & { readonly sql: string }) | undefined;
+  readonly setting: (Pragma & { readonly sql: string; readonly schema: string }) | undefined;
   /**
    * Set if the statement creates or removes something that exists only on its connection. The value
    * names the kind of statement: CREATE TEMP, ATTACH or DETACH.
@@ -109,11 +111,16 @@ function settingOf(statement: SqlText): Effects['setting'] {
   // SQLite applies a PRAGMA setting at prepare time, even under EXPLAIN.
   const pragma = pragmaOf(statement, skipExplain(statement).start);
   if (pragma?.argument === undefined) return undefined;
-  const { changes, writes } = pragmaTraits(pragma.name);
+  const { changes, perDatabase, writes } = pragmaTraits(pragma.name);
   // A setting that also writes to the database must not be replayed on another connection.
   if (changes !== 'connection' || writes !== undefined) return undefined;
   const sql = typeof statement === 'string' ? statement : Buffer.from(statement).toString();
-  return { ...pragma, sql };
+  const [, first = '', dot] = leadingTokens(sql, 3, skipExplain(sql).start);
+  const schema = dot === '.' ? first : 'MAIN';
+  if (perDatabase || schema === 'MAIN') return { ...pragma, sql, schema };
+  // The setting belongs to the whole connection, and the next one may lack this database.
+  const unqualified = `PRAGMA ${pragma.name}='${pragma.argument.replaceAll("'", "''")}'`;
+  return { ...pragma, sql: unqualified, schema: 'MAIN' };
 }
 
 function attachmentOf(keyword: string): string | undefined {

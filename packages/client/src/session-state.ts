@@ -22,7 +22,7 @@ export class SessionState {
   #savepoints: Savepoints = [];
   #hasWritten = false;
   #failed: FailedTransaction<unknown> | undefined;
-  /** The PRAGMA statements to replay, keyed by setting name, in execution order. */
+  /** The PRAGMA statements to replay, keyed by database and name, in execution order. */
   readonly #settings = new Map<string, string>();
   /** Whether the connection has state that cannot be recreated on another one. */
   #isIrreplaceable = false;
@@ -112,8 +112,11 @@ export class SessionState {
       if (this.isAborted && control?.action === 'begin') this.#transactionEnded();
       // SQLite ignores `PRAGMA foreign_keys` inside a transaction.
       if (setting !== undefined && !(this.inTransaction && setting.name === 'foreign_keys')) {
-        this.#settings.delete(setting.name);
-        this.#settings.set(setting.name, setting.sql);
+        const { name, schema, sql } = setting;
+        const key = `${schema}.${name}`;
+        this.#settings.delete(key);
+        // The settings of an attached database end with it.
+        if (schema === 'MAIN' || schema === 'TEMP') this.#settings.set(key, sql);
       }
       if (temporary !== undefined) this.#isIrreplaceable = true;
       if (inserts) this.#setCounters.add('LAST_INSERT_ROWID');

@@ -4,7 +4,7 @@ import { mainKeyword } from '../../base/sql-kinds.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import { ChosenRowids } from '../../sql/chosen-rowids.ts';
 import { outlastsTransaction, type Settings } from '../../sql/connection-settings.ts';
-import { isWrite, type Statement } from '../../sql/engine.ts';
+import { mayWrite, type Statement } from '../../sql/engine.ts';
 import type { RepeatedText } from '../../sql/thread/messages.ts';
 import { replayStatement } from '../../sql/thread/replay.ts';
 import type { Concurrent } from '../../vfs/files/main-file.ts';
@@ -118,7 +118,7 @@ export class ConcurrentTransaction {
       transaction.limitValidation('none');
       replay.dropChecks();
     }
-    const isRead = !isWrite(statement) && !statement.analyzes;
+    const isRead = !mayWrite(statement);
     // A read does not need the write lock, even if the buffer that records the transaction's
     // statements for replay is full. A full buffer instead makes the transaction move to an SQL
     // thread, and `prefersSnapshot` then decides whether it takes the lock.

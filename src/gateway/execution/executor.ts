@@ -56,6 +56,7 @@ export type BegunRead = Attempt | PausedRead;
 export class Executor {
   readonly #context: ExecutionContext;
   readonly #mainThread: MainThread;
+  readonly #readers: ReadConnections;
   readonly #reads: StreamedReads;
   readonly #concurrent: ConcurrentTransaction;
   readonly #remedies: RemedyTracker;
@@ -63,6 +64,7 @@ export class Executor {
   constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
     this.#context = context;
     this.#mainThread = new MainThread(context);
+    this.#readers = readers;
     this.#reads = new StreamedReads(context, this.#mainThread, readers, engine);
     this.#concurrent = new ConcurrentTransaction(context);
     this.#remedies = new RemedyTracker(context);
@@ -237,7 +239,12 @@ export class Executor {
       this.#reportFailure(control, error);
       throw error;
     }
-    this.#context.transaction.succeeded(control);
+    const { connection, database, transaction } = this.#context;
+    transaction.succeeded(control);
+    if (connection.history.hasAnalyzed && !transaction.isOpen) {
+      connection.history.hasAnalyzed = false;
+      this.#readers.renewAt(database.headVersion);
+    }
     return result;
   }
 
@@ -367,12 +374,19 @@ export class Executor {
     const context = this.#context;
     const { kind } = context.transaction.state;
     const wantsRows = 'text' in call || call.wantsRows;
-    const wanted = streams(call) ? 'stream' : wantsRows ? 'rows' : 'counts';
+    // PRAGMA optimize may look like a read, but an SQL thread keeps only the changes of a write.
+    const analyzes =
+      'statement' in call &&
+      call.statement.analyzes &&
+      stopped.sentRows === undefined &&
+      context.connection.readOnlyFor === undefined;
+    const wanted = streams(call) && !analyzes ? 'stream' : wantsRows ? 'rows' : 'counts';
     try {
       if (kind === 'concurrent' && 'statement' in call) {
         return yield* this.#moveConcurrent(call.statement, stopped, wanted);
       }
       if (kind === 'local') {
+        if (analyzes) yield* context.writeAccess.takeFor(stopped.version);
         const moved = new MovedTransaction(context);
         yield* moved.start(stopped.text.sql, stopped.version);
         return yield* moved.resume(stopped, wanted);

@@ -6,7 +6,7 @@ import type { Steps } from '../waiting/task.ts';
 import type { Stopped } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 import type { ThreadCall, ThreadResult } from './thread-call.ts';
-import { longStatement, startOnThread } from './thread-call.ts';
+import { longStatement, startOnThread, stateBefore } from './thread-call.ts';
 
 /*
  * A write that is too long for the main thread runs optimistically. It starts without the write
@@ -34,7 +34,7 @@ interface Write {
   readonly wantsRows: boolean;
 }
 
-/** Runs an autocommit write on an SQL thread. The session must hold the write lock on entry. */
+/** Runs an autocommit write on an SQL thread. */
 export function* writeOnThread(
   context: ExecutionContext,
   stopped: Stopped,
@@ -66,9 +66,7 @@ function start({ context, stopped, wantsRows }: Write, isOptimistic: boolean): S
   const how = { kind: 'write', rows: wantsRows, isOptimistic, notesPages: isOptimistic } as const;
   return startOnThread(context, (state) => ({
     ...longStatement(context, stopped.text, context.database.head, how, stopped),
-    // Use the settings that the statement started with, because rolling back the interrupted write
-    // has reset `defer_foreign_keys`.
-    state: { ...state, settings: stopped.preconditions?.settings ?? state.settings },
+    state: stateBefore(stopped, state),
   }));
 }
 

@@ -4,10 +4,10 @@ import { firstKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
 import { ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
-import { type Connection, isWrite, type Statement } from '../../sql/engine.ts';
+import { type Connection, isWrite, mayWrite, type Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
 import { Savepoint } from '../../sql/savepoint.ts';
-import { exceedsConfinement, isFailedConstraint } from '../../sql/sqlite-failures.ts';
+import { exceedsConfinement, isBusy, isFailedConstraint } from '../../sql/sqlite-failures.ts';
 import type { Attempt, OwnCall, PageFaultAttempt, Reserved, TooLongAttempt } from './attempt.ts';
 import { textOf, withoutRows } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
@@ -115,7 +115,7 @@ export class MainThread {
     // Do not stop a write at a page fault inside an explicit transaction, because SQLite would roll
     // back the whole transaction.
     runsOn.interruptsOnPageFault =
-      canMove && mayFault && !(isWrite(statement) && transaction.isOpen);
+      canMove && mayFault && !(mayWrite(statement) && transaction.isOpen);
     record.begin(statement, runsOn);
   }
 
@@ -170,7 +170,9 @@ export class MainThread {
     // It must not run again, because ON CONFLICT FAIL may have committed part of it.
     if (slot === 0 && isFailedConstraint(error)) return undefined;
     const isTooLong = running.overBudget || (runsOn.confined && exceedsConfinement(error));
-    if (slot === 0 && !isTooLong) return undefined;
+    // PRAGMA optimize starts without the write lock. An SQL thread reruns it as a write, which waits.
+    const needsLock = statement.analyzes && runsOn.confined && !transaction.isOpen && isBusy(error);
+    if (slot === 0 && !isTooLong && !needsLock) return undefined;
     const stopped = record.stopped({ sql: statement.sql, ...parameters });
     const pinned = transaction.state.kind === 'local' ? runsOn.takeLostSnapshot() : undefined;
     if (pinned !== undefined)
@@ -189,7 +191,7 @@ export class MainThread {
    * response and all later writes depend on that transaction being proposed.
    */
   pause(runsOn: Connection): void {
-    if (runsOn === this.#context.connection) this.#context.commits.proposeCaptured(false);
+    if (runsOn === this.#context.connection) this.#context.commits.proposeCaptured();
     this.suspend(runsOn);
   }
 
@@ -209,7 +211,7 @@ export class MainThread {
       // Propose to Raft any transactions that SQLite has committed locally. Do so even if the
       // SQLite engine has since failed, because they are already part of the database's version
       // history.
-      commits.proposeCaptured(statement.analyzes);
+      commits.proposeCaptured();
       connection.confined = false;
       this.suspend(connection);
     }
@@ -242,7 +244,7 @@ export class MainThread {
   }
 
   #run(statement: Statement, wantsRows: boolean): Uint8Array | undefined {
-    const hasColumns = statement.columnCount > 0;
+    const hasColumns = statement.columnCount > 0 || statement.mayGainColumn === true;
     if (wantsRows && hasColumns) return this.#savepoint.run(() => this.#heldRows(statement));
     // PRAGMA incremental_vacuum returns no columns, but has to be stepped once for every page that
     // it frees.

@@ -3,7 +3,7 @@ import { DqliteError } from '../../base/errors.ts';
 import { firstKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { outlastsTransaction } from '../../sql/connection-settings.ts';
-import { type ConnectionState, isWrite } from '../../sql/engine.ts';
+import { type ConnectionState, mayWrite } from '../../sql/engine.ts';
 import type { BoundText, Done, Ended, Taken } from '../../sql/thread/messages.ts';
 import type { LongStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';
@@ -250,8 +250,6 @@ const effects = new Map<string, Effect>([
 
 function effectOf({ details }: Done): Effect {
   if (details === undefined) throw DqliteError.of('engineRestarted');
-  // PRAGMA optimize (`details.analyzes`) only decides at run time whether to write, so treat it as
-  // a write.
-  if (isWrite(details) || details.analyzes) return 'writes';
+  if (mayWrite(details)) return 'writes';
   return details.columns.length > 0 ? 'reads' : 'controls';
 }

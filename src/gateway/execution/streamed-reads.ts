@@ -3,6 +3,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { ParameterCursor } from '../../protocol/parameters.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
+import { addPlanned } from '../../sql/connection-history.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { ReadConnection, ReadUser } from '../reads/read-connection.ts';
@@ -83,10 +84,10 @@ export class StreamedReads {
    * @throws DqliteError if the statement fails to compile or to run
    */
   attemptShared(text: string, parameters: Parameters, mayFault: boolean): Attempt | PausedRead {
-    const { customized, touched } = this.#context.connection;
+    const { customized, defersForeignKeys, touched } = this.#context.connection;
     // The session's settings or temporary tables could change the meaning of the query, so it
     // cannot run on a shared connection.
-    if (customized || touched !== undefined) return refused;
+    if (customized || defersForeignKeys || touched !== undefined) return refused;
     this.#readElsewhere = true;
     const reader = this.#readers.take(this.#user, text);
     const statement = reader?.lent?.statement;
@@ -247,7 +248,8 @@ export class StreamedReads {
       this.#mainThread.end(statement);
       return;
     }
-    const { meter, onRan } = this.#context;
+    const { connection, meter, onRan } = this.#context;
+    if (statement.plannedTables) addPlanned(connection.history, statement.plannedTables);
     onRan?.(reader.lent?.statement);
     if (!reader.gone) meter.attempted(statement);
     this.#mainThread.stop(statement);

@@ -1,6 +1,7 @@
 import { assertSession, SessionBug } from '../../base/assert.ts';
 import type { ErrorName } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
+import { addPlanned } from '../../sql/connection-history.ts';
 import type { ConnectionState, InSteps } from '../../sql/engine.ts';
 import type { BoundText, Done, Ended, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
 import type { LongStatement, ThreadStatement } from '../../sql/thread/sql-threads.ts';
@@ -69,7 +70,19 @@ export function* startOnThread(
   const { connection, requester, sqlThreads } = context;
   assertSession(sqlThreads !== undefined, 'only statements that can move do');
   const state = yield* inTurns(requester, connection.readState(), 'notLeader');
-  return new ThreadCall(context, sqlThreads.run(job(state)), onEnd);
+  const history = {
+    ...connection.history,
+    plannedTables: new Set(connection.history.plannedTables),
+  };
+  return new ThreadCall(context, sqlThreads.run({ ...job(state), history }), onEnd);
+}
+
+/**
+ * Returns the state with the settings that a statement started with, because stopping it has reset
+ * `defer_foreign_keys`.
+ */
+export function stateBefore({ preconditions }: Stopped, state: ConnectionState): ConnectionState {
+  return { ...state, settings: preconditions?.settings ?? state.settings };
 }
 
 /** Called with each batch of complete row messages before it is sent. */
@@ -94,7 +107,7 @@ export function* readOnThread(
   try {
     const call = yield* startOnThread(context, (state) => ({
       ...longStatement(context, stopped.text, version, how, stopped),
-      state,
+      state: stateBefore(stopped, state),
     }));
     done = yield* call.sendRows(onRows);
     return done !== undefined;
@@ -174,7 +187,11 @@ export class ThreadCall {
   *accept(done: Done): Steps {
     const { commits, connection, requester } = this.#context;
     yield* commits.takeOver(done);
-    const { failure, state } = done;
+    const { failure, history, state } = done;
+    if (history?.hasAnalyzed === true) {
+      connection.history.hasAnalyzed = true;
+      connection.expireStatistics();
+    }
     try {
       if (state !== undefined)
         yield* inTurns(requester, connection.writeState(state), 'leadershipLost');
@@ -251,8 +268,13 @@ export class ThreadCall {
     }
     if (message.type !== 'rows') {
       if (message.executions !== undefined) this.#context.meter.ranOnThread(message.executions);
+      const { defersForeignKeys } = message;
+      if (defersForeignKeys !== undefined && connection.autocommit)
+        connection.defersForeignKeys = defersForeignKeys;
       this.#onEnd?.(message);
     }
+    if (message.type === 'done')
+      addPlanned(connection.history, [...(message.history?.plannedTables ?? [])]);
     if (message.type !== 'failed') return message;
     if (message.code === 'sessionFailed') throw new SessionBug(message.message);
     const error = this.#errorOf(message);

@@ -3,7 +3,7 @@ import { endOfStatement } from '../../base/sql-statements.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { RowDigest } from '../../protocol/row-digest.ts';
-import { type Connection, isWrite, type Statement } from '../../sql/engine.ts';
+import { type Connection, mayWrite, type Statement } from '../../sql/engine.ts';
 import { isDeterministic, isIndependentOfData } from '../../sql/sqlite-failures.ts';
 import type { BoundText, Preconditions } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
@@ -90,7 +90,7 @@ export class TransactionRecord {
    */
   failed(statement: Statement, parameters: Parameters, wantsRows: boolean, error: unknown): void {
     if (!(error instanceof DqliteError)) return;
-    const isRead = !isWrite(statement);
+    const isRead = !mayWrite(statement);
     if (isDeterministic(error)) this.#remember(statement, parameters, wantsRows, error.message);
     else if (isRead && error.code === 'rowsYielded') {
       this.#remember(statement, parameters, false, undefined, true);
@@ -172,7 +172,7 @@ export class TransactionRecord {
 
   #preconditionsOf(statement: Statement, runsOn: Connection): Preconditions | undefined {
     const { connectionBound, controls, volatile } = statement;
-    const readOnly = !isWrite(statement);
+    const readOnly = !mayWrite(statement);
     const inTransaction = this.#transaction.isOpen;
     const isPlainRead = readOnly && !(inTransaction || controls || connectionBound || volatile);
     if (isPlainRead) return undefined;
@@ -186,6 +186,7 @@ export class TransactionRecord {
       seed: isSeen ? runsOn.fixSeed() : undefined,
       counts: this.#connection.counts(),
       settings: this.#connection.settings,
+      plannedTables: statement.analyzes ? [...runsOn.history.plannedTables] : undefined,
     };
   }
 
@@ -201,7 +202,7 @@ export class TransactionRecord {
     const buffer = this.#transaction.replay;
     if (preconditions === undefined || connection.autocommit) return;
     const { controls, repeats, table } = statement;
-    const readOnly = !isWrite(statement);
+    const readOnly = !mayWrite(statement);
     const hasColumns = statement.columnCount > 0;
     const rows = wantsRows && hasColumns ? this.#rows.seen : undefined;
     const isRead = readOnly && hasColumns;

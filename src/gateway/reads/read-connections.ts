@@ -97,6 +97,16 @@ export class ReadConnections {
     for (const reader of idle) this.#close(reader);
   }
 
+  /** Changes once new statistics for the query planner are committed. */
+  get statisticsEpoch(): number {
+    this.#renewIfDue();
+    return this.#generation;
+  }
+
+  #renewIfDue(): void {
+    if (this.#database.committedVersion >= this.#renewAt) this.renew();
+  }
+
   /** Replaces all read connections as soon as `version` is committed. */
   renewAt(version: number): void {
     this.#renewAt = version;
@@ -109,7 +119,7 @@ export class ReadConnections {
    * @throws DqliteError if the SQL fails to compile
    */
   take(user: ReadUser, text: string): ReadConnection | undefined {
-    if (this.#database.committedVersion >= this.#renewAt) this.renew();
+    this.#renewIfDue();
     if (this.#ownTexts.size > 0 && this.#needsOwnConnection(text)) return undefined;
     const idle = this.#idle.pop();
     const cached = idle?.texts.take(text);

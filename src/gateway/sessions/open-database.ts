@@ -84,6 +84,7 @@ export class OpenDatabase {
     const connection = engine.connect(database);
     connection.readOnlyFor = follows ? 'a follower' : options.readOnlyFor;
     connection.foreignKeyMode = machine.settings.of(database.name).foreignKeys;
+    connection.history.dataVersionBase = database.committedVersion;
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
@@ -113,10 +114,10 @@ export class OpenDatabase {
       writeAccess,
       conditions,
       tracedAs: () => trace?.name,
-      onPublished: () => ids.published(),
-      // Called when `version` brings new query planner statistics. Replace the shared read
-      // connections, because they would not pick up those statistics.
-      onAnalyzed: (version) => common.readers.renewAt(version),
+      onPublished: () => {
+        ids.published();
+        connection.history.dataVersionBase++;
+      },
       onDropped: (report) => shared.onDropped?.(textOfName(database.name), report),
     });
     const repeated = new RepeatedStatements(shared.statementCaches);
@@ -242,6 +243,7 @@ export class OpenDatabase {
   startRequest(isPooled: boolean): void {
     if (isPooled && !this.transaction.isOpen)
       this.connection.foreignKeyMode = this.#machine.settings.of(this.name).foreignKeys;
+    this.connection.history.statisticsEpoch = this.#common.readers.statisticsEpoch;
     this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
     this.tally.rowsSent = 0;

@@ -23,8 +23,6 @@ export interface CommitsDependencies {
   readonly tracedAs: () => string | undefined;
   /** Called when the session has created a new head. */
   readonly onPublished: () => void;
-  /** Called with the number of a version that contains new query planner statistics. */
-  readonly onAnalyzed: (version: number) => void;
   /** See `Connection.dropReports`. */
   readonly onDropped: (report: DropReport) => void;
 }
@@ -37,8 +35,6 @@ export class Commits {
    */
   hasProposed = false;
   readonly #deps: CommitsDependencies;
-  /** True if the open transaction has gathered statistics for the query planner. */
-  #analyzes = false;
 
   constructor(deps: CommitsDependencies) {
     this.#deps = deps;
@@ -47,11 +43,9 @@ export class Commits {
   /**
    * Proposes to Raft any transactions that a statement has committed on the session's own
    * connection.
-   * @param analyzes whether the statement may have collected statistics for the query planner
    */
-  proposeCaptured(analyzes: boolean): void {
+  proposeCaptured(): void {
     const { conditions, connection, onDropped } = this.#deps;
-    this.#analyzes ||= analyzes;
     for (;;) {
       const transaction = connection.takeCaptured();
       if (transaction === undefined) break;
@@ -95,12 +89,10 @@ export class Commits {
     command?: Uint8Array,
     mayBeDestructive = true,
   ): void {
-    const { conditions, machine, onAnalyzed, onPublished, tracedAs } = this.#deps;
+    const { conditions, machine, onPublished, tracedAs } = this.#deps;
     machine.submit(transaction, tracedAs(), command, mayBeDestructive);
     this.hasProposed = true;
     conditions.dependOnOwn(transaction.version);
-    if (this.#analyzes) onAnalyzed(transaction.version);
-    this.#analyzes = false;
     onPublished();
   }
 }

@@ -51,6 +51,7 @@ export const apiNames = [
   'sqlite3_column_blob',
   'sqlite3_column_text',
   'sqlite3_column_bytes',
+  'sqlite3_value_text',
   'sqlite3_result_error',
   'sqlite3_result_error_code',
   'sqlite3_result_error_nomem',

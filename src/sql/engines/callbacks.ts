@@ -1,6 +1,6 @@
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { Vfs } from '../../vfs/files/vfs.ts';
-import { authorize, deny } from '../authorizer.ts';
+import { authorize } from '../authorizer.ts';
 import type { EngineHost } from './host.ts';
 import type { PlaceholderModule } from './placeholder-module.ts';
 import { instantiate } from './small-modules.ts';
@@ -13,8 +13,8 @@ import type { WasmMemory } from './wasm-memory.ts';
 const julianMsOf1970 = 210_866_760_000_000;
 
 /**
- * Called with the arguments of each authorizer callback whose action was allowed. Returning false
- * overrides that decision and denies the action. `connection` is the `sqlite3 *`.
+ * Called with the arguments of each authorizer callback whose action was allowed. Returns the final
+ * decision. `connection` is the `sqlite3 *`.
  */
 export type CompileWatcher = (
   connection: number,
@@ -23,7 +23,7 @@ export type CompileWatcher = (
   second: number,
   database: number,
   through: number,
-) => boolean;
+) => number;
 
 type Callback = (...parameters: number[]) => number;
 
@@ -51,9 +51,9 @@ export function callbacksFor(
     ...fileCallbacks(vfs),
     ...placeholder.callbacks,
     authorize: (connection, code, first, second, database, through) => {
-      const result = authorize(memory, code, first, second, database);
+      const result = authorize(memory, code, first, second);
       if (result !== resultCode.ok) return result;
-      return compiles(connection, code, first, second, database, through) ? result : deny;
+      return compiles(connection, code, first, second, database, through);
     },
   } satisfies Record<string, Callback>;
   return instantiate('callbacks', callbacks) as Record<

@@ -9,12 +9,14 @@ import { batchAtomic, openFlag, resultCode } from '../../vfs/files/sqlite-codes.
 import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
 import type { PragmaResult } from '../../vfs/files/vfs.ts';
 import { Vfs } from '../../vfs/files/vfs.ts';
-import { isPragma, isSelect } from '../authorizer.ts';
+import type { Attachments } from '../attachments.ts';
+import { allow, deny, ignore, isSelect, type PragmaCall, pragmaCallOf } from '../authorizer.ts';
 import type { Confinement } from '../confinement.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
 import type { Connection, SqliteTransactionState, Statement, StopCheck } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
 import type { SchemaLog } from '../schema-log.ts';
+import { hookAttach } from './attach-hook.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
 import { CompileBudget } from './compile-budget.ts';
@@ -24,6 +26,7 @@ import { guardFunctions } from './function-guards.ts';
 import type { PrivateLayout } from './function-locations.ts';
 import { type EngineHost, RepeatableHost, type ReplaySeed } from './host.ts';
 import type { EngineLimits } from './limits.ts';
+import type { LoadedSchemas } from './loaded-schemas.ts';
 import { PlaceholderModule } from './placeholder-module.ts';
 import { beforeRandomFunctions } from './random-functions.ts';
 import { packerFor, type RowPacker } from './row-packer.ts';
@@ -57,6 +60,8 @@ export interface CoreConnection extends Connection {
   /** The `sqlite3 *`. */
   readonly pointer: number;
   readonly uses: ConnectionUses;
+  readonly schemas: LoadedSchemas;
+  readonly attachments: Attachments;
   readonly schemaLog: SchemaLog;
   readonly confinement: Confinement;
   /** The statements that have not been finalized. */
@@ -79,7 +84,9 @@ export interface CoreConnection extends Connection {
    * interrupted.
    */
   discardPartialSchema(): boolean;
-  handlePragma(name: string, argument: string | undefined): PragmaResult | undefined;
+  /** Called by the authorizer. Returns true if SQLite must not apply the pragma. */
+  interceptPragma(call: PragmaCall): boolean;
+  handlePragma(name: string): PragmaResult | undefined;
   holds(sql: string): boolean;
   untracked<Result>(run: () => Result): Result;
   refreshSchema(): void;
@@ -169,20 +176,21 @@ export class SqliteCore {
         isWriting: () => this.vfs.isWriting,
       };
     }
-    this.vfs.onPragma = (file, name, argument) =>
-      this.#byFile.get(file)?.handlePragma(name, argument);
+    this.vfs.onPragma = (file, name) => this.#byFile.get(file)?.handlePragma(name);
     const ioMethods = memory.allocate(ioMethodsBytes);
     const compiles: CompileWatcher = (pointer, code, first, second, database, through) => {
       const connection = this.#connections.get(pointer);
-      if (isPragma(memory, code, first, 'case_sensitive_like') && this.isRunning(pointer)) {
+      const pragma = pragmaCallOf(memory, code, first, second, database);
+      if (pragma?.name === 'case_sensitive_like' && this.isRunning(pointer)) {
         // Deny `PRAGMA case_sensitive_like` while a statement is active, because it would then
         // affect all connections rather than just this one. See like-pragma.ts.
-        return false;
+        return deny;
       }
-      if (connection?.deniesSelects === true && isSelect(code)) return false;
-      if (this.checks.refusesAction(connection)) return false;
+      if (connection?.deniesSelects === true && isSelect(code)) return deny;
+      if (this.checks.refusesAction(connection)) return deny;
       connection?.uses.note(memory, code, first, second, database, through);
-      return connection?.mayHavePartialSchema !== true;
+      if (connection?.mayHavePartialSchema === true) return deny;
+      return pragma !== undefined && connection?.interceptPragma(pragma) ? ignore : allow;
     };
     this.placeholder = new PlaceholderModule(build);
     const pointers = build.install({
@@ -224,12 +232,15 @@ export class SqliteCore {
   }
 
   /** Wraps SQLite's SQL functions and compiler. Call this once, before any statement of a client. */
-  patch({ locations, stride }: PrivateLayout): void {
+  patch({ attachIndex, locations, stride }: PrivateLayout): void {
     const { build } = this;
     this.packer = packerFor(build, stride);
     beforeRandomFunctions(build, locations, () => this.#beforeDraw());
     guardFunctions(build, locations);
     this.meter.wrap(locations);
+    hookAttach(build, attachIndex, (pointer, isMemory) => {
+      this.connectionAt(pointer).attachments.lastIsMemory = isMemory;
+    });
     hookCompiler(build, this.compileBudget, (pointer) =>
       this.checks.refusesAction(this.#connections.get(pointer)),
     );

@@ -28,6 +28,8 @@ export interface PrivateLayout {
   /** See `strideOfValues`. */
   readonly stride: number;
   readonly locations: readonly FunctionLocation[];
+  /** See `findAttach`. */
+  readonly attachIndex: number;
 }
 
 /** Returns the error for a build of SQLite whose functions cannot be wrapped. */
@@ -75,6 +77,19 @@ export function findFunctions(
     throw unsupportedBuild('the auxiliary functions of FTS5 were not found');
   }
   return locations;
+}
+
+/**
+ * Returns the index in the function table of the function that runs ATTACH, which is not registered.
+ * @throws Failure if it is not found
+ */
+export function findAttach({ memory, table }: SqliteBuild): number {
+  const { buffer } = memory.bytes;
+  const words = new Uint32Array(buffer, 0, constantsEnd / 4);
+  const name = Buffer.from(buffer, 0, constantsEnd).indexOf('sqlite_attach\0');
+  const index = words[words.indexOf(name) - functionLayout.nameAt + functionLayout.functionAt];
+  if (index !== undefined && index < table.length && table.get(index)?.length === 3) return index;
+  throw unsupportedBuild('its ATTACH was not found');
 }
 
 /**

@@ -2,7 +2,12 @@ import { latin1At } from '../../vfs/files/linear-memory.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import { scratchDatabase } from '../schema-queries.ts';
 import type { CoreConnection, SqliteCore } from './core.ts';
-import { findFunctions, type PrivateLayout, unsupportedBuild } from './function-locations.ts';
+import {
+  findAttach,
+  findFunctions,
+  type PrivateLayout,
+  unsupportedBuild,
+} from './function-locations.ts';
 import { layoutProbe, strideOfValues } from './value-layout.ts';
 
 /** All instances of a build have the same layout, so only the first is probed. */
@@ -23,7 +28,11 @@ export function privateLayoutOf(core: SqliteCore): PrivateLayout {
   const names = rowsOf(connection, 'PRAGMA function_list', (row) =>
     latin1At(build.memory.bytes, build.api.sqlite3_column_text(row, 0)),
   );
-  const layout = { stride, locations: findFunctions(build, connection.pointer, new Set(names)) };
+  const locations = findFunctions(build, connection.pointer, new Set(names));
+  const layout = { stride, locations, attachIndex: findAttach(build) };
+  connection.holds('SELECT 1 FROM sqlite_schema');
+  if (!connection.schemas.hasKnownLayout)
+    throw unsupportedBuild('its schema has an unknown layout');
   connection.close();
   layouts.set(build.name, layout);
   return layout;

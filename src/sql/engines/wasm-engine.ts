@@ -45,8 +45,7 @@ export class WasmEngine implements Engine {
     const session = settingsFor(build, cachePages, hasLongStatements);
     this.#settings = {
       session,
-      // Have SQLite itself reject writes on a read connection.
-      reader: `${settingsFor(build, readerCachePages, hasLongStatements)};PRAGMA query_only=ON`,
+      reader: settingsFor(build, readerCachePages, hasLongStatements),
     };
   }
 
@@ -111,6 +110,7 @@ export class WasmEngine implements Engine {
       this.#core.execute(pointer, this.#settings[use]);
       this.#core.forgetSchema(connection);
     });
+    connection.file.readOnly = use === 'reader';
     this.#core.admitClients(connection);
     connection.takeDependency();
   }

@@ -4,6 +4,7 @@ import type { ExtensionApi } from '../engines/build.ts';
 import type { CoreConnection, SqliteCore } from '../engines/core.ts';
 import { instantiate } from '../engines/small-modules.ts';
 import { Calls, type ScalarFunction } from './call.ts';
+import { pragmaFunctions } from './pragma-functions.ts';
 import { RegexpFunction } from './regexp.ts';
 import { generateSeries } from './series.ts';
 import { sha256Function } from './sha256.ts';
@@ -17,7 +18,7 @@ import { vectorFunctions } from './vectors.ts';
 // Flags for `sqlite3_create_function`: https://www.sqlite.org/c3ref/c_deterministic.html
 const flag = { utf8: 1, deterministic: 0x800, innocuous: 0x20_0000 } as const;
 
-const tableFunctions = [generateSeries, vectorTopK];
+const tableFunctions = [generateSeries, vectorTopK, ...pragmaFunctions];
 
 /** Provides the SQL functions that libSQL has and SQLite lacks to all connections of one engine. */
 export class AddedFunctions {

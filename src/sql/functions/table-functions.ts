@@ -162,7 +162,7 @@ export class TableFunctions {
     const source = this.#sources[index];
     assert(source !== undefined, 'SQLite connects to modules that it was given');
     const hidden = source.parameters.map((name) => `${name} HIDDEN`);
-    const schema = memory.cString(`CREATE TABLE x(${source.column}, ${hidden.join()})`);
+    const schema = memory.cString(`CREATE TABLE x(${[source.column, ...hidden].join()})`);
     if (schema === undefined) return resultCode.noMemory;
     const code = core.build.api.sqlite3_declare_vtab(connection, schema);
     memory.free(schema);

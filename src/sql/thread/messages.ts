@@ -5,6 +5,7 @@ import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
 import type { SharedVersion, WrittenPages } from '../../vfs/versions/database-view.ts';
 import type { TouchedWords } from '../../vfs/versions/touched-pages.ts';
+import type { ConnectionHistory } from '../connection-history.ts';
 import type {
   ConnectionState,
   Counts,
@@ -28,6 +29,8 @@ export interface Preconditions {
   /** The session's counters before the statement. */
   readonly counts: Counts;
   readonly settings: Settings;
+  /** `ConnectionHistory.plannedTables`, if the statement may depend on them. */
+  readonly plannedTables?: readonly string[] | undefined;
 }
 
 /** The results of a statement that the client has observed. */
@@ -112,6 +115,8 @@ export interface Job extends BoundText {
   readonly readOnlyFor: string | undefined;
   /** The state of the session's SQL connection. Undefined if the thread already has it. */
   readonly state: ConnectionState | undefined;
+  /** A copy of the session's history. It is sent along with `state`. */
+  readonly history?: ConnectionHistory;
   /** The session's counters before this statement. */
   readonly counts: Counts;
   /**
@@ -161,6 +166,8 @@ export interface Ended {
    * the session must keep them even if the transaction is rolled back.
    */
   readonly settings?: Settings | undefined;
+  /** `Connection.defersForeignKeys`, if the job has left no transaction open. */
+  readonly defersForeignKeys?: boolean | undefined;
   /** True if a transaction is open, so the session's next statement must run on this thread. */
   readonly open: boolean;
   /** True if the open transaction has read or written, and so has taken its snapshot. */
@@ -209,6 +216,8 @@ export interface Done extends Ended {
    * Set if the statement failed but may have committed partial changes, as with ON CONFLICT FAIL.
    */
   readonly failure?: Reason | undefined;
+  /** The history of the thread's connection. */
+  readonly history?: ConnectionHistory;
   /** See `Connection.dropReports`. */
   readonly dropReports?: readonly DropReport[];
   /** `Connection.insertedTables`, for the statements that have run since the move to the thread. */

@@ -59,6 +59,8 @@ export class StatementRunner {
   #paused: RunningStatement | undefined;
   /** The counters of the connection whose statement failed. */
   #failedCounts: Counts | undefined;
+  /** See `Ended.defersForeignKeys`. */
+  #defersForeignKeys: boolean | undefined;
   /** The number of bytes of SQL that precede the failed statement. */
   #takenBefore = 0;
   /** The earlier statement of the transaction that is currently being replayed. */
@@ -78,6 +80,7 @@ export class StatementRunner {
     this.#deps.pages.follow(job.changes);
     this.#deps.store.memory.frames.addSpares(job.changes.spares);
     this.#takenBefore = 0;
+    this.#defersForeignKeys = undefined;
     if (this.#transaction === undefined) this.#useSpillFile(job.changes.spill);
     this.#report(job.id, () => {
       const used = this.#connectionFor(job);
@@ -194,6 +197,7 @@ export class StatementRunner {
     const transaction = this.#isTainted ? undefined : this.#transaction;
     return {
       executions: this.#executions.take(),
+      defersForeignKeys: this.#defersForeignKeys,
       open: transaction !== undefined,
       hasVersion: transaction?.connection.version !== undefined,
       writing: transaction?.connection.writing === true,
@@ -225,6 +229,7 @@ export class StatementRunner {
         open.reader = undefined;
       }
       open.reader ??= engine.connect(open.view, 'reader');
+      Object.assign(open.reader.history, job.history);
       open.reader.foreignKeyMode = job.state.foreignKeyMode;
       return { view: open.view, connection: open.reader, isReader: true };
     }
@@ -294,6 +299,7 @@ export class StatementRunner {
       details,
       state,
       failure: running.failure && this.#reasonOf(running.failure),
+      history: connection.history,
       dropReports: connection.dropReports.splice(0),
       insertedTables: [...connection.insertedTables],
       ...this.#endState(),
@@ -310,6 +316,7 @@ export class StatementRunner {
     else running?.statement.finalize();
     used.connection.checkTransaction(continues ? 'local' : 'none');
     if (used.isReader || continues) return;
+    this.#defersForeignKeys = used.connection.defersForeignKeys;
     this.#transaction = undefined;
     discard(used);
   }
@@ -331,6 +338,7 @@ function restoreSession(
   repeat: (text: RepeatedText) => void,
 ): void {
   const { readOnlyFor, state, transaction = [] } = job;
+  Object.assign(connection.history, job.history);
   // Inside a transaction, apply no settings yet. They may have changed between statements, so each
   // replayed statement applies the settings that it originally ran with.
   const settings = transaction.length > 0 ? [] : (state?.settings ?? []);

@@ -24,11 +24,7 @@ const announcement = 0x65707865;
  * Called when SQLite compiles any pragma on a main database. Returning undefined lets SQLite handle
  * the pragma.
  */
-export type PragmaHandler = (
-  file: MainFile,
-  name: string,
-  argument: string | undefined,
-) => PragmaResult | undefined;
+export type PragmaHandler = (file: MainFile, name: string) => PragmaResult | undefined;
 
 /**
  * The virtual file system (VFS) through which SQLite reads and writes databases. Each method from
@@ -198,9 +194,7 @@ export class Vfs {
     const namePointer = memory.readUint32(argument + 4);
     if (memory.readUint32(namePointer) === announcement) return resultCode.notFound;
     const name = latin1At(memory.bytes, namePointer).toLowerCase();
-    const value = memory.readUint32(argument + 8);
-    const text = value === 0 ? undefined : latin1At(memory.bytes, value);
-    const result = this.onPragma(main, name, text);
+    const result = this.onPragma(main, name);
     if (result === undefined) return resultCode.notFound;
     if (result.text !== undefined) {
       const pointer = memory.allocate(result.text.length + 1);

@@ -52,6 +52,7 @@ const reasons = {
     'Every request with too many or too few parameters, or with a parameter that has no value, is rejected. The error says how many parameters the statement expects. The rows that such requests would have inserted are therefore missing from later responses.',
   acceptedPragma:
     'The pragmas that programs commonly send when they connect are accepted, and return what they do in SQLite. They have no other effect, because the server controls durability, checkpoints and locking.',
+  memoryDatabase: 'A session may attach a database in memory, which is never replicated.',
   oneAnswer: 'A request gets exactly one response, and the connection stays open.',
   rolledBack:
     'A rejected statement does not leave the write lock held, and the next write succeeds.',
@@ -88,6 +89,12 @@ const cleanFailures: readonly IntendedDifference[] = [
     case: 'query constraint failure (1 column)',
     ours: 'FAILURE 2067 "UNIQUE constraint failed: ch.u"',
     why: 'cleanFailure',
+  },
+  {
+    file: '05-errors',
+    case: "denied: ATTACH ':memory:' AS m",
+    ours: 'ROWS []  done',
+    why: 'memoryDatabase',
   },
   {
     file: '05-errors',

@@ -187,9 +187,7 @@ export function leadershipConformance(t: Test, make: EngineMaker): void {
     const { bench, connections } = setUp();
     const [writer, reader] = connections;
     t.equal(reader.value('PRAGMA locking_mode = EXCLUSIVE'), 'normal', 'clients cannot set it');
-    const { core } = reader.inner as SqliteConnection;
-    core.vfs.onPragma = undefined;
-    t.equal(reader.value('PRAGMA locking_mode = EXCLUSIVE'), 'exclusive');
+    (reader.inner as SqliteConnection).holds('PRAGMA locking_mode = EXCLUSIVE');
     t.equal(reader.count(), 1);
     writer.run("INSERT INTO t(b) VALUES('x')");
     bench.commitAll();

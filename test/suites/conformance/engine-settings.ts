@@ -93,29 +93,34 @@ export function settingsConformance(t: Test, make: EngineMaker): void {
 
   t.test('refused pragmas and ATTACH fail with 23 when they are compiled', (t) => {
     const connection = new Bench(make).connect();
-    connection.run("ATTACH '' AS x");
     const refused = [
-      'PRAGMA temp.journal_mode = delete',
-      'PRAGMA x.JOURNAL_MODE = WAL',
-      'PRAGMA temp.page_size = 8192',
-      'PRAGMA x.synchronous(1)',
-      'PRAGMA x.wal_checkpoint',
-      'PRAGMA temp.busy_timeout',
-      'PRAGMA temp.locking_mode = EXCLUSIVE',
-      'PRAGMA temp.cache_size = 1000000',
       'PRAGMA hard_heap_limit = 1',
-      'PRAGMA soft_heap_limit = 1',
       "ATTACH 'file' AS a",
-      "ATTACH ':memory:' AS a",
-      "ATTACH 'file:x?mode=memory' AS a",
-      "ATTACH 'x' || 'y' AS a",
-      'ATTACH ? AS a',
+      "ATTACH ':MEMORY:' AS a",
+      "ATTACH 'file::memory:?cache=shared' AS a",
+      "ATTACH 'file:/x?mode=memory&vfs=memdb' AS a",
     ];
     const accepted = refused.filter((sql) => {
       const [code, text] = failureOf(() => connection.inner.prepare(Buffer.from(sql))) ?? [];
       return code !== 23 || text !== 'not authorized';
     });
     t.same(accepted, []);
+    t.end();
+  });
+
+  t.test('ATTACH accepts private databases, also if their name is computed', (t) => {
+    const connection = new Bench(make).connect();
+    const attach = connection.prepare("ATTACH ? || '' AS a");
+    const attempt = (name: string) => {
+      attach.reset();
+      attach.bindText(1, Buffer.from(name));
+      return codeOf(() => attach.step());
+    };
+    for (const name of [':memory:', '', 'file::memory:', 'file:x?mode=memory&cache=private']) {
+      t.same([attempt('file:/x?vfs=memdb'), attempt('x'), attempt(name)], [23, 23, 0], name);
+      t.equal(connection.value('PRAGMA a.journal_mode'), name === '' ? 'delete' : 'memory');
+      connection.run('CREATE TABLE a.t (v); DETACH a');
+    }
     t.end();
   });
 

@@ -84,11 +84,10 @@ const returning: readonly HostileInput[] = [
 
 const refused: readonly HostileInput[] = [
   'PRAGMA hard_heap_limit=1000000',
-  'PRAGMA soft_heap_limit=1000',
   'PRAGMA temp.journal_mode=OFF',
   'PRAGMA temp.page_size=512',
   "ATTACH '/tmp/x.db' AS x",
-  "ATTACH ':memory:' AS m",
+  "ATTACH 'file::memory:?cache=shared' AS m",
 ].map((sql) => session(sql, [sql], denied));
 
 const harmless: readonly HostileInput[] = [
