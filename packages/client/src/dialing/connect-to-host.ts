@@ -3,7 +3,7 @@ import { abandonedAt, failedAt } from './dial-error.ts';
 import type { Resolver } from './resolver.ts';
 
 /** The head start that each address gets over the next one (RFC 8305, section 5). */
-const attemptDelayMs = 200;
+export const attemptDelayMs = 200;
 
 /**
  * Connects to whichever address of `host` accepts first. The attempts overlap, so a silent address

@@ -3,11 +3,11 @@ import { abandonedAt, type DialError, failedAt } from './dial-error.ts';
 import { type Lookup, lookupError } from './system-lookup.ts';
 
 /** How long the outcome of a lookup is reused. This limits the rate of lookups during retries. */
-const freshForMs = 1000;
+export const freshForMs = 1000;
 /** How long a lookup may take before the last good addresses are used in its place. */
-const patienceMs = 150;
+export const patienceMs = 150;
 /** The maximum number of names that are remembered, and thus of lookups in progress. */
-const maxNames = 256;
+export const maxNames = 256;
 
 const maxTimerMs = 2 ** 31 - 1;
 
