@@ -1,4 +1,5 @@
 import type { Report } from '../../protocol/report.ts';
+import { majority } from '../../raft/quorum.ts';
 
 /** An entry of a member list. */
 interface Entry {
@@ -116,7 +117,13 @@ function doubtAboutList(
   if (members.some(({ address, id }) => id !== self.id && named.includes(address)))
     return undefined;
   const advice = 'If it is a clone, stop it and run `dqlited recover --new-archive`';
-  if (unmoved.length > 0) {
+  // A majority may move and list only itself. A list with a silent entry does not show that,
+  // because the entry may be the clone of a member that is still running.
+  const moved = [self, ...reports].filter(({ id }) => !unmoved.some((one) => one.id === id));
+  const voters = recorded.filter(({ role }) => role === 'voter');
+  const votes = voters.filter(({ id }) => moved.some((one) => one.id === id)).length;
+  const hasMajorityMoved = moved.length > targets.length && votes >= majority(voters.length);
+  if (unmoved.length > 0 && !hasMajorityMoved) {
     const addresses = unmoved.map(({ address }) => address).join(',');
     return `it has a new address, and its cluster is running at ${addresses}. If this server has moved, add ${addresses} to its --cluster or --join. ${advice}`;
   }

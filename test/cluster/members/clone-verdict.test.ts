@@ -45,6 +45,7 @@ t.test('a server has moved if its list leads to a member', async (t) => {
     [second, ['old2'], 'a running member'],
     [second, ['old3'], 'a stopped member'],
     [{ ...second, alias: second.old2 }, ['alias'], 'another name of a member'],
+    [{ ...second, ...running(3n, 'new3') }, ['new1', 'new3'], 'a majority that has moved'],
     [grown, ['old4'], 'a later member'],
     [running(2n, 'old1'), ['old1', 'old2'], 'exchanged addresses'],
     [running(1n, 'old1', { cluster: 'other' }), ['old2'], 'another cluster at the old address'],
