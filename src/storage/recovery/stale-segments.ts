@@ -81,7 +81,7 @@ class StaleSearch {
       // In a copy, `positions` may itself be stale, and a written segment may start with a hole.
       const isTrusted = !this.#log.notes.isLiveCopy;
       if (isTrusted && (isRecorded || (await this.#probe.startsWithZeros(name)))) continue;
-      const stale = await this.#examine(name, isRecorded);
+      const stale = await this.#examine(name, isRecorded, isRecorded ? undefined : successor?.name);
       const hasNoRoom = successor !== undefined && counter < counterOf(successor.name);
       if (stale || hasNoRoom) open.push(stale ?? { name });
     }
@@ -123,13 +123,22 @@ class StaleSearch {
     return this.#closed.filter(({ name }) => overwritten.some((one) => one.name === name));
   }
 
-  /** Returns an open segment if it was written before the entry that it would have to follow. */
-  async #examine(name: string, isRecorded: boolean): Promise<StaleSegment | undefined> {
+  /**
+   * Returns an open segment if it was written before the entries that it would have to follow.
+   * @param previous the open segment that is known to continue the log, if there is one
+   */
+  async #examine(
+    name: string,
+    isRecorded: boolean,
+    previous: string | undefined,
+  ): Promise<StaleSegment | undefined> {
     const sample = await this.#probe.sampleOfOpen(name);
     if (sample === undefined) return undefined;
     const [newest] = this.#closed;
-    const endTerm =
+    const closedTerm =
       newest?.last === this.#end() ? await this.#probe.lastTerm(newest.name) : this.#snapshot?.term;
+    const openTerm = previous ? await this.#probe.lastTerm(previous) : undefined;
+    const endTerm = (openTerm ?? 0) > (closedTerm ?? 0) ? openTerm : closedTerm;
     const term = (await this.#probe.lastTerm(name)) ?? 0;
     const isOfEarlierTerm = term < (endTerm ?? 0);
     if (!isOfEarlierTerm && isRecorded) return undefined;
@@ -141,7 +150,9 @@ class StaleSearch {
     }
     if (isOfEarlierTerm) return { name };
     if (isWhole || term > (endTerm ?? term)) return undefined;
-    const ageMs = earliestMs && sample.timeMs && earliestMs - sample.timeMs;
+    const fromMs =
+      earliestMs ?? (previous ? (await this.#probe.sampleOfOpen(previous))?.timeMs : undefined);
+    const ageMs = fromMs && sample.timeMs && fromMs - sample.timeMs;
     const isCompacted = ageMs ? ageMs > 0 : await this.#notesExclude(name, sample);
     return isCompacted ? { name } : undefined;
   }

@@ -1,6 +1,6 @@
-// Plan: long 30s, nightly 3x200s, covers src/storage src/admin src/server
+// Plan: long 30s, nightly 2x200s, covers src/storage src/admin src/server
 
-import { readdirSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../../../src/base/random.ts';
@@ -23,9 +23,11 @@ import { conditionsOf, named, sql } from './single-server.ts';
 
 const moves = numberSetting('MOVES', { short: 4, full: 4, nightly: 200 });
 const releaseMoves = numberSetting('MOVES_FROM_RELEASE', { short: 1, full: 1, nightly: 20 });
-const random = seededRandom(numberSetting('MOVES_SEED', 1));
-/** Each copy is the next move's original, which saves a start, until restores would become slow. */
-const movesPerServer = 5;
+const seed = numberSetting('MOVES_SEED', 1);
+let random = seededRandom(seed);
+/** One run of a server yields several copies, whose first passes are at different times. */
+const copiesPerRun = numberSetting('MOVES_PER_RUN', { short: 2, full: 2, nightly: 10 });
+const scratch = scratchDirectory();
 const timeout = 4 * 3_600_000;
 t.setTimeout(timeout);
 
@@ -34,25 +36,22 @@ const summary = `SELECT count(*) || ' ' || (SELECT * FROM pragma_integrity_check
 /** A cluster of one with an archive. */
 class MovingServer {
   readonly writer = new Writer(random);
-  readonly #root = scratchDirectory();
+  readonly #root = mkdtempSync(join(scratch, 'run-'));
   readonly #archive = join(this.#root, 'archive');
   readonly #flags: readonly string[];
   #directory = join(this.#root, 'data');
   #process;
 
   constructor(t: Test, flags: readonly string[]) {
-    this.#flags = [...flags, '--backup-to', this.#archive, '--backup-interval', '100ms'];
+    this.#flags = flags;
     t.teardown(() => this.end());
   }
 
-  async start(command?: string): Promise<this> {
+  async start({ command, hasArchive = true }): Promise<this> {
     const port = this.#process?.port ?? (await lastingPort());
-    this.#process = await startDaemon({
-      command,
-      directory: this.#directory,
-      port,
-      flags: this.#flags,
-    });
+    const archive = hasArchive ? ['--backup-to', this.#archive, '--backup-interval', '100ms'] : [];
+    const flags = [...this.#flags, ...archive];
+    this.#process = await startDaemon({ command, directory: this.#directory, port, flags });
     await this.writer.connect(port);
     return this;
   }
@@ -73,33 +72,42 @@ class MovingServer {
     );
   }
 
-  /** Moves the directory, starts this build on it, and returns whether it had a stale segment. */
-  async move(t: Test, { between, ending = 'stop', pace = 0 }): Promise<boolean> {
-    const [from, to] = [this.#directory, `${this.#directory}+`];
-    await copyFiles(from, to, random, () => this.writer.commit(random.int(0, pace)));
+  /** Makes two-pass copies, and starts this build on each. Returns whether each had a stale open segment. */
+  async move(t: Test, { between, copies = 1, ending = 'stop' }): Promise<boolean[]> {
+    const from = this.#directory;
+    const targets = Array.from({ length: copies }, (_, at) => `${from}-${at}`);
+    for (const [at, to] of targets.entries()) {
+      await this.writer.commit(random.int(1, 20));
+      await copyFiles(from, to, random, () => this.writer.commit(random.int(0, at % 2)));
+    }
     await between();
     const expected = await sql(this.#process.port, 'app', summary);
     t.match(expected, new RegExp(`^${this.writer.committed} ok `));
-    this.writer.close();
     await this.#process[ending]();
-    await copyFiles(from, to, random);
-    rmSync(from, { recursive: true });
-    this.#directory = to;
+    const areStale = [];
+    for (const to of targets) {
+      await copyFiles(from, to, random);
+      // Only one copy can take over the archive.
+      await this.#check(t, to, expected, to === targets.at(-1));
+      areStale.push(named(to, /^corrupt-\d+-open-/).length > 0);
+    }
+    return areStale;
+  }
 
-    const doctor = await dqlited(['doctor', to]);
+  async #check(t: Test, copy: string, expected: string, hasArchive: boolean): Promise<void> {
+    const doctor = await dqlited(['doctor', copy]);
     t.equal(doctor.code, 0, 'the doctor accepts the directory', { doctor });
-    await dqlited(['doctor', to, '--salvage', `${to}.salvaged`]);
-    t.equal(sqlite(`${to}.salvaged/app.db`, summary).trim(), expected, 'every row is salvaged', {
-      doctor,
-    });
-    await this.start();
+    await dqlited(['doctor', copy, '--salvage', `${copy}.salvaged`]);
+    const salvaged = sqlite(`${copy}.salvaged/app.db`, summary).trim();
+    t.equal(salvaged, expected, 'every row is salvaged', { doctor });
+    this.#directory = copy;
+    this.writer.close();
+    await this.start({ hasArchive });
     t.equal(await sql(this.#process.port, 'app', summary), expected, 'every row is served');
-    await this.#checkArchive(t);
-    t.notOk((await conditionsOf(to)).has('data_lost'), 'there is no false alarm');
-    t.same(named(to, /^aside-/), [], 'no rebuild is needed', { doctor });
-    const stale = readdirSync(to).filter((name) => /^corrupt-\d+-open-/.test(name));
-    for (const name of stale) rmSync(join(to, name));
-    return stale.length > 0;
+    if (hasArchive) await this.#checkArchive(t);
+    t.notOk((await conditionsOf(copy)).has('data_lost'), 'there is no false alarm');
+    t.same(named(copy, /^aside-/), [], 'no rebuild is needed', { doctor });
+    await this.#process.kill();
   }
 
   /** One more commit shows when the archive has everything that the start has appended. */
@@ -138,36 +146,30 @@ class MovingServer {
 }
 
 const origins = {
-  'this build': { count: moves, perServer: movesPerServer, command: () => undefined },
-  '0.5.0': { count: releaseMoves, perServer: 1, command: () => builtRelease('2687cade') },
+  'this build': { count: moves, program: () => undefined },
+  '0.5.0': { count: releaseMoves, program: () => builtRelease('2687cade') },
 };
-process.setMaxListeners(0);
 
-for (const [origin, { command, count, perServer }] of Object.entries(origins)) {
+for (const [origin, { count, program }] of Object.entries(origins)) {
   t.test(`the first pass's open segment from ${origin} is not replayed`, { timeout }, async (t) => {
-    const server = await new MovingServer(t, []).start(command());
-    await server.writer.commit(20);
-    t.ok(await server.move(t, { between: () => server.writer.commit(20) }), 'it is moved aside');
+    const server = await new MovingServer(t, []).start({ command: program() });
+    t.same(await server.move(t, { between: () => server.writer.commit(20) }), [true]);
   });
 
-  t.test(
-    `a move from ${origin} across snapshots and checkpoints keeps every row`,
-    { timeout },
-    async (t) => {
-      const tally = new Tally();
-      for (let first = 0; first < count && t.passing(); first += perServer) {
-        if (!isInThisPart(first / perServer)) continue;
-        const server = await new MovingServer(t, busyFlags).start(command());
-        for (let number = first; number < Math.min(count, first + perServer); number++) {
-          await server.writer.commit(random.int(0, 60));
-          const ending = number % 4 === 3 ? 'kill' : 'stop';
-          const between = () => server.compact(random.int(1, 2));
-          const isStale = await server.move(t, { between, ending, pace: number % 3 });
-          tally.add(`${ending} ${isStale ? 'with' : 'without'} a stale open segment`);
-        }
-        await server.end();
+  t.test(`a move from ${origin} across snapshots keeps every row`, { timeout }, async (t) => {
+    const tally = new Tally();
+    for (let run = 0; run * copiesPerRun < count && t.passing(); run++) {
+      if (!isInThisPart(run)) continue;
+      random = seededRandom(seed * 1000 + run);
+      const server = await new MovingServer(t, busyFlags).start({ command: program() });
+      const copies = Math.min(copiesPerRun, count - run * copiesPerRun);
+      const ending = run % 3 === 1 ? 'kill' : 'stop';
+      const between = () => server.compact(random.int(1, 2));
+      for (const isStale of await server.move(t, { between, copies, ending })) {
+        tally.add(`${ending} ${isStale ? 'with' : 'without'} a stale open segment`);
       }
-      t.comment(`${origin}: ${tally}`);
-    },
-  );
+      await server.end();
+    }
+    t.comment(`${origin}: ${tally}`);
+  });
 }

@@ -64,7 +64,12 @@ class Life {
       await writeCluster(this.#directory, servers);
     }
     const trailingEntries = this.#random.int(0, 1) * 4;
-    const options = { trailingEntries, segmentBytes: 16 * 1024, keepsAppendNote: true };
+    const options = {
+      trailingEntries,
+      segmentBytes: 16 * 1024,
+      spareSegments: 1,
+      keepsAppendNote: true,
+    };
     this.#store = storeOn(this.#disk, this.#directory, options);
     await this.#store.load();
     if (this.#isAlone || this.#term === 0) await this.#beginTerm();
