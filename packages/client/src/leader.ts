@@ -333,7 +333,7 @@ function isRefusedByAll(responses: LeaderReplies): boolean {
   return [...responses.values()].every((response) => refusalOf(response) !== undefined);
 }
 
-function noLeader({ relayProblems, responses }: Round, cause: unknown): Error {
+function noLeader({ relayProblems, responses, servers }: Round, cause: unknown): Error {
   if (cause instanceof ClientError && cause.code === 'aborted') return cause;
   if (isRefusedByAll(responses)) {
     const refusals = [...responses].map(
@@ -342,6 +342,8 @@ function noLeader({ relayProblems, responses }: Round, cause: unknown): Error {
     return new NoServerError(refusals);
   }
   const details = [...responses].map(([address, response]) => {
+    if (typeof response === 'string' && servers.isUnresolved(address))
+      return `${address}: no response to the lookup of its name`;
     const text = response instanceof Error ? (refusalOf(response) ?? response.message) : response;
     const problem = relayProblems.get(address);
     return `${address}: ${text}${problem === undefined ? '' : `, but ${problem}`}`;

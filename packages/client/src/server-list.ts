@@ -68,6 +68,11 @@ export class ServerList {
     return serversBehind(address, this.dial.resolver, signal);
   }
 
+  /** Returns true if the address has a name whose first answer from DNS is still outstanding. */
+  isUnresolved(address: string): boolean {
+    return this.dial.resolver?.isUnresolved(hostOf(address) ?? '') === true;
+  }
+
   /** Connects to one server. */
   connect(address: string, signal: AbortSignal): Promise<Connection> {
     return Connection.open(address, signal, this.dial);
@@ -115,7 +120,8 @@ export class ServerList {
 
   /** Records the way to the current leader, and the members that it reported. */
   learn({ dialed, isIndirect, route }: Connection, all: Members): void {
-    this.#lastLeader = dialed;
+    // Do not keep a pinned address, which may pass to another cluster once it has left its name.
+    this.#lastLeader = this.#given.find((given) => dialed.startsWith(`${given}/`)) ?? dialed;
     this.#cluster = { name: route?.cluster ?? '', hiddenMembers: isIndirect ? all : undefined };
     // The server at the end of a tunnel needs no second address. A local copy of its data directory
     // may be running there, which no check could tell from the original.

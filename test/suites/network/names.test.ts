@@ -95,6 +95,8 @@ t.test('names that DNS never answers hold up nothing', needsSite, async (t) => {
     `db${leader}:9001`,
   ];
   const sql = [program, 'sql', '--servers', servers.join(), 'app', 'SELECT 6 * 7'];
+  const timedOut = ['sql', '--servers', servers[0], '--timeout', '1s', 'app', 'SELECT 1'];
+  t.match((await site.run(0, program, ...timedOut)).output, /no response to the lookup/);
   const script = `const { connect } = await import('${library}');
     const database = await connect({ servers: ${JSON.stringify(servers)}, database: 'app' });
     console.log(await database.query('SELECT 6 * 7'));

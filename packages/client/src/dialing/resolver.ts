@@ -83,6 +83,11 @@ export class Resolver {
     return this.#names.get(host)?.addresses ?? [];
   }
 
+  /** Returns true if a name has been looked up, but has no addresses so far. */
+  isUnresolved(host: string): boolean {
+    return this.#names.get(host)?.addresses.length === 0;
+  }
+
   /** Returns the error of a name's latest lookup, if it failed. */
   failureOf(host: string): DialError | undefined {
     return this.#names.get(host)?.failure;
