@@ -72,6 +72,10 @@ t.test('addresses race in alternating families, and the winner goes first next t
   const second = dial();
   await answer('fd00::1', 'fd00::2', a);
   t.strictSame(second.tried(), ['fd00::2']);
+  await pass(freshForMs);
+  const renumbered = dial();
+  await answer('fd00::1', 'fd00::3', a);
+  t.strictSame(renumbered.tried(), ['fd00::3'], 'failed addresses stay last when the name changes');
 });
 
 t.test('attempts with a short timeout get through a list of silent addresses', async (t) => {

@@ -81,6 +81,8 @@ interface Round {
   readonly responses: LeaderReplies;
   /** Why a server has refused to relay, in this round or an earlier one, keyed by its address. */
   readonly relayProblems: Map<string, string>;
+  /** Restarts `askAgainMs` at each step toward a leader, since the whole way may take longer. */
+  readonly onProgress?: () => void;
 }
 
 /**
@@ -143,15 +145,25 @@ async function askAll(
   const { addresses } = servers;
   for (const address of addresses) responses.set(address, 'no response');
   let again: NodeJS.Timeout | undefined;
-  const failed = (): void => {
+  const startTimer = (): void => {
     if (!found.signal.aborted) again ??= setTimeout(() => found.abort(), askAgainMs);
+  };
+  const onProgress = (): void => {
+    if (again === undefined) return;
+    clearTimeout(again);
+    again = undefined;
+    startTimer();
   };
   const attempts: Promise<Connection>[] = [];
   const ask = (address: string, replies: LeaderReplies): Promise<Connection> => {
-    const one = askOne({ ...round, responses: replies }, address, ended);
+    const one = askOne({ ...round, responses: replies, onProgress }, address, ended);
     attempts.push(one);
-    // A hidden member is expected to fail, which must not cut short the slower way through a relay.
-    if (!servers.isHidden(address)) one.catch(failed);
+    // A hidden member, or one address of several, is expected to be unreachable, which must not cut
+    // short a slower way.
+    one.catch((error) => {
+      const isDeadAddress = replies !== responses && refusalOf(error) !== undefined;
+      if (!isDeadAddress && !servers.isHidden(address)) startTimer();
+    });
     return one;
   };
   // The response under a name speaks for all servers behind it, so theirs are not recorded.
@@ -207,6 +219,7 @@ async function askOne(
       if (named === '' || redirects > maxRedirects) {
         throw new ClientError('noLeader', `${address} did not redirect to a leader`);
       }
+      round.onProgress?.();
       const cluster = await clusterOf(servers, connection, route, signal);
       const direct = (ended: AbortSignal) => askOne(round, named, ended, { cluster, redirects });
       const relayed = (ended: AbortSignal) => askToRelay(round, address, named, ended);
@@ -267,7 +280,9 @@ async function askToRelay(
   signal: AbortSignal,
 ): Promise<Connection> {
   await delayIfSuspect(round, named, signal);
+  round.onProgress?.();
   const connection = await round.servers.connect(address, signal);
+  round.onProgress?.();
   try {
     connection.route = await connection.ask({ kind: 'relay', format: 0n }, 'route', signal);
     // A newly elected leader may be reachable without a relay.

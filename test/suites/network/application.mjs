@@ -11,14 +11,14 @@ let nextId = 0;
 let database;
 
 async function writeForever() {
-  for (let lastAt = Date.now(); ; await pause(50)) {
+  for (let lastAt = performance.now(); ; await pause(50)) {
     const id = nextId++;
     try {
       await database.run('INSERT INTO t VALUES (?)', [id]);
       acknowledged.push(id);
       load.writes++;
-      load.longestPauseMs = Math.max(load.longestPauseMs, Date.now() - lastAt);
-      lastAt = Date.now();
+      load.longestPauseMs = Math.max(load.longestPauseMs, Math.round(performance.now() - lastAt));
+      lastAt = performance.now();
     } catch {
       // The write may or may not have been executed, and the pause goes on.
     }

@@ -106,14 +106,13 @@ export class Resolver {
     name.addresses = [...name.addresses.filter((other) => other !== ip), ip];
   }
 
-  /** Records a name's addresses. If they have not changed, they keep the order that has worked. */
+  /** Records a name's addresses. New ones go first, and the others keep the order that has worked. */
   learn(host: string, addresses: readonly string[]): void {
     const name = this.#use(host);
     if (name === undefined) return;
-    const found = new Set(addresses);
-    const isSame =
-      found.size === name.addresses.length && name.addresses.every((ip) => found.has(ip));
-    if (!isSame) name.addresses = interleaveFamilies([...found]);
+    const kept = name.addresses.filter((ip) => addresses.includes(ip));
+    const added = [...new Set(addresses)].filter((ip) => !kept.includes(ip));
+    name.addresses = [...interleaveFamilies(added), ...kept];
     name.failure = undefined;
   }
 
