@@ -2,7 +2,7 @@ import { DqliteError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { Database } from '../vfs/versions/database.ts';
-import { isOnlyCompiled, outlastsTransaction, type Settings } from './connection-settings.ts';
+import { isOnlyCompiled, type Settings } from './connection-settings.ts';
 import type { ConnectionState, InSteps, Statement, TemporaryDatabase } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { quotedName, runOwn } from './own-sql.ts';
@@ -65,9 +65,6 @@ export function applySettings(connection: CoreConnection, settings: Settings): v
   for (const setting of settings) {
     if (connection.settings.includes(setting)) continue;
     try {
-      // Load the schema first, because that would end a transaction of its own.
-      if (!outlastsTransaction(setting) && connection.autocommit)
-        compile(connection, 'SELECT 1 FROM main.sqlite_schema')?.finalize();
       if (isOnlyCompiled(setting)) compile(connection, setting)?.finalize();
       else run(connection, setting);
     } catch (error) {

@@ -1,6 +1,6 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
-import { endOfBeginConcurrent, firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
+import { endOfBeginConcurrent, firstKeyword, leadingTokens, pragmaOf } from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
@@ -312,6 +312,8 @@ export class SqliteConnection implements CoreConnection {
     if (!this.autocommit && isLikePragma(sql, offset)) endHiddenStatements(this);
     // Compile against the newest version's schema, since most statements run on that version.
     if (file.idle) file.startsOnHead = true;
+    // Loading the schema later would end a transaction of its own, and so reset this setting.
+    if (pragmaOf(sql, offset)?.name === 'defer_foreign_keys' && this.autocommit) this.#loadSchema();
     let compiled = this.#compile(sql, offset);
     if (compiled.pointer < 0 && this.#hasOldSchema()) compiled = this.#compile(sql, offset);
     if (compiled.pointer < 0 && this.#replacesModule(sql, offset))
@@ -386,6 +388,11 @@ export class SqliteConnection implements CoreConnection {
       ),
       tail: change.tail,
     };
+  }
+
+  #loadSchema(): void {
+    const { pointer } = this.#compile(Buffer.from('SELECT 1 FROM main.sqlite_schema'), 0);
+    if (pointer > 0) this.core.finalize(pointer);
   }
 
   #compile(sql: Uint8Array, offset: number): CompiledText {

@@ -180,8 +180,9 @@ function targetOf(connection: CoreConnection, schema: string): Target {
 
 /** SQLite's own counter would take a session's commits on SQL threads for those of others. */
 function dataVersion({ connection, kind }: Target): number {
-  let version = 1;
-  if (kind !== 'main') return version;
+  if (kind !== 'main') return 1;
+  // This is the first value in WAL mode.
+  let version = 2;
   ownRows(connection, 'PRAGMA main.data_version', [], () => {
     version += (connection.version?.number ?? 0) - connection.history.dataVersionBase;
   });

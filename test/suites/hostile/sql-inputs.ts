@@ -84,8 +84,6 @@ const returning: readonly HostileInput[] = [
 
 const refused: readonly HostileInput[] = [
   'PRAGMA hard_heap_limit=1000000',
-  'PRAGMA temp.journal_mode=OFF',
-  'PRAGMA temp.page_size=512',
   "ATTACH '/tmp/x.db' AS x",
   "ATTACH 'file::memory:?cache=shared' AS m",
 ].map((sql) => session(sql, [sql], denied));
@@ -95,6 +93,10 @@ const harmless: readonly HostileInput[] = [
   'PRAGMA journal_mode=OFF',
   'PRAGMA main.JOURNAL_MODE=memory',
   'PRAGMA page_size=512',
+  'PRAGMA temp.journal_mode=OFF',
+  'PRAGMA temp.page_size=512',
+  'PRAGMA soft_heap_limit=1000',
+  "ATTACH ':memory:' AS m",
   'PRAGMA synchronous=FULL',
   'PRAGMA locking_mode=EXCLUSIVE',
   'PRAGMA wal_checkpoint(TRUNCATE)',

@@ -16,13 +16,23 @@ function resultOf(database, sql) {
   }
 }
 
-const results = JSON.parse(readFileSync(0, 'utf8')).map((statements, i) => {
-  const options = { defensive: false, enableDoubleQuotedStringLiterals: true };
-  const database = new DatabaseSync(join(process.argv[2], `${i}.db`), options);
+function open(path) {
+  const database = new DatabaseSync(path, {
+    defensive: false,
+    enableDoubleQuotedStringLiterals: true,
+  });
   // The settings with which C dqlite opens a connection.
   database.exec('PRAGMA synchronous=OFF; PRAGMA journal_mode=WAL; PRAGMA foreign_keys=ON');
-  const all = statements.map((sql) => resultOf(database, sql));
-  database.close();
+  return database;
+}
+
+const results = JSON.parse(readFileSync(0, 'utf8')).map((steps, i) => {
+  const path = join(process.argv[2], `${i}.db`);
+  const own = open(path);
+  const other = steps.some(({ isOthers }) => isOthers) ? open(path) : undefined;
+  const all = steps.map(({ isOthers, sql }) => resultOf(isOthers ? other : own, sql));
+  own.close();
+  other?.close();
   return all;
 });
 process.stdout.write(JSON.stringify(results));

@@ -1,4 +1,4 @@
-// Plan: long 30s, nightly 120s, covers src/sql src/gateway docs/reference/compatibility.md, downloads
+// Plan: long 50s, nightly 240s, covers src/sql src/gateway docs/reference/compatibility.md, downloads
 
 /*
  * Compares every pragma with native SQLite. All paths through the server must agree with each other.
@@ -48,7 +48,7 @@ async function natively(programs) {
   );
 }
 
-async function resultOf(client) {
+async function resultOf(client, sql) {
   const rows = [];
   for (;;) {
     const response = await client.next();
@@ -56,16 +56,22 @@ async function resultOf(client) {
     const { batch } = response;
     for (const row of batch.rows)
       rows.push(row.map(({ value = null }) => `${typeof value} ${value}`));
-    if (batch.done) return JSON.stringify([batch.columns, ...rows]);
+    if (!batch.done) continue;
+    // Each connection registers a pragma's module when it first uses the function.
+    const stable = sql.includes('module_list')
+      ? rows.filter(([name]) => !name.includes('pragma_')).sort()
+      : rows;
+    return JSON.stringify([batch.columns, ...stable]);
   }
 }
 
 async function run({ steps }, { harness, prepares, rewrite = (sql) => sql }) {
   const name = `database-${databases++}`;
-  const client = await harness.open(name);
+  const [own, other] = [await harness.open(name), await harness.open(name)];
   const prepared = new Map();
   const results = [];
-  for (const { sql } of steps) {
+  for (const { isOthers, sql } of steps) {
+    const client = isOthers ? other : own;
     if (prepares && !prepared.has(sql)) {
       client.send(request.prepare(sql));
       const response = await client.next();
@@ -74,9 +80,9 @@ async function run({ steps }, { harness, prepares, rewrite = (sql) => sql }) {
     client.send(
       prepared.has(sql) ? request.query(prepared.get(sql)) : request.querySql(rewrite(sql)),
     );
-    results.push((await resultOf(client)).replace(name, 'database'));
+    results.push((await resultOf(client, sql)).replace(name, 'database'));
   }
-  client.session.close();
+  for (const { session } of [own, other]) session.close();
   compared += steps.length;
   return results;
 }
@@ -93,7 +99,7 @@ function documented() {
   );
 }
 
-const [[listed]] = await natively([['PRAGMA pragma_list']]);
+const [[listed]] = await natively([[{ sql: 'PRAGMA pragma_list' }]]);
 const names = new Set([
   ...JSON.parse(listed)
     .slice(1)
@@ -101,10 +107,9 @@ const names = new Set([
   ...(await (await short.open()).query('PRAGMA pragma_list')).split(' '),
 ]);
 const programs = [...names].filter((name) => selected.test(name)).flatMap(programsFor);
-const sqlOf = ({ steps }) => steps.map(({ sql }) => sql);
 // The heap limits last as long as the native process, so each such program gets its own.
 const isGlobal = ({ pragma }) => pragma.endsWith('heap_limit');
-const together = await natively(programs.map((one) => (isGlobal(one) ? [] : sqlOf(one))));
+const together = await natively(programs.map((one) => (isGlobal(one) ? [] : one.steps)));
 const rows = documented().filter(({ pragma }) => selected.test(pragma));
 const unused = new Set(rows);
 
@@ -120,7 +125,7 @@ async function check(t, program, number) {
       diagnostic: false,
     });
   };
-  const [expected] = isGlobal(program) ? await natively([sqlOf(program)]) : [together[number]];
+  const [expected] = isGlobal(program) ? await natively([steps]) : [together[number]];
   const usual = await run(program, { harness: short });
   compare('as in SQLite', usual, expected, ({ situations }) => {
     const row = rows.find((one) => one.pragma === pragma && situations?.includes(one.situation));

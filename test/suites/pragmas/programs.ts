@@ -3,6 +3,8 @@ import { pragmaTraits } from '../../../src/base/sql-pragmas.ts';
 /** A statement. If it uses the program's pragma, `situations` has the reference's words for how. */
 export interface Step {
   readonly sql: string;
+  /** True if a second session runs it. */
+  readonly isOthers?: boolean;
   readonly situations?: readonly string[];
 }
 
@@ -41,13 +43,14 @@ const probes = [
 
 const keywords = {
   auto_vacuum: ['incremental'],
-  encoding: ["'UTF-8'"],
+  encoding: ["'UTF-8'", "'UTF-16'"],
   journal_mode: ['WAL', 'MEMORY', 'trunc'],
   locking_mode: ['EXCLUSIVE', 'NORMAL'],
   optimize: ['3', '0x10002'],
   secure_delete: ['FAST'],
   synchronous: ['FULL', 'extra'],
   temp_store: ['MEMORY'],
+  temp_store_directory: ["'.'", "''"],
   wal_checkpoint: ['TRUNCATE'],
   writable_schema: ['RESET'],
 };
@@ -62,8 +65,10 @@ function argumentsOf(pragma) {
 /** Generates the programs that read and set a pragma, as a statement and as a function. */
 export function programsFor(pragma: string): Program[] {
   const plain = (statements) => statements.map((sql) => ({ sql }));
+  const within = (situation, steps) =>
+    steps.map((step) => ({ ...step, situations: [...step.situations, situation] }));
   const values = argumentsOf(pragma);
-  const program = (title, situation, build) => {
+  const program = (title, situation, build, setup = tablesIn('main.')) => {
     const step = (schema, sql, isSet) => {
       const onMain = isSet && ['', 'main'].includes(schema) ? 'set on `main`' : '';
       return { sql, situations: ['always', isSet ? 'set' : '', onMain, isSet ? situation : ''] };
@@ -82,7 +87,7 @@ export function programsFor(pragma: string): Program[] {
         step(schema, `SELECT * FROM pragma_${pragma}('${value.replaceAll("'", '')}')`, true),
         step(schema, `PRAGMA ${prefix(schema)}${pragma} = ${value}`, true),
       ].slice(schema === '' ? 0 : 1);
-    return { pragma, title, steps: [...plain(tablesIn('main.')), ...build(read, set)] };
+    return { pragma, title, steps: [...plain(setup), ...build(read, set)] };
   };
   const schemas = ['temp', 'memory', 'file', 'main', ''];
   const inTransaction = 'set in a transaction';
@@ -111,6 +116,41 @@ export function programsFor(pragma: string): Program[] {
         ...read(''),
       ]),
     ]),
+    program(
+      'on a new database',
+      'set on a new database',
+      (read, set) => [
+        ...values.flatMap((value) => [...set('', value), ...read('')]),
+        ...plain(['CREATE TABLE t (a)']),
+        ...read(''),
+      ],
+      [],
+    ),
+    program('after a change of the schema', '', (read) => [
+      ...plain(['ALTER TABLE t RENAME p TO q']),
+      ...read('', false),
+      { sql: 'SELECT * FROM sqlite_stat1 ORDER BY 1, 2', situations: ['after a schema change'] },
+      ...['PRAGMA user_version = 5', 'CREATE TABLE new (a)'].map((sql) => ({
+        sql,
+        isOthers: true,
+      })),
+      ...plain(['SELECT * FROM new']),
+      ...within('after others commit', read('', false)),
+    ]),
+    program(
+      'on a database that a transaction attaches',
+      inTransaction,
+      (read, set) => [
+        ...plain(['BEGIN', "ATTACH ':memory:' AS late", 'CREATE TABLE late.t AS SELECT 1 AS a']),
+        ...['9000', 'ON', 'OFF']
+          .filter(() => !pragma.endsWith('heap_limit'))
+          .flatMap((value, i) =>
+            within(i === 0 ? '' : 'set again', [...set('late', value), ...read('late')]),
+          ),
+        ...plain([longRead, 'COMMIT', 'SELECT * FROM late.t']),
+      ],
+      ['CREATE TABLE t (a)'],
+    ),
     program('with other databases', '', (read, set) => [
       ...plain(["ATTACH ':memory:' AS memory", "ATTACH '' AS file", 'CREATE TEMP TABLE own (a)']),
       ...plain(tablesIn('memory.')),
