@@ -123,6 +123,15 @@ t.test('the last good addresses serve only if a lookup is slow or fails', async 
   t.match(await failing.outcome, { step: 'lookup', code: 'EAI_AGAIN' });
 });
 
+t.test("another thread's answer ends the wait for a lookup", async (t) => {
+  const [lucky, unlucky] = [world(), world()];
+  lucky.resolver.onAnswer = (host, ips) => unlucky.resolver.learn(host, ips);
+  const waiting = unlucky.dial();
+  lucky.resolver.refresh('db');
+  await lucky.answer(a);
+  t.strictSame(waiting.tried(), [a]);
+});
+
 t.test('the number of lookups in progress is limited', async (t) => {
   const { answer, lookups, resolver } = world();
   for (let n = 0; n < maxNames; n++) resolver.refresh(`db${n}`);

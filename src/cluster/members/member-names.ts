@@ -33,6 +33,7 @@ export class MemberNames {
 
   constructor(deps: MemberNamesDependencies) {
     this.#deps = deps;
+    deps.resolver.onAnswer = deps.share;
     this.follow([]);
   }
 
@@ -65,7 +66,7 @@ export class MemberNames {
       resolver.refresh(host);
       this.#hosts.set(
         host,
-        resolver.listen(host, () => this.#answered(host)),
+        resolver.listen(host, () => this.#warnOfLoopback()),
       );
     }
     this.#warnOfLoopback();
@@ -87,6 +88,7 @@ export class MemberNames {
 
   close(): void {
     this.#isClosed = true;
+    this.#deps.resolver.onAnswer = undefined;
     this.#forget();
   }
 
@@ -94,12 +96,6 @@ export class MemberNames {
     for (const timer of this.#followUps) timer.cancel();
     for (const stopListening of this.#hosts.values()) stopListening();
     this.#hosts.clear();
-  }
-
-  #answered(host: string): void {
-    const { resolver, share } = this.#deps;
-    if (resolver.failureOf(host) === undefined) share(host, resolver.known(host));
-    this.#warnOfLoopback();
   }
 
   #warnOfLoopback(): void {

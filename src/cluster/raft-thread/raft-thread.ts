@@ -5,6 +5,7 @@ import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Transition } from '../../raft/events.ts';
 import type { Proposer } from '../../replica/proposer.ts';
+import { resolver } from '../../runtime/native/resolver.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
@@ -109,6 +110,7 @@ export class RaftThread {
     channel.serve(services.logger, deps.logger);
     channel.serve(services.mainThread, {
       ping: () => {},
+      useAddresses: (host, ips) => resolver.learn(host, ips),
       probed: () => this.#descriptors.confirmed(),
       fatal: (error) => this.#fail(unpackError(error)),
     });
@@ -146,7 +148,7 @@ export class RaftThread {
     this.#thread.tell('useCluster', name);
   }
 
-  /** Gives the Raft thread's resolver the answer to a lookup. */
+  /** Shares the answer to a lookup. So does the Raft thread, since DNS may answer only one. */
   useAddresses(host: string, ips: readonly string[]): void {
     this.#thread.tell('useAddresses', host, ips);
   }

@@ -7,6 +7,7 @@ import type { Server } from '../../protocol/log.ts';
 import type { Ticket } from '../../raft/events.ts';
 import { loadNativeAddon } from '../../runtime/native/addon.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
+import { resolver } from '../../runtime/native/resolver.ts';
 import { system } from '../../runtime/native/system.ts';
 import { keepCompiledCode } from '../../runtime/process/compiled-code.ts';
 import { collectGarbage, collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
@@ -75,6 +76,7 @@ class RaftWorker implements RaftThreadService {
     const channel = new Channel(parent, nodeClock);
     this.#channel = channel;
     this.#main = channel.remote(services.mainThread);
+    resolver.onAnswer = (host, ips) => this.#main.tell('useAddresses', host, ips);
     const logger = new ThreadLogger(channel.remote(services.logger));
     logger.setLevel(data.logLevel);
     this.#logger = logger;
@@ -167,7 +169,7 @@ class RaftWorker implements RaftThreadService {
   }
 
   useAddresses(host: string, ips: readonly string[]): void {
-    connectTo.resolver?.learn(host, ips);
+    resolver.learn(host, ips);
   }
 
   useTls(tls: PeerTlsOptions): void {

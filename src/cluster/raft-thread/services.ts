@@ -119,6 +119,7 @@ export interface MainThreadService {
    * moved between the threads (see `DescriptorSender.confirmed`).
    */
   probed(): void;
+  useAddresses(host: string, ips: readonly string[]): void;
   fatal(error: PackedError): void;
 }
 

@@ -228,12 +228,14 @@ export class Site {
     );
   }
 
-  /** Waits until the cluster can lose a voter. */
+  /** Waits until the cluster can lose a voter, which takes every server reaching the voters. */
   async untilRedundant(): Promise<void> {
-    await this.until('three working voters', async () => {
-      const { ok, body } = await this.#request(this.running[0], '/api/overview');
-      return ok && JSON.parse(body).survives > 0;
-    });
+    for (const n of this.running) {
+      await this.until(`db${n} to reach three working voters`, async () => {
+        const { ok, body } = await this.#request(n, '/api/overview');
+        return ok && JSON.parse(body).survives > 0;
+      });
+    }
   }
 
   /** Waits for a write through each of `servers`, through any other ready one, and by the client. */

@@ -43,6 +43,8 @@ interface Name {
  */
 export class Resolver {
   readonly clock: DialClock;
+  /** Called with the result of each successful lookup, for another thread to `learn`. */
+  onAnswer: ((host: string, addresses: readonly string[]) => void) | undefined;
   readonly #lookup: Lookup;
   /** The most recently used name is last. */
   readonly #names = new Map<string, Name>();
@@ -93,7 +95,7 @@ export class Resolver {
     return this.#names.get(host)?.failure;
   }
 
-  /** Calls `run` after each lookup of a name in use. Returns a function that unsubscribes. */
+  /** Calls `run` on any news about a name in use. Returns a function that unsubscribes. */
   listen(host: string, run: () => void): () => void {
     const listeners = this.#names.get(host)?.listeners.add(run);
     return () => void listeners?.delete(run);
@@ -114,19 +116,21 @@ export class Resolver {
     const added = [...new Set(addresses)].filter((ip) => !kept.includes(ip));
     name.addresses = [...interleaveFamilies(added), ...kept];
     name.failure = undefined;
+    notify(name);
   }
 
   async #ask(host: string, name: Name): Promise<void> {
     name.askedAt = this.clock.now();
     try {
       this.learn(host, await this.#lookup(host));
+      this.onAnswer?.(host, name.addresses);
     } catch (error) {
       // Keep the addresses whatever the error: some systems report an outage as an unknown name.
       name.failure = failedAt('lookup', error as Error);
+      notify(name);
     }
     name.askedAt = undefined;
     name.answeredAt = this.clock.now();
-    for (const run of [...name.listeners]) run();
   }
 
   #answer(host: string, waitMs: number, signal: AbortSignal | undefined): Promise<void> {
@@ -159,6 +163,10 @@ export class Resolver {
     this.#names.set(host, name);
     return name;
   }
+}
+
+function notify({ listeners }: Name): void {
+  for (const run of [...listeners]) run();
 }
 
 /** Alternates between IPv4 and IPv6, starting with the system's choice (RFC 8305, section 4). */
