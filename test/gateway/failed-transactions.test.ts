@@ -367,9 +367,19 @@ t.test('query_only refuses a write before its snapshot is found to be stale', as
 });
 
 t.test('a commit whose temporary tables cannot be kept is no definite failure', async (t) => {
-  const { a, b } = await open();
+  const connections = [];
+  const wrapEngine = (engine) => {
+    const connect = engine.connect.bind(engine);
+    engine.connect = (...args) => {
+      connections.push(connect(...args));
+      return connections.at(-1);
+    };
+    return engine;
+  };
+  const { a, b } = await open({ wrapEngine });
   await a.exec('CREATE TEMP TABLE m (v)');
-  await a.query('PRAGMA temp.max_page_count = 10');
+  // Bypass the session's settings, so that the SQL thread does not have this limit.
+  connections[0].holds('PRAGMA temp.max_page_count = 10');
   await a.exec(`BEGIN; ${debit}`);
   await a.query(long);
   t.match(await a.exec('INSERT INTO m VALUES (zeroblob(100000))'), ok);
