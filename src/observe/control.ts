@@ -35,6 +35,8 @@ const operationNames: { readonly [Q in OperationName]: true } = {
   change: true,
 };
 
+type Handlers = Record<OperationName, (...given: never[]) => Promise<unknown>>;
+
 const socketName = 'control.sock';
 /** The maximum number of concurrent control connections. */
 const maxControlConnections = 16;
@@ -54,7 +56,7 @@ function packing(): { useRecords: boolean; largeBigIntToFloat: boolean } {
  */
 export async function serveControl(
   directory: string,
-  operations: Operations,
+  operations: Handlers,
   logger: Logger,
 ): Promise<{ close(): void }> {
   const path = socketPath(directory);
@@ -68,6 +70,17 @@ export async function serveControl(
       rmSync(path, { force: true });
     },
   };
+}
+
+/** Answers every call with the reason why a starting server is waiting for its name. */
+export function serveWaiting(
+  directory: string,
+  because: () => string,
+  logger: Logger,
+): Promise<{ close(): void }> {
+  const reply = async (): Promise<object> => ({ awaitsName: because() });
+  const handlers = Object.fromEntries(Object.keys(operationNames).map((name) => [name, reply]));
+  return serveControl(directory, handlers as Record<OperationName, typeof reply>, logger);
 }
 
 /**
@@ -88,7 +101,7 @@ async function listenForOwner(server: Server, path: string): Promise<void> {
   await rm(directory, { recursive: true });
 }
 
-function serveConnection(socket: Socket, operations: Operations, logger: Logger): void {
+function serveConnection(socket: Socket, operations: Handlers, logger: Logger): void {
   const asked = new UnpackrStream(packing());
   const answers = new PackrStream(packing());
   const drop = (error: Error): void => {
@@ -151,6 +164,11 @@ export function askControl<Q extends OperationName>(
     answers.on('error', () => fail(foreign));
     answers.on('data', (reply: unknown) => {
       if (typeof reply !== 'object' || reply === null) return fail(foreign);
+      if ('awaitsName' in reply) {
+        return fail(
+          `the server on ${directory} is waiting for the lookup of its name: ${reply.awaitsName}`,
+        );
+      }
       end();
       succeed(reply as OperationResult<Q>);
     });

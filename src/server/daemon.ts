@@ -3,7 +3,6 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { Subscriptions } from '../changes/live/subscriptions.ts';
 import { ownAddress, resolveWithin } from '../cluster/forming/own-entry.ts';
-import { untilResolved } from '../cluster/forming/own-name.ts';
 import { clusterView } from '../cluster/members/cluster-view.ts';
 import { handOver } from '../cluster/members/handover.ts';
 import { LeaderDuties } from '../cluster/members/leader-duties.ts';
@@ -20,6 +19,7 @@ import { Invitations } from '../security/certificates/invitations.ts';
 import { memoryBudget } from '../settings/config.ts';
 import { isStorageError } from '../storage/errors.ts';
 import { type AfterStart, afterStart } from './after-start.ts';
+import { awaitOwnName } from './await-own-name.ts';
 import { ClusterEntry } from './cluster-entry.ts';
 import { createGateway } from './create-gateway.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
@@ -69,7 +69,7 @@ export class Daemon {
    * @throws UsageError, StartFailure, or a storage error
    */
   static async start(given: DaemonDependencies): Promise<Daemon> {
-    const address = await untilResolved(given, (signal) =>
+    const address = await awaitOwnName(given, undefined, (signal) =>
       ownAddress(given.config, resolveWithin(signal)),
     );
     const deps = { ...given, config: { ...given.config, address } };

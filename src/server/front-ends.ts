@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 import { type Dial, failedAt } from '../../packages/client/src/internal.ts';
 import { errorTable } from '../base/errors.ts';
 import type { Subscriptions } from '../changes/live/subscriptions.ts';
-import { listeningAddress, untilResolved } from '../cluster/forming/own-name.ts';
+import { listeningAddress } from '../cluster/forming/own-name.ts';
 import { introductionIn } from '../cluster/peers/introduction.ts';
 import { BusyPoll } from '../frontends/dqlite/busy-poll.ts';
 import { ClientConnections } from '../frontends/dqlite/client-connections.ts';
@@ -23,6 +23,7 @@ import type { Invitations } from '../security/certificates/invitations.ts';
 import { electionTimeoutMs } from '../settings/config.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
+import { awaitOwnName } from './await-own-name.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { busyPollLimitMs } from './daemon-options.ts';
 import type { Replication } from './replication.ts';
@@ -120,7 +121,9 @@ export class FrontEnds {
         startReading: this.#startReading,
       };
       const { http } = config;
-      const address = await untilResolved(this.#deps, (signal) => listeningAddress(http, signal));
+      const address = await awaitOwnName(this.#deps, directory, (signal) =>
+        listeningAddress(http, signal),
+      );
       await httpListener.serve(address, (socket, origin) => acceptHttp(socket, origin, port));
     }
     this.#control = await serveControl(directory.path, operations, logger);

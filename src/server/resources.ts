@@ -1,6 +1,6 @@
 import type { Dial } from '../../packages/client/src/internal.ts';
 import { withNewAddress } from '../cluster/forming/own-entry.ts';
-import { listeningAddress, untilResolved } from '../cluster/forming/own-name.ts';
+import { listeningAddress } from '../cluster/forming/own-name.ts';
 import { getCertificate } from '../cluster/members/get-certificate.ts';
 import { establishIdentity } from '../cluster/members/identity.ts';
 import { checkOwnAddress } from '../cluster/members/own-address.ts';
@@ -15,6 +15,7 @@ import type { ServerTls } from '../security/tls/server-tls.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
 import { DataDirectory } from '../storage/directory/directory.ts';
 import { type OpenedDisk, openDiskFor } from '../storage/disk/open-disk.ts';
+import { awaitOwnName } from './await-own-name.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 
 /** The files and ports that a server holds on its machine, and the identity derived from them. */
@@ -66,13 +67,15 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
     const config = await withNewAddress(deps.config, (await directory.identity())?.address);
     let resolved: string | undefined;
     const listenFor = async (address: string): Promise<string> => {
-      resolved ??= await untilResolved(deps, (signal) =>
+      resolved ??= await awaitOwnName(deps, directory, (signal) =>
         listeningAddress(config.listen ?? address, signal),
       );
       return resolved;
     };
     const check = async (address: string): Promise<string> => {
-      await untilResolved(deps, (signal) => checkOwnAddress(address, config.listen, signal));
+      await awaitOwnName(deps, directory, (signal) =>
+        checkOwnAddress(address, config.listen, signal),
+      );
       return listenFor(address);
     };
     await getCertificate(config, async (address) => listener.open(await check(address)), logger);

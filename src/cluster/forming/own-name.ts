@@ -15,7 +15,7 @@ const pauseMs = 250;
 export interface OwnNameDependencies {
   readonly config: Pick<Config, 'resolveTimeout'>;
   readonly logger: Logger;
-  readonly onWaiting?: ((because: string) => void) | undefined;
+  readonly onWaiting: (because: string) => Promise<void>;
 }
 
 /** An obstacle to starting that a change in DNS may remove. */
@@ -40,8 +40,8 @@ export async function untilResolved<T>(
       if (performance.now() >= deadline) throw new Failure(`${error.message}. Waited ${limit}`);
       if (error.message === because) continue;
       because = error.message;
+      await onWaiting(because);
       logger.warn({ because }, `waiting for this server's name to resolve, for up to ${limit}`);
-      onWaiting?.(because);
     }
   }
 }

@@ -34,6 +34,12 @@ t.test('a server waits for its own name, up to a limit', needsSite, async (t) =>
       /waiting for this server's name.*--resolve-timeout/.test(site.log(n)),
     ),
   );
+  for (const n of [1, 3]) {
+    t.match(await site.run(n, program, 'status', '--data-dir', site.dataDir(n)), {
+      code: 1,
+      output: /is waiting for the lookup of its name: .*db1?\.test/,
+    });
+  }
   const flags = [
     '--data-dir',
     site.dataDir(4),
@@ -132,6 +138,8 @@ t.test('one name stands for all servers', needsSite, async (t) => {
     [1, 2, 3, 4].map((n) => ipOf(4, n)),
     'a command asks each server once',
   );
+  const single = (await site.run(0, program, 'health', '--servers', 'db4.test:9001')).output;
+  t.match(single, /^CHECK/, 'a dual-stack server is one server');
   // The resolver puts a machine's own address first.
   site.signal(4, 'SIGSTOP');
   t.match(await site.run(4, program, 'sql', '--servers', 'db.test:9001', 'app', 'SELECT 6 * 7'), {
