@@ -121,6 +121,11 @@ t.test('the last good addresses serve only if a lookup is slow or fails', async 
   await answer();
   failing.fail(c, 'EHOSTUNREACH');
   t.match(await failing.outcome, { step: 'lookup', code: 'EAI_AGAIN' });
+
+  const refused = dial();
+  await pass();
+  refused.fail(c, 'ECONNREFUSED');
+  t.match(await refused.outcome, { step: 'connection' }, 'DNS is not blamed for a stopped server');
 });
 
 t.test("another thread's answer ends the wait for a lookup", async (t) => {

@@ -36,10 +36,13 @@ export async function connectToHost(
         resolver.demote(host, ip);
       }
     };
-    const fail = (error: Error): void => {
+    const fail = (error: NodeJS.ErrnoException): void => {
       end();
-      // After a failed lookup, the addresses may just be out of date.
-      reject(resolver.failureOf(host) ?? failedAt('connection', error));
+      // After a failed lookup, the addresses may just be out of date. But if DNS is merely down, a
+      // refusal shows that the machine is still there.
+      const lookup = resolver.failureOf(host);
+      const isStopped = lookup?.code === 'EAI_AGAIN' && error.code === 'ECONNREFUSED';
+      reject(lookup === undefined || isStopped ? failedAt('connection', error) : lookup);
     };
     const abort = (): void =>
       fail(abandonedAt('connection', `no response from ${addresses.join(', ')}`));
