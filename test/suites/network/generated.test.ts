@@ -1,4 +1,4 @@
-// Plan: long 40s, nightly 3x200s, covers packages/client/src/dialing src/cluster/forming src/cluster/peers
+// Plan: long 50s, nightly 4x240s, covers packages/client/src/dialing src/cluster/forming src/cluster/peers
 
 // Operates a cluster under every pair of network conditions.
 import { randomInt } from 'node:crypto';
