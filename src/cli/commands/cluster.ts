@@ -95,9 +95,9 @@ function addReading(cluster: Command, terminal: Terminal): void {
   withJson(withServers(cluster.command('describe'), readTimeoutMs))
     .description('show the failure domain and the weight of a server')
     .argument('[server]', 'the id or address of the server (default: the leader)')
-    .action(async (server: string | undefined, options: ReadOptions) => {
+    .action(async (server: string | undefined, options: ReadOptions, command: Command) => {
       const signal = signalOf({ timeoutMs: options.timeout });
-      const target = await targetOf(server, options, signal);
+      const target = await targetOf(server, command, signal);
       const at = typeof target === 'string' ? target : target.address;
       const { failureDomain, weight } = await (typeof target === 'string'
         ? describeServer(target, signal, options.dial)
@@ -119,9 +119,9 @@ function addChanges(cluster: Command, terminal: Terminal): void {
     )
     .argument('<server>', 'the id or address of the server')
     .argument('<weight>', 'a non-negative integer', parserOf(unsigned64(0n)))
-    .action(async (server: string, weight: bigint, options: ServersOptions) => {
+    .action(async (server: string, weight: bigint, options: ServersOptions, command: Command) => {
       const signal = signalOf({ timeoutMs: options.timeout });
-      const target = await targetOf(server, options, signal);
+      const target = await targetOf(server, command, signal);
       if (typeof target === 'string') await setWeight(target, weight, signal, options.dial);
       else await new Cluster(options.servers, options.dial).setWeight(target, weight, signal);
     });
@@ -205,16 +205,18 @@ async function memberOf(
 
 /**
  * Resolves a server id or address, where undefined selects the leader. An address is returned as it
- * is if the cluster does not list it promptly, because a server can be asked without a cluster.
+ * is unless --servers promptly lists it as a member, since a server can be asked without a cluster.
  */
 async function targetOf(
   server: string | undefined,
-  options: ServersOptions,
+  command: Command,
   signal: AbortSignal | undefined,
 ): Promise<Member | string> {
+  const options = command.opts<ServersOptions>();
   const named = server ?? (await new Cluster(options.servers, options.dial).leader(signal));
   if (server === undefined || /^\d+$/.test(server)) return memberOf(named, options, signal);
-  if (options.servers.includes(server)) return server;
+  const hasServers = command.getOptionValueSource('servers') !== 'default';
+  if (!hasServers || options.servers.includes(server)) return server;
   const limit = AbortSignal.timeout(Math.min(probeTimeoutMs, Math.ceil(options.timeout / 2)));
   return memberOf(server, options, limit).catch(() => server);
 }
