@@ -24,6 +24,8 @@ export interface Route {
   readonly self?: bigint;
   /** The name of the server's cluster, or an empty string if that is unknown. */
   readonly cluster: string;
+  /** A name that the cluster keeps when `dqlited recover` renames it. */
+  readonly lineage?: string;
 }
 
 /** These are DESCRIBE messages of format 0, which are harmless if a C server ignores the schema. */
@@ -73,7 +75,7 @@ export const relayResponseTable = {
   route: {
     type: 1,
     schemas: [extensionSchema + 1],
-    doc: "Like `server`, but always has the leader's own address. `self` is the id of the responding server, and `cluster` is the name of its cluster, which may be empty.",
-    fields: { id: uint64, address: text, self: uint64, cluster: text },
+    doc: "Like `server`, but always has the leader's own address. `self` is the id of the responding server, and `cluster` is the name of its cluster, which may be empty. `lineage` is a name that survives `dqlited recover`.",
+    fields: { id: uint64, address: text, self: uint64, cluster: text, lineage: text },
   },
 } as const;

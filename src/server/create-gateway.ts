@@ -6,6 +6,7 @@ import { rateLimited } from '../observe/warnings.ts';
 import { MemoryReservations } from '../runtime/process/memory-reservations.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientPacingBytes } from '../settings/config.ts';
+import type { ClusterEntry } from './cluster-entry.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
@@ -17,7 +18,7 @@ interface GatewayModules {
   readonly replication: Replication;
   readonly sql: StartedSql;
   readonly cluster: ClusterView;
-  readonly clusterName: () => string | undefined;
+  readonly entry: Pick<ClusterEntry, 'archiveName' | 'clusterName'>;
   readonly limits: SessionLimits;
   readonly slowStatements: SlowStatements;
 }
@@ -25,7 +26,7 @@ interface GatewayModules {
 /** Creates the gateway, which executes the requests of all front ends. */
 export function createGateway(
   { config, logger }: DaemonDependencies,
-  { cluster, clusterName, limits, replication, resources, slowStatements, sql }: GatewayModules,
+  { cluster, entry, limits, replication, resources, slowStatements, sql }: GatewayModules,
 ): Gateway {
   const { access, identity } = resources;
   const gateway = new Gateway({
@@ -46,7 +47,8 @@ export function createGateway(
       id: identity.id,
       failureDomain: config.failureDomain,
       clientAddress: config.clientAddress,
-      clusterName,
+      clusterName: () => entry.clusterName,
+      lineage: () => entry.archiveName,
     },
     cluster,
     onAudit: access.onAudit,

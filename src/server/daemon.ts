@@ -140,7 +140,7 @@ export class Daemon {
       replication,
       sql,
       cluster,
-      clusterName: () => entry.clusterName,
+      entry,
       limits,
       slowStatements,
     });

@@ -8,6 +8,8 @@ export type Members = ResponseOf<'servers'>['servers'];
 /** What a client knows about the cluster that it means to reach. */
 export interface KnownCluster {
   readonly name: string;
+  /** Set if the client reaches the members directly, so that it may follow a recovery. */
+  readonly lineage?: string | undefined;
   /** Set only if the client came in by another address than a member's own, as through a tunnel. */
   readonly hiddenMembers?: Members | undefined;
 }
@@ -33,11 +35,12 @@ export async function askMembers(connection: Connection, limit: Limit): Promise<
  * another member in common.
  */
 export async function belongsTo(
-  { hiddenMembers, name }: KnownCluster,
+  { hiddenMembers, lineage, name }: KnownCluster,
   connection: Connection,
   route: Route,
   limit: Limit,
 ): Promise<boolean> {
+  if (lineage !== undefined && lineage === route.lineage) return true;
   if (name !== '' && route.cluster !== '') return name === route.cluster;
   const others = hiddenMembers?.filter(({ address }) => address !== connection.dialed) ?? [];
   if (others.length === 0) return true;

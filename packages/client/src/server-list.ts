@@ -21,7 +21,6 @@ export class ServerList {
   #members: readonly string[] = [];
   #lastLeader: string | undefined;
   #cluster: KnownCluster = { name: '' };
-  /** Addresses stay confirmed, because `dqlited recover` renames a cluster in place. */
   readonly #confirmed = new Set<string>();
   #firstProbe: Promise<unknown> | undefined;
   #probedAt = Number.NEGATIVE_INFINITY;
@@ -122,7 +121,8 @@ export class ServerList {
   learn({ dialed, isIndirect, route }: Connection, all: Members): void {
     // Do not keep a pinned address, which may pass to another cluster once it has left its name.
     this.#lastLeader = this.#given.find((given) => dialed.startsWith(`${given}/`)) ?? dialed;
-    this.#cluster = { name: route?.cluster ?? '', hiddenMembers: isIndirect ? all : undefined };
+    const name = route?.cluster ?? '';
+    this.#cluster = isIndirect ? { name, hiddenMembers: all } : { name, lineage: route?.lineage };
     // The server at the end of a tunnel needs no second address. A local copy of its data directory
     // may be running there, which no check could tell from the original.
     const members = all.filter(({ address, id }) => id !== route?.self || this.isTrusted(address));

@@ -65,9 +65,10 @@ function isVoter({ shared }: Session): boolean {
 /** Names the leader by its own address, to a client that chooses its own way there. */
 export function replyWithRoute(session: Session, leader: Leader | undefined): void {
   const { id, address } = leader ?? noServer;
-  const { clusterName, id: self } = session.shared.server;
+  const { clusterName, id: self, lineage } = session.shared.server;
   if (session.routing !== 'relayed') session.routing = 'direct';
-  session.reply({ kind: 'route', id, address, self, cluster: clusterName?.() ?? '' });
+  const names = { cluster: clusterName?.() ?? '', lineage: lineage?.() ?? '' };
+  session.reply({ kind: 'route', id, address, self, ...names });
 }
 
 function nameLeader(session: Session, leader: Leader | undefined): void {

@@ -87,6 +87,8 @@ export interface ServerDescription {
   readonly clientAddress?: string | undefined;
   /** Returns the name of the cluster. Some clusters have none. */
   readonly clusterName?: () => string | undefined;
+  /** See `Route.lineage`. */
+  readonly lineage?: () => string;
 }
 
 /** The state shared by all sessions on this server. */

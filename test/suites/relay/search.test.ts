@@ -1,0 +1,47 @@
+// Plan: long 10s, covers packages/client
+
+import t from 'tap';
+import {
+  connectToLeader,
+  type Dial,
+  ServerList,
+  untilAborted,
+} from '../../../packages/client/src/internal.ts';
+import { dialWithNode } from '../../../packages/client/src/socket.ts';
+import { dqlited } from '../../support/command-line.ts';
+import { type Node, TestCluster } from '../../support/test-cluster.ts';
+
+t.setTimeout(300_000);
+
+const cluster = await TestCluster.of(t, 3);
+const leader = await cluster.leader();
+const follower = cluster.nodes.find((node) => node !== leader) as Node;
+
+async function search(servers: ServerList) {
+  const connection = await connectToLeader(servers, AbortSignal.timeout(30_000));
+  connection.close();
+  return { address: connection.address, isRelayed: connection.isRelayed };
+}
+
+t.test('a client gets past addresses that swallow its packets', async (t) => {
+  const dial: Dial = (endpoint, options) =>
+    'port' in endpoint && endpoint.port === follower.process.port
+      ? dialWithNode(endpoint, options)
+      : untilAborted(new Promise(() => {}), options.signal);
+  const servers = new ServerList([follower.address], dial);
+  for (const turn of ['first', 'second']) {
+    const startedAt = performance.now();
+    t.strictSame(await search(servers), { address: leader.address, isRelayed: true });
+    t.comment(`the ${turn} search took ${Math.round(performance.now() - startedAt)} ms`);
+  }
+  t.strictSame(await servers.usable(), [follower.address]);
+});
+
+t.test('a client follows a recovery to a member that it has never contacted', async (t) => {
+  const servers = new ServerList([leader.address]);
+  await search(servers);
+  await Promise.all(cluster.nodes.map(({ process }) => process.kill()));
+  await dqlited(['recover', follower.directory, '--member', `${follower.id}=${follower.address}`]);
+  await cluster.start(follower);
+  t.strictSame(await search(servers), { address: follower.address, isRelayed: false });
+});
