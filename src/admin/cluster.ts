@@ -9,6 +9,7 @@ import {
 } from '../../packages/client/src/internal.ts';
 import { hostOf } from '../base/address.ts';
 import { errorTable } from '../base/errors.ts';
+import { anySignal } from '../base/signals.ts';
 import type { Role } from '../protocol/log.ts';
 import { type Founding, type Report, readReport, toWireJson } from '../protocol/report.ts';
 import type { Request } from '../protocol/requests.ts';
@@ -123,16 +124,37 @@ export class Cluster {
     await this.#servers.dial.resolver?.resolve(host, signal).catch(() => {});
   }
 
-  /** Returns a member's failure domain and weight. */
-  describe({ address, id }: Member, signal?: AbortSignal): Promise<Description> {
+  /**
+   * Returns the member at `address`, without waiting for a leader. Returns undefined if the address
+   * can only be dialed as it is: the servers do not list it, or have no leader and are not hidden.
+   */
+  memberAt(address: string, signal: AbortSignal): Promise<Member | undefined> {
+    const answered = new AbortController();
+    const ended = anySignal([signal, answered.signal]);
+    const ask = async (server: string): Promise<Member | undefined> => {
+      const connection = await this.#servers.connect(server, ended);
+      try {
+        const hasLeader = (await askRoute(connection, ended, 'immediate')).address !== '';
+        const { servers } = await connection.ask({ kind: 'cluster', format: 1n }, 'servers', ended);
+        if (!hasLeader && servers.some((member) => member.address === server)) return undefined;
+        return servers.find((member) => member.address === address);
+      } finally {
+        connection.close();
+      }
+    };
+    return Promise.any(this.#servers.addresses.map(ask))
+      .catch(() => undefined)
+      .finally(() => answered.abort());
+  }
+
+  /**
+   * Returns a member's failure domain and weight.
+   * @param memberMs limits the wait for the member itself, but not the way to the leader
+   */
+  describe({ address, id }: Member, signal?: AbortSignal, memberMs?: number): Promise<Description> {
     const direct = { kind: 'describe', format: 0n } as const;
-    return this.#askMember(
-      address,
-      direct,
-      { kind: 'describeMember', format: 0n, id },
-      'metadata',
-      signal,
-    );
+    const indirect = { kind: 'describeMember', format: 0n, id } as const;
+    return this.#askMember(address, direct, indirect, 'metadata', signal, memberMs);
   }
 
   /** Sets a member's weight until it restarts. */
@@ -148,16 +170,18 @@ export class Cluster {
     indirect: Request,
     kind: K,
     signal: AbortSignal | undefined,
+    memberMs?: number,
   ): Promise<ResponseOf<K>> {
     const leader = await connectToLeader(this.#servers, signal, refusedForMs);
     try {
       if (leader.isIndirect) return await leader.ask(indirect, kind, signal);
-      const member = await this.#servers.connectToMember(address, signal).catch((error) => {
+      const limit = memberMs === undefined ? signal : AbortSignal.timeout(memberMs);
+      const member = await this.#servers.connectToMember(address, limit).catch((error) => {
         // An older leader cannot pass the request on.
-        if (leader.route?.self === undefined) throw error;
+        if (leader.route?.self === undefined || limit?.aborted) throw error;
       });
       if (member === undefined) return await leader.ask(indirect, kind, signal);
-      return await member.ask(direct, kind, signal).finally(() => member.close());
+      return await member.ask(direct, kind, limit).finally(() => member.close());
     } finally {
       leader.close();
     }

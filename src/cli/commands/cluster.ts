@@ -205,7 +205,7 @@ async function memberOf(
 
 /**
  * Resolves a server id or address, where undefined selects the leader. An address is returned as it
- * is unless --servers promptly lists it as a member, since a server can be asked without a cluster.
+ * is unless --servers lists it as a member, since a server can be asked without a cluster.
  */
 async function targetOf(
   server: string | undefined,
@@ -217,8 +217,8 @@ async function targetOf(
   if (server === undefined || /^\d+$/.test(server)) return memberOf(named, options, signal);
   const hasServers = command.getOptionValueSource('servers') !== 'default';
   if (!hasServers || options.servers.includes(server)) return server;
-  const limit = AbortSignal.timeout(Math.min(probeTimeoutMs, Math.ceil(options.timeout / 2)));
-  return memberOf(server, options, limit).catch(() => server);
+  const limit = AbortSignal.timeout(Math.ceil(options.timeout / 2));
+  return (await new Cluster(options.servers, options.dial).memberAt(server, limit)) ?? server;
 }
 
 async function probe(
@@ -229,10 +229,7 @@ async function probe(
   try {
     // Slow DNS must not make a member look unreachable.
     await cluster.resolve(member, signal);
-    const { failureDomain, weight } = await cluster.describe(
-      member,
-      AbortSignal.timeout(probeTimeoutMs),
-    );
+    const { failureDomain, weight } = await cluster.describe(member, signal, probeTimeoutMs);
     return { reachable: true, failureDomain, weight };
   } catch {
     return { reachable: false, failureDomain: undefined, weight: undefined };

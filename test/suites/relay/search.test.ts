@@ -1,5 +1,6 @@
 // Plan: long 10s, covers packages/client
 
+import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import {
   connectToLeader,
@@ -8,6 +9,7 @@ import {
   untilAborted,
 } from '../../../packages/client/src/internal.ts';
 import { dialWithNode } from '../../../packages/client/src/socket.ts';
+import { Cluster } from '../../../src/admin/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 
@@ -35,6 +37,25 @@ t.test('a client gets past addresses that swallow its packets', async (t) => {
     t.comment(`the ${turn} search took ${Math.round(performance.now() - startedAt)} ms`);
   }
   t.strictSame(await servers.usable(), [follower.address]);
+});
+
+t.test('a slow tunnel does not make the members look unreachable', async (t) => {
+  const dial: Dial = async (endpoint, options) => {
+    if (!('port' in endpoint) || endpoint.port !== follower.process.port) throw new Error('hidden');
+    await pause(200);
+    return dialWithNode(endpoint, options);
+  };
+  const hidden = new Cluster([follower.address], dial);
+  const signal = AbortSignal.timeout(30_000);
+  const member = await hidden.memberAt(leader.address, signal);
+  t.has(member && (await hidden.describe(member, signal, 100)), { weight: 0n });
+});
+
+t.test("a member's address is looked up through another address of the leader", async (t) => {
+  const servers = ['--servers', `localhost:${leader.process.port}`];
+  t.has(await dqlited(['cluster', 'weight', follower.address, '3', ...servers]), { code: 0 });
+  t.match((await dqlited(['cluster', 'describe', follower.address, ...servers])).out, /weight\W+3/);
+  t.match((await dqlited(['cluster', 'list', '--json', ...servers])).out, /"weight": ?3/);
 });
 
 t.test('a client follows a recovery to a member that it has never contacted', async (t) => {

@@ -13,7 +13,8 @@ import {
   ServerList,
 } from '../../../packages/client/src/internal.ts';
 import { dialWithNode } from '../../../packages/client/src/socket.ts';
-import { askServer, Cluster } from '../../../src/admin/cluster.ts';
+import { askServer, Cluster, leaderKnownBy } from '../../../src/admin/cluster.ts';
+import { ensureRole } from '../../../src/admin/member-changes.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { auditOf } from '../../support/audit.ts';
@@ -254,6 +255,12 @@ for (const [name, start] of Object.entries(oldLeaders)) {
       const flags = [...balanced, '--join', leader.address];
       const relay = await startDaemon({ directory: await temporaryDirectory(t), flags, id: 2 });
       t.teardown(() => relay.kill());
+      // A C leader promotes nobody, and a new spare does not know the members.
+      await ensureRole(new Cluster([leader.address]), 2n, 'standby', undefined);
+      await until(
+        async () => (await leaderKnownBy(relay.address)) !== undefined,
+        () => 'the relay knows the leader',
+      );
       const tooOld = /the leader runs C dqlite or a dqlited older than 0.6.0/;
       await t.rejects(SqlConnection.open(relay.port, 'app'), tooOld);
       await t.rejects(through(t, [relay], dialWithNode, 2000), tooOld);
