@@ -49,7 +49,7 @@ t.test(
     };
     const freeze = async ({ process: { processId } }: Node, round: number) => {
       process.kill(processId, 'SIGSTOP');
-      // Only the longer freeze outlasts the health checks.
+      // In the longer freeze, the leader has time to give up on a relay.
       await pause(round % 2 === 0 ? 2500 : 7000);
       process.kill(processId, 'SIGCONT');
     };
