@@ -2,8 +2,8 @@
  * Measures what a relay costs go-dqlite with 16 connections, and whether direct clients pay for the
  * feature: `node --import=tsx bench/relay.ts --before COMMIT`.
  */
-import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
+import { directoryUntilExit } from '../test/support/daemon.ts';
 import { titles, type Workload } from './cells.ts';
 import { checkoutOf, type Kind, ourKind } from './kinds.ts';
 import { buildLoad, prepareTables, runLoad } from './load.ts';
@@ -52,17 +52,18 @@ async function rateOf(name: Name, cluster: ThreeServers, workload: Workload): Pr
 }
 
 function summary(values: readonly number[], digits: number): string {
-  const [median, min, max] = [spreadOf(values).median, Math.min(...values), Math.max(...values)];
+  const { max, median, min } = spreadOf(values);
   return `${median.toFixed(digits)} (${min.toFixed(digits)} to ${max.toFixed(digits)})`;
 }
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 buildLoad();
-const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, tmpdir());
+const parent = directoryUntilExit();
 const clusters: [Name, ThreeServers][] = [];
 try {
   for (const [name, kind] of Object.entries(kinds) as [Name, Kind][]) {
+    const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, parent);
     const cluster = await ThreeServers.start(kind, surroundings);
     clusters.push([name, cluster]);
     await prepareTables({ addresses: [await cluster.leader()] });
@@ -96,5 +97,4 @@ try {
   }
 } finally {
   for (const [, cluster] of clusters) await cluster.stop();
-  await surroundings.close();
 }
