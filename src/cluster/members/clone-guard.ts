@@ -5,13 +5,14 @@ import type { Dial } from '../../../packages/client/src/internal.ts';
 import { membersKnownBy, reportOf } from '../../admin/cluster.ts';
 import { listedServers } from '../../admin/listed-servers.ts';
 import { isListening } from '../../admin/listening.ts';
+import { logsFromLeader } from '../../admin/member-reports.ts';
 import { parseAddress } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import type { Report } from '../../protocol/report.ts';
 import type { Transition } from '../../raft/events.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
-import type { Config } from '../../settings/config.ts';
+import { type Config, electionTimeoutMs } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { cloneMarkerPath, markClone, readOriginal } from '../../storage/directory/clone-marker.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
@@ -21,6 +22,7 @@ import {
   type CloneVerdict,
   cloneVerdict,
   formerAddress,
+  isIdAtWork,
   type Sighting,
 } from './clone-verdict.ts';
 import type { RaftStateTracker } from './raft-state-tracker.ts';
@@ -54,6 +56,9 @@ export class CloneGuard {
   readonly #deps: CloneGuardDependencies;
   readonly #run = randomUUID();
   #verdict: CloneVerdict = { kind: 'genuine' };
+  #wasLed = false;
+  /** Since when every check has found the members working with this server's id. */
+  #atWorkSince: number | undefined;
 
   constructor(deps: CloneGuardDependencies) {
     this.#deps = deps;
@@ -104,17 +109,36 @@ export class CloneGuard {
     const isLeftOut = ({ configuration, leader }: Transition): boolean =>
       leader === undefined &&
       configuration.servers.some(({ id, role }) => id === identity.id && role !== 'spare');
+    void raftState
+      .until(({ leader }) => leader !== undefined)
+      .then(() => {
+        this.#wasLed = true;
+      });
     for (;;) {
       await raftState.until(isLeftOut);
       await pause(leaderlessMs, undefined, { ref: false });
       if (signal.aborted) return;
       if (!isLeftOut(raft.consensus.latest)) continue;
       // A file that cannot be read just now is no reason to stop a server.
-      const verdict = await this.#check().catch(() => undefined);
+      const verdict = await this.#recheck().catch(() => undefined);
       if (verdict?.kind !== 'clone' || signal.aborted) continue;
       await this.#adopt(verdict);
       throw new StartFailure(this.because);
     }
+  }
+
+  async #recheck(): Promise<CloneVerdict> {
+    const verdict = await this.#check();
+    if (verdict.kind === 'clone' || this.#wasLed) return verdict;
+    const { config, dial, identity } = this.#deps;
+    const [timeoutMs, askedAt] = [electionTimeoutMs(config), performance.now()];
+    const look = (address: string) => this.#look(address, askTimeoutMs);
+    const logsAt = (leader: string) => logsFromLeader(leader, dial);
+    const isAtWork = await isIdAtWork({ ...(await this.#inquiry()), look }, logsAt, timeoutMs);
+    this.#atWorkSince = isAtWork ? (this.#atWorkSince ?? performance.now()) : undefined;
+    // For up to two election timeouts, the members may just remember this server's previous run.
+    const hasLasted = askedAt - (this.#atWorkSince ?? askedAt) > 3 * timeoutMs;
+    return hasLasted && !this.#wasLed ? { kind: 'clone', original: identity.address } : verdict;
   }
 
   async #check(): Promise<CloneVerdict> {

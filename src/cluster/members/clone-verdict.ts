@@ -1,4 +1,5 @@
 import type { Report } from '../../protocol/report.ts';
+import type { MemberLog } from '../../protocol/responses.ts';
 import { majority } from '../../raft/quorum.ts';
 
 /** An entry of a member list. */
@@ -74,6 +75,35 @@ export async function cloneVerdict(inquiry: CloneInquiry): Promise<CloneVerdict>
     return { kind: 'genuine' };
   const because = doubtAboutAddress(former, seen.get(former)) ?? doubtAboutList(inquiry, seen);
   return because === undefined ? { kind: 'genuine' } : { kind: 'unsure', because };
+}
+
+/**
+ * Returns whether the members are working with some process under this server's id. This reveals a
+ * clone that has kept its original's name and resolves it to itself, and so cannot see the original.
+ * @param logsAt asks a leader how its members follow it
+ * @param recentMs the maximum age of the leader's last acknowledgement from that process
+ */
+export async function isIdAtWork(
+  { look, recorded, self }: Pick<CloneInquiry, 'look' | 'recorded' | 'self'>,
+  logsAt: (leader: string) => Promise<readonly MemberLog[]>,
+  recentMs: number,
+): Promise<boolean> {
+  const voters = recorded.filter(({ id, role }) => role === 'voter' && id !== self.id);
+  const reports = await Promise.all(
+    voters.map(async ({ address }) => ofSameCluster(self, await look(address))?.report),
+  );
+  const leader = reports.find((report) => report?.member?.state === 'leader');
+  if (leader === undefined) {
+    const followsId = (report: Report | undefined): boolean =>
+      report?.leader?.id === self.id &&
+      report.member?.state === 'follower' &&
+      !report.member.awaitsAdmission;
+    return reports.length > 0 && reports.every(followsId);
+  }
+  const own = (await logsAt(leader.address)).find(({ id }) => id === self.id);
+  // A new leader presumes that every member has just responded, but knows no index yet.
+  if (own === undefined || own.lastIndex === 0) return false;
+  return Math.max(own.answeredMs, own.followedMs) < recentMs;
 }
 
 /** Drops a sighting of this very process, of a server without data, or of another cluster. */
