@@ -139,7 +139,7 @@ t.test('one name stands for all servers', needsSite, async (t) => {
     'a command asks each server once',
   );
   const single = (await site.run(0, program, 'health', '--servers', 'db4.test:9001')).output;
-  t.match(single, /^CHECK/, 'a dual-stack server is one server');
+  t.strictSame(single.match(/^\S+(?= +leader )/gm), ['db4.test:9001'], 'dual stack counts once');
   // The resolver puts a machine's own address first.
   site.signal(4, 'SIGSTOP');
   t.match(await site.run(4, program, 'sql', '--servers', 'db.test:9001', 'app', 'SELECT 6 * 7'), {
