@@ -35,7 +35,8 @@ export class RowFile {
       else if (typeof value === 'object' && value !== null) maxBytes += bytesOf(value).length;
     }
     if (this.#tailBytes + maxBytes > this.#tail.length) {
-      writeAll(this.#file, [this.#tail.subarray(0, this.#tailBytes)], this.#tailAt);
+      const filled = this.#tail.subarray(0, this.#tailBytes);
+      if (filled.length > 0) writeAll(this.#file, [filled], this.#tailAt);
       this.#tailAt += this.#tailBytes;
       this.#tailBytes = 0;
       if (maxBytes > this.#tail.length) this.#tail = Buffer.alloc(maxBytes);
