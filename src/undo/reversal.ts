@@ -13,6 +13,7 @@ import {
   type FullTextTable,
   fullTextOf,
   locatedByKey,
+  mayBeUnique,
   shapeOf,
   type TableShape,
 } from './table-shape.ts';
@@ -29,6 +30,8 @@ export interface TableReversal {
   readonly laterColumns: readonly string[];
   /** The case-folded names of the stored columns that no update changed. */
   readonly untouched: ReadonlySet<string>;
+  /** Whether an UPDATE can reverse the updates, because their order cannot matter. */
+  readonly updatesInPlace: boolean;
   /** The positions of the columns in which a new value is 0.0 or -0.0. */
   readonly zeros: ReadonlySet<number>;
   /** Reads the changes from disk again, so that they need not be held in memory. */
@@ -234,9 +237,24 @@ class Planner {
     const laterColumns = later.map(({ name }) => name);
     const schema = [...this.#before, ...this.#after, ...this.#live];
     const located = hasKeys ? locatedByKey(shape, stored, schema, this.#queries) : shape;
+    const updated = columns.filter((name) => !untouched.has(name));
+    const updatesInPlace =
+      table.hasRows && updated.length > 0 && !mayBeUnique(updated, live, schema);
     const firstId = this.#nextId;
     this.#nextId += history.idLimit;
-    return [{ shape: located, counts, history, firstId, laterColumns, untouched, zeros, changes }];
+    return [
+      {
+        shape: located,
+        counts,
+        history,
+        firstId,
+        laterColumns,
+        untouched,
+        updatesInPlace,
+        zeros,
+        changes,
+      },
+    ];
   }
 
   /**

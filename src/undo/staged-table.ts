@@ -3,8 +3,10 @@ import { isSameValue, type SqlValue } from '../changes/diff/change.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
 import type { TableReversal } from './reversal.ts';
 import { type NetChange, reasons } from './table-history.ts';
-import type { ForeignKey } from './table-shape.ts';
+import type { ForeignKey, TableShape } from './table-shape.ts';
 import type { Upload } from './upload.ts';
+
+type Column = TableShape['columns'][number];
 
 /**
  * The temporary table in which the checks record their findings. A row with an `id` is a conflict.
@@ -33,8 +35,8 @@ export const links = 'temp.dqlited_undo_links';
  *   o0…      the values before the commit
  *   n0…      the values after it
  *
- * These columns have no type, so they store every value unchanged. An update is reversed by
- * deleting the row and inserting it again, so that rows can swap their unique values.
+ * These columns have no type, so they store every value unchanged. An update of a unique column is
+ * reversed by deleting the row and inserting it again, so that rows can swap their values.
  */
 export class StagedTable {
   readonly reversal: TableReversal;
@@ -42,8 +44,10 @@ export class StagedTable {
   readonly temporaries: string[];
   readonly #main: string;
   readonly #changes: string;
-  /** The changes without a conflict, with the complete rows to insert. */
+  /** The changes without a conflict, with the complete values of the rows to insert. */
   readonly #ready: string;
+  /** Whether updated rows are deleted and inserted again, for which `#ready` must be a table. */
+  readonly #reinserts: boolean;
   readonly #keys: readonly string[];
   /** The condition that the live row `t` is the one that the change `s` refers to. */
   readonly #isSameRow: string;
@@ -53,8 +57,11 @@ export class StagedTable {
     this.reversal = reversal;
     this.#main = `main.${quotedName(name)}`;
     this.#changes = `temp.dqlited_undo_changes_${number}`;
-    this.#ready = `temp.dqlited_undo_ready_${number}`;
-    this.temporaries = [this.#changes, this.#ready];
+    this.#reinserts = reversal.counts.update > 0 && !reversal.updatesInPlace;
+    this.#ready = this.#reinserts
+      ? `temp.dqlited_undo_ready_${number}`
+      : `(SELECT * FROM ${this.#changes} s WHERE ${isUndisputed})`;
+    this.temporaries = this.#reinserts ? [this.#changes, this.#ready] : [this.#changes];
     this.#keys = locator.map(({ collation }, at) =>
       collation === undefined ? `s.k${at}` : `s.k${at} COLLATE ${quotedName(collation)}`,
     );
@@ -73,21 +80,39 @@ export class StagedTable {
     return `(SELECT count(*) FROM ${this.#changes}) = ${this.count}`;
   }
 
+  /** Leaves out the columns that would be NULL in every row. */
   get upload(): Upload {
-    const { columns, locator } = this.reversal.shape;
-    const numbered = (prefix: string, items: readonly unknown[]): string[] =>
-      items.map((_, at) => `${prefix}${at}`);
-    const names = [
-      'r',
-      ...numbered('k', locator),
-      ...numbered('o', columns),
-      ...numbered('n', columns),
+    const { changes, counts, shape } = this.reversal;
+    const { columns, hiddenRowid, locator } = shape;
+    const all = [
+      ...['id', 'op', 'mask'].map((name) => ({ name, isUsed: true })),
+      { name: 'r', isUsed: hiddenRowid !== undefined },
+      ...locator.map((_, at) => ({ name: `k${at}`, isUsed: true })),
+      ...columns.map((one, at) => ({
+        name: `o${at}`,
+        isUsed: counts.delete > 0 || this.#isUpdated(one),
+      })),
+      ...columns.map((one, at) => ({ name: `n${at}`, isUsed: this.#isCompared(one) })),
     ];
-    return { table: this.#changes, columns: ['op', 'mask', ...names], rows: () => this.#rows() };
+    const namesOf = (wanted: boolean): string[] =>
+      all.slice(1).flatMap(({ isUsed, name }) => (isUsed === wanted ? [name] : []));
+    const valuesOf = (change: NetChange): SqlValue[] =>
+      this.#valuesOf(change).filter((_, at) => all[at]?.isUsed);
+    function* rows(): Generator<SqlValue[]> {
+      for (const change of changes()) yield valuesOf(change);
+    }
+    return { table: this.#changes, columns: namesOf(true), emptyColumns: namesOf(false), rows };
   }
 
-  *#rows(): Generator<SqlValue[]> {
-    for (const change of this.reversal.changes()) yield this.#valuesOf(change);
+  #isUpdated({ name }: Column): boolean {
+    return !this.reversal.untouched.has(foldedName(name));
+  }
+
+  /** Returns whether any change needs this column of its live row to be unchanged. */
+  #isCompared(column: Column): boolean {
+    const { counts, shape } = this.reversal;
+    const identifies = column.isKey || shape.isKeyless;
+    return counts.insert > 0 || this.#isUpdated(column) || (counts.update > 0 && identifies);
   }
 
   /** Finds the rows that have changed since the commit, and works out the rows to insert. */
@@ -96,20 +121,18 @@ export class StagedTable {
     const { zeros } = this.reversal;
     // VACUUM may have given the rowid to another row, which only the other columns can reveal.
     const mayBeRenumbered = `(SELECT schema_version FROM pragma_schema_version) <> ${schemaCookie}`;
-    const differences = columns.map((column, at) => {
+    const differences = columns.flatMap((column, at) => {
+      if (!this.#isCompared(column)) return [];
       const matters = `substr(s.mask, ${at + 1}, 1) <> '0'`;
       const same = this.#isSame(`s.n${at}`, column.name, hasMath && zeros.has(column.at));
       return `(${isKeyless ? `(${matters} OR ${mayBeRenumbered})` : matters} AND NOT ${same})`;
     });
     const isGone = `t.${quotedName(locator[0]?.name ?? '')} IS NULL`;
-    const restored = columns.map(
-      ({ name }, at) =>
-        `iif(substr(s.mask, ${at + 1}, 1) = '1', s.o${at}, t.${quotedName(name)}) AS o${at}`,
-    );
+    const restored = columns.map((column, at) => `${restoredValue(column, at)} AS o${at}`);
     // An updated row keeps the rowid that it has now.
     const rowid = hiddenRowid === undefined ? 'NULL' : `coalesce(t.${hiddenRowid}, s.r)`;
     const joined = `${this.#changes} s LEFT JOIN ${this.#main} t`;
-    return [
+    const checks = [
       ...this.#assignRowids(),
       finding(
         `iif(${isGone}, '${reasons.deleted}', '${reasons.changed}')`,
@@ -118,6 +141,10 @@ export class StagedTable {
   WHERE s.op <> 'delete' AND ${isUndisputed} AND (${isGone} OR 1 IN (\n    ${differences.join(',\n    ')}))`,
       ),
       ...this.#findOtherHalves(),
+    ];
+    if (!this.#reinserts) return checks;
+    return [
+      ...checks,
       `CREATE TABLE ${this.#ready} AS
   SELECT s.id, s.op, s.mask, ${rowid} AS r, ${locator.map((_, at) => `s.k${at}`).join(', ')},\n    ${restored.join(',\n    ')}
   FROM ${joined} ON s.op = 'update' AND ${this.#isSameRow} WHERE ${isUndisputed}`,
@@ -164,13 +191,21 @@ export class StagedTable {
     const [main, ready] = [this.#main, this.#ready];
     const located = locator.map(({ name }) => quotedName(name));
     const isTaken = `EXISTS (SELECT 1 FROM ${main} t WHERE ${this.#isSameRow})`;
-    const isRestored = columns.map(({ name }, at) => this.#isSame(`s.o${at}`, name, false));
+    // A row that a constraint has rejected is missing, or still has its updated values.
+    const isRestored = columns.flatMap((column, at) =>
+      column.isKey || this.#isUpdated(column)
+        ? [
+            `(substr(s.mask, ${at + 1}, 1) <> '1' OR ${this.#isSame(`s.o${at}`, column.name, false)})`,
+          ]
+        : [],
+    );
     return [
-      `DELETE FROM ${main} WHERE (${located.join(', ')}) IN (SELECT ${this.#keys.join(', ')} FROM ${ready} s WHERE s.op <> 'delete')`,
+      ...this.#updateInPlace(),
+      `DELETE FROM ${main} WHERE (${located.join(', ')}) IN (SELECT ${this.#keys.join(', ')} FROM ${ready} s WHERE s.op <> 'delete'${this.#unlessInPlace})`,
       finding(
         `iif(s.op = 'delete', '${reasons.reused}', 'the row cannot be removed')`,
         `iif(s.op = 'delete', ${phase.beforeWrite}, ${phase.constraint})`,
-        `${ready} s WHERE ${isTaken}`,
+        `${ready} s WHERE ${isTaken}${this.#unlessInPlace}`,
       ),
       ...this.#inserts(isTaken),
       finding(
@@ -182,6 +217,22 @@ export class StagedTable {
     ];
   }
 
+  /** This leaves the indexes on the other columns alone, which would take most of the time. */
+  #updateInPlace(): string[] {
+    const { shape, updatesInPlace } = this.reversal;
+    if (!updatesInPlace) return [];
+    const assignments = shape.columns.flatMap((column, at) =>
+      this.#isUpdated(column) ? [`${quotedName(column.name)} = ${restoredValue(column, at)}`] : [],
+    );
+    return [
+      `UPDATE OR IGNORE ${this.#main} AS t SET ${assignments.join(', ')} FROM ${this.#ready} s WHERE s.op = 'update' AND ${this.#isSameRow}`,
+    ];
+  }
+
+  get #unlessInPlace(): string {
+    return this.reversal.updatesInPlace ? " AND s.op <> 'update'" : '';
+  }
+
   /** OR IGNORE overrides the table's ON CONFLICT clauses. The caller must find what it skips. */
   #inserts(isTaken: string): string[] {
     const { columns, hiddenRowid, isLocatedByKey } = this.reversal.shape;
@@ -189,7 +240,7 @@ export class StagedTable {
       const pairs = columns.map(({ name }, at) => [quotedName(name), `s.o${at}`]);
       if (rowid !== undefined) pairs.unshift([rowid, 's.r']);
       return `INSERT OR IGNORE INTO ${this.#main} (${pairs.map(([name]) => name).join(', ')})
-  SELECT ${pairs.map(([, value]) => value).join(', ')} FROM ${this.#ready} s WHERE ${condition} AND ${isUndisputed}`;
+  SELECT ${pairs.map(([, value]) => value).join(', ')} FROM ${this.#ready} s WHERE ${condition}${this.#unlessInPlace} AND ${isUndisputed}`;
     };
     if (hiddenRowid === undefined || !isLocatedByKey) {
       return [insert("s.op <> 'insert'", hiddenRowid)];
@@ -248,7 +299,7 @@ export class StagedTable {
     const { child, from, to = [] } = key;
     const keepsKeys = counts.update === 0 || to.every((name) => untouched.has(foldedName(name)));
     if (counts.insert === 0 && keepsKeys) return { before: [], after: [] };
-    const noted = `${this.#ready}_children_${this.temporaries.length}`;
+    const noted = `${this.#changes}_children_${this.temporaries.length}`;
     this.temporaries.push(noted);
     const references = from.map((name) => `c.${quotedName(name)}`);
     const matches = to.map((name, at) => `t.${quotedName(name)} = ${references[at]}`);
@@ -346,6 +397,11 @@ export const checkLinks = finding(
   `${links} s WHERE s.follows AND ${isUndisputed} AND s.grouped IN (
     SELECT l.grouped FROM ${findings} f CROSS JOIN ${links} l ON l.id = f.id WHERE l.leads)`,
 );
+
+/** The value that a column of the live row `t` has once the change `s` is reversed. */
+function restoredValue({ name }: Column, at: number): string {
+  return `iif(substr(s.mask, ${at + 1}, 1) = '1', s.o${at}, t.${quotedName(name)})`;
+}
 
 /** Records a conflict for each change `s` in `source`, and that this check has run. */
 function finding(reason: string, found: number | string, source: string): string {

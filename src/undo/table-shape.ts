@@ -70,6 +70,24 @@ export function locatedByKey(
   return { ...shape, locator, isLocatedByKey: true };
 }
 
+/** Returns whether a UNIQUE constraint or index of a table may depend on one of these columns. */
+export function mayBeUnique(
+  names: readonly string[],
+  table: SchemaEntry,
+  schema: readonly SchemaEntry[],
+): boolean {
+  const { columns, constraints } = new TableText(table.sql);
+  const hasWord = (tokens: readonly Token[], wanted: string): boolean =>
+    tokens.some(({ word }) => word === wanted);
+  const generated = columns.filter(({ tokens }) => hasWord(tokens, 'AS')).map(({ name }) => name);
+  const indexes = schema
+    .filter((entry) => entry.type === 'index' && foldedName(entry.table) === foldedName(table.name))
+    .map(({ sql }) => tokensOf(sql));
+  return [constraints, ...columns.map(({ tokens }) => tokens), ...indexes].some(
+    (tokens) => hasWord(tokens, 'UNIQUE') && mentions(tokens, [...names, ...generated]),
+  );
+}
+
 /** The declaration of an FTS5 table. */
 export interface FullTextTable {
   /** Its positions refer to the rows of the shadow table `NAME_content`. */

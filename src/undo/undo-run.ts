@@ -12,6 +12,8 @@ const maxListedConflicts = 1000;
 const archiveWaitMs = { unlocked: 15_000, locked: 2000 } as const;
 /** While reading the archive takes long, many commits arrive, which are not read under the lock. */
 const maxCatchUpRounds = 4;
+/** How often a transaction starts over because the archive has not caught up with it in time. */
+const maxLagRetries = 2;
 
 const sqliteError = 1;
 const sqliteConstraint = 19;
@@ -43,6 +45,9 @@ export class UndoRun {
   hasFollowedAll = true;
   script: UndoScript;
   readonly #deps: UndoRunDependencies;
+  /** Whether the open transaction must start over, because the archive has not caught up with it. */
+  #isLagging = false;
+  #lagRetries = 0;
 
   constructor(deps: UndoRunDependencies) {
     this.#deps = deps;
@@ -62,6 +67,8 @@ export class UndoRun {
    */
   async attempt(sql: LeaderSql): Promise<Outcome> {
     const { onProgress } = this.#deps;
+    // The server copies the temporary database at COMMIT, under the lock, so it should be empty then.
+    await sql.exec('PRAGMA temp.auto_vacuum = FULL');
     for (;;) {
       await this.plan(sql);
       const startedAt = performance.now();
@@ -72,7 +79,9 @@ export class UndoRun {
       const outcome = await this.#transact(sql).catch((error: unknown) => {
         throw explained(error, this.#deps.reversal);
       });
-      if (outcome !== undefined) return outcome;
+      if (outcome === undefined) continue;
+      if (outcome.commits) for (const drop of this.script.cleanUp()) await sql.exec(drop);
+      return outcome;
     }
   }
 
@@ -82,10 +91,10 @@ export class UndoRun {
     // The archive usually catches up while the rows are written. If it then reveals a conflict, the
     // next transaction waits for it first, so that other writers cannot keep forcing a restart.
     let followsFirst = false;
-    for (let sent = 0; !script.isOutdated; await sql.exec('ROLLBACK')) {
+    for (let sent = 0; !script.isOutdated; await this.#rollBack(sql)) {
       sent = await script.skip(sql.exec, sent);
       let [known, deadline] = [sent, 0];
-      const follow = (): Promise<void> => this.#follow(sql, deadline - performance.now());
+      const follow = (): Promise<void> => this.#followLocked(sql, deadline);
       this.#deps.onProgress('checking and writing the rows');
       for (const statement of script.transaction) {
         await sql.exec(statement);
@@ -96,11 +105,26 @@ export class UndoRun {
       }
       if (await this.#skipViolations(sql)) continue;
       const outcome = await this.#outcome(sql);
-      if (outcome.commits && !followsFirst) await follow();
-      if (script.skipped.length === known && !script.isOutdated) return outcome;
+      // A VACUUM that the history has yet to reach can cause false conflicts.
+      const hasNewSchema = sql.cookieAtBegin !== this.#deps.reversal.history.schemaCookie;
+      if (!followsFirst && (outcome.commits || hasNewSchema)) await follow();
+      if (script.skipped.length === known && !script.isOutdated && !this.#isLagging) return outcome;
       followsFirst = true;
     }
     return undefined;
+  }
+
+  async #followLocked(sql: LeaderSql, deadline: number): Promise<void> {
+    if (!this.hasFollowedAll) return;
+    await this.#follow(sql, deadline - performance.now());
+    this.#isLagging = !this.hasFollowedAll && this.#lagRetries++ < maxLagRetries;
+  }
+
+  async #rollBack(sql: LeaderSql): Promise<void> {
+    await sql.exec('ROLLBACK');
+    if (!this.#isLagging) return;
+    [this.#isLagging, this.hasFollowedAll] = [false, true];
+    await this.#catchUp(sql, 1);
   }
 
   async #catchUp(sql: LeaderSql, rounds: number): Promise<void> {

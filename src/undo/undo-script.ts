@@ -90,7 +90,7 @@ export class UndoScript {
     const checks = Object.entries(assertions).map(
       ([name, message]) => `${name} CONSTRAINT ${quotedName(message)} CHECK (${name})`,
     );
-    for (const sql of this.#cleanUp()) await write(sql);
+    for (const sql of this.cleanUp()) await write(sql);
     await write(
       `CREATE TABLE ${findings} (id INTEGER UNIQUE, reason, phase,\n  ${checks.join(',\n  ')})`,
     );
@@ -139,8 +139,12 @@ export class UndoScript {
     const verdict = `INSERT OR ROLLBACK INTO ${findings} (resolved)
   SELECT total(id IS NULL) = ${checks} AND total(${isFatal}) = 0 FROM ${findings}`;
     const restore = this.#options.checksForeignKeys ? ['PRAGMA foreign_keys = ON'] : [];
-    const ending = [...this.conflicts.values(), verdict, 'COMMIT', ...restore, ...this.#cleanUp()];
-    for (const sql of [...this.transaction, ...ending]) await write(sql);
+    const ending = [...this.conflicts.values(), verdict, 'COMMIT', ...restore, ...this.cleanUp()];
+    for (const sql of [...this.transaction, ...ending]) {
+      await write(sql);
+      // This opens a transaction even if BEGIN has failed.
+      if (sql === begin) await write('SAVEPOINT dqlited_undo');
+    }
   }
 
   *#links(): Generator<Row> {
@@ -176,8 +180,6 @@ export class UndoScript {
     return [
       'PRAGMA foreign_keys = OFF',
       begin,
-      // This opens a transaction even if BEGIN has failed.
-      'SAVEPOINT dqlited_undo',
       assertion('unchanged', this.#hasSchema([...written, ...toRebuild, ...keys.tables])),
       assertion('complete', 'NOT foreign_keys FROM pragma_foreign_keys'),
       ...tables.map(({ isStaged }) => assertion('complete', isStaged)),
@@ -254,7 +256,8 @@ export class UndoScript {
     OR instr(lower(sql), 'references') OR tbl_name COLLATE NOCASE IN (${tables.map(quotedText).join(', ')}))`;
   }
 
-  #cleanUp(): string[] {
+  /** The statements that drop the temporary tables. */
+  cleanUp(): string[] {
     const names = [findings, links, ...this.#tables.flatMap(({ temporaries }) => temporaries)];
     return names.map((name) => `DROP TABLE IF EXISTS ${name}`);
   }

@@ -12,6 +12,8 @@ export interface Upload {
   readonly table: string;
   /** The columns after the first, which is `id INTEGER PRIMARY KEY`. */
   readonly columns: readonly string[];
+  /** Further columns, for which the rows have no values. */
+  readonly emptyColumns?: readonly string[];
   rows(): Iterable<Row>;
 }
 
@@ -29,8 +31,10 @@ export async function upload(
   onRows: (count: number) => void = () => {},
 ): Promise<void> {
   const longRows = new RowDumper((piece) => write(Buffer.from(piece).subarray(0, -2)));
-  for (const { columns, table } of uploads) {
-    await write(`CREATE TABLE ${table} (id INTEGER PRIMARY KEY, ${columns.join(', ')})`);
+  for (const { columns, emptyColumns = [], table } of uploads) {
+    await write(
+      `CREATE TABLE ${table} (id INTEGER PRIMARY KEY, ${[...columns, ...emptyColumns].join(', ')})`,
+    );
   }
   // BEGIN may start a concurrent transaction, which takes the lock for good once it is large.
   await write('SAVEPOINT dqlited_upload');
@@ -45,10 +49,11 @@ async function fill(
   longRows: RowDumper,
   onRows: (count: number) => void,
 ): Promise<void> {
+  const insert = `INSERT INTO ${table} (id, ${columns.join(', ')}) VALUES`;
   let batch: string[] = [];
   let bytes = 0;
   const flush = async (): Promise<void> => {
-    if (batch.length > 0) await write(`INSERT INTO ${table} VALUES\n${batch.join(',\n')}`);
+    if (batch.length > 0) await write(`${insert}\n${batch.join(',\n')}`);
     onRows(batch.length);
     [batch, bytes] = [[], 0];
   };
@@ -60,7 +65,7 @@ async function fill(
       bytes += size;
       continue;
     }
-    await longRows.insert(Buffer.from(`INSERT INTO ${table} VALUES(`), row.map(cellOf));
+    await longRows.insert(Buffer.from(`${insert}(`), row.map(cellOf));
     // A value is NULL if one of its pieces was not stored, and the row must not count then.
     const lost = columns.filter((_, at) => row[at + 1] !== null).map((name) => `${name} IS NULL`);
     await write(`DELETE FROM ${table} WHERE id = ${row[0]} AND 1 IN (${lost.join(', ')})`);
