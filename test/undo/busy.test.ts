@@ -1,6 +1,6 @@
 // Plan: long 20s, nightly 150s, covers src/replica/outgoing.ts src/gateway/writes
 
-/** Runs busy-run.ts on three servers. `UNDO_PROGRAM` selects another `dqlited` executable. */
+/** Runs busy-run.ts on real servers. `UNDO_PROGRAM` selects another `dqlited` executable. */
 import { execFile } from 'node:child_process';
 import { findArchives } from '../../src/archive/format/find-archive.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -11,10 +11,11 @@ import { until } from '../support/until.ts';
 import { BusyRun } from './busy-run.ts';
 
 const count = numberSetting('UNDO_RUNS', { short: 10, full: 10, nightly: 100 });
+const serverCount = numberSetting('UNDO_SERVERS', 3);
 const firstSeed = numberSetting('UNDO_SEED', 1);
 const otherProgram = textSetting('UNDO_PROGRAM', '') || undefined;
 /** These run side by side. A snapshot follows, so that the next commands have less to replay. */
-const batchSize = 5;
+const batchSize = 10;
 
 process.setMaxListeners(4 * batchSize);
 
@@ -82,9 +83,11 @@ async function runBatch({ addresses }, runs) {
 const teardowns = [];
 try {
   const flags = ['--backup-to', archive, '--backup-interval', '100', '--busy-timeout', '60000'];
+  // A statement on an SQL thread never shares its commit, and a slow machine moves most of them there.
+  flags.push('--sql-threads', '0');
   const cluster = await TestCluster.empty({ teardown: (step) => teardowns.unshift(step) }, flags);
   cluster.command = otherProgram;
-  await cluster.populate(3);
+  await cluster.populate(serverCount);
   for (let done = 0; done < count; done += batchSize) {
     const length = Math.min(batchSize, count - done);
     await runBatch(

@@ -42,7 +42,7 @@ export async function siteFor(t: Test, flags: readonly string[] = []) {
     }
     runner.close();
   };
-  return {
+  const site = {
     daemon,
     directory,
     from,
@@ -84,6 +84,9 @@ export async function siteFor(t: Test, flags: readonly string[] = []) {
       );
       await succeeding(['backup', 'snapshot', ...servers]);
     },
+    /** Runs scripts, and returns the commits that they made. */
+    commits: async (database, ...scripts) =>
+      history(database, ...(await site.period(() => site.sql(database, ...scripts)))),
     undo: (database, id, ...more) => dqlited(['undo', database, id, ...from, ...servers, ...more]),
     dump: async (database) => {
       const file = join(directory, `${++dumpCount}.db`);
@@ -92,4 +95,5 @@ export async function siteFor(t: Test, flags: readonly string[] = []) {
       return file;
     },
   };
+  return site;
 }

@@ -1,0 +1,231 @@
+// Plan: long 25s, covers src/replica/outgoing.ts src/gateway/writes src/sql/engines/row-watcher.ts
+
+import { spawnSync } from 'node:child_process';
+import t from 'tap';
+import { connect } from '../../packages/client/src/database.ts';
+import { dqlited } from '../support/command-line.ts';
+import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { sqlite } from '../support/native-sqlite.ts';
+import { siteFor } from './site.ts';
+
+t.setTimeout(600_000);
+
+const site = await siteFor(t);
+const { commits, from, servers, sql, undo } = site;
+const proxy = await FaultyProxy.before(t, [site.daemon.address]);
+
+const accounts = `CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 10), (2, 20)`;
+const rowsOf = async (database, table = 't') =>
+  (await sql(database, `SELECT * FROM ${table} ORDER BY 1, 2`)).replaceAll('\n', ' ');
+
+/** Returns the range of the mistake's commits. */
+async function mistaken(database, setup, mistake, later = 'SELECT 1') {
+  await sql(database, setup);
+  const made = await commits(database, mistake);
+  await sql(database, later);
+  return `${made[0].id}..${made.at(-1).id}`;
+}
+
+/** Runs an undo, and `action` just before the server receives the statement with this text. */
+async function undoAround(atText, action, ...args) {
+  proxy.arm({ atText, action });
+  const result = await dqlited([
+    'undo',
+    ...args,
+    ...from,
+    '--servers',
+    proxy.addresses[0],
+    '--yes',
+  ]);
+  return { ...result, hasActed: proxy.arm(undefined) };
+}
+
+t.test('the rows of a range return as they were when they were deleted', async (t) => {
+  const loop = `DELETE FROM t WHERE id = 1; UPDATE t SET v = 520; INSERT INTO t VALUES (3, 30);
+    DELETE FROM t WHERE id = 2; DELETE FROM t WHERE id = 3`;
+  const range = await mistaken('range', accounts, loop);
+  t.match(await undo('range', range, '--yes', '--table', 't', '--kind', 'delete'), { code: 0 });
+  t.equal(await rowsOf('range'), '1|10 2|520 3|30');
+});
+
+t.test('a row that looks untouched again is a later write, up to the last moment', async (t) => {
+  const id = await mistaken('again', accounts, 'UPDATE t SET v = 0');
+  const later =
+    'DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 0); UPDATE t SET v = id - 1; UPDATE t SET v = 0';
+  t.match(await undoAround('BEGIN EXCLUSIVE', () => sql('again', later), 'again', id), {
+    code: 1,
+    err: /id = 1\): the row has been deleted and created again since\n.*id = 2\): the row has changed/,
+  });
+  t.match(await undo('again', id, '--yes', '--skip-conflicts'), {
+    err: /nothing was changed.* left 2 rows/,
+  });
+  t.equal(await rowsOf('again'), '1|0 2|0');
+});
+
+t.test('VACUUM changes no row of a table without a key', async (t) => {
+  const setup =
+    'CREATE TABLE t (at, v); INSERT INTO t VALUES (1, NULL), (1, NULL), (3, 3), (4, 4), (5, 5)';
+  const mistake = 'BEGIN; DELETE FROM t WHERE at = 1; UPDATE t SET v = 0 WHERE at = 4; COMMIT';
+  const id = await mistaken('vacuumed', setup, mistake);
+  t.strictSame(await commits('vacuumed', 'VACUUM main'), []);
+  await sql('vacuumed', 'INSERT INTO t VALUES (6, 6); DELETE FROM t WHERE at = 3');
+  const result = await undoAround(
+    'BEGIN EXCLUSIVE',
+    () => sql('vacuumed', 'VACUUM main'),
+    'vacuumed',
+    id,
+  );
+  t.match(result, { code: 0, hasActed: true });
+  t.equal(await rowsOf('vacuumed'), '1| 1| 4|4 5|5 6|6');
+  t.match(
+    await undo('vacuumed', id, '--yes'),
+    { code: 1, err: /conflict with 3 rows/ },
+    'not twice',
+  );
+});
+
+t.test('only transactions that destroy nothing share a commit', async (t) => {
+  const destructive = {
+    updated: 'UPDATE updated SET v = -v',
+    deleted: 'DELETE FROM deleted WHERE id = 1',
+    emptied: 'DELETE FROM emptied',
+    replaced: 'REPLACE INTO replaced VALUES (3, 10)',
+    upserted: 'INSERT INTO upserted VALUES (1, 1), (2, 2) ON CONFLICT DO UPDATE SET v = -v',
+    wrapped: 'BEGIN; UPDATE wrapped SET v = -v; INSERT INTO wrapped VALUES (3, 3); COMMIT',
+  };
+  const setup = Object.keys(destructive).map(
+    (name) =>
+      `CREATE TABLE ${name} (id PRIMARY KEY, v UNIQUE) WITHOUT ROWID; INSERT INTO ${name} VALUES (1, 10), (2, 20)`,
+  );
+  // Without SQL threads, no statement gets its own commit merely because it was slow.
+  const busy = await siteFor(t, ['--sql-threads', '0']);
+  await busy.sql(
+    'app',
+    ...setup,
+    `CREATE TABLE users (id INTEGER PRIMARY KEY, plan, credit);
+    INSERT INTO users SELECT value, 'pro', 0 FROM generate_series(1, 200)`,
+  );
+  const queue = Array.from(
+    { length: 200 },
+    (_, at) => `UPDATE users SET credit = 1 WHERE id = ${at + 1}`,
+  );
+  for (const [at, text] of [
+    ...Object.values(destructive),
+    "UPDATE users SET plan = 'free'",
+  ].entries()) {
+    queue.splice(40 + 20 * at, 0, text);
+  }
+  const write = async () => {
+    const client = await connect({
+      servers: [busy.daemon.address],
+      database: 'app',
+      connections: 1,
+    });
+    while (queue.length > 0) await client.exec(queue.shift());
+    client.close();
+  };
+  const listed = await busy.history(
+    'app',
+    ...(await busy.period(() => Promise.all(Array.from({ length: 16 }, write)))),
+  );
+  t.equal(
+    listed.reduce((sum, { transactions }) => sum + transactions, 0),
+    207,
+  );
+  for (const name of Object.keys(destructive)) {
+    t.equal(listed.find(({ tables }) => name in tables).transactions, 1, name);
+  }
+  const totals = "SELECT sum(credit), sum(plan = 'pro') FROM users";
+  t.match(await busy.undo('app', listed.find(({ rows }) => rows === 200).id, '--yes'), { code: 0 });
+  t.equal(await busy.sql('app', totals), '200|200');
+
+  const { id, time, transactions } = listed.find((commit) => commit.transactions > 1);
+  const { out } = await dqlited(['history', 'app', ...busy.from, '--since', time, '--until', time]);
+  t.match(out, `updated  (${transactions} transactions)\n`);
+  t.match(await busy.undo('app', id, '--yes'), {
+    code: 1,
+    err: /holds \d+ transactions.*--all-transactions/,
+  });
+  t.match(await busy.undo('app', id, '--yes', '--all-transactions'), { code: 0 });
+  t.equal(await busy.sql('app', totals), `${200 - transactions}|200`);
+});
+
+t.test('skipping neither loses nor doubles a moved row', async (t) => {
+  const setup = `${accounts}; CREATE TABLE old (id INTEGER PRIMARY KEY, v)`;
+  const move = (values) => `INSERT INTO old SELECT ${values} FROM t; DELETE FROM t`;
+  const reuse = 'INSERT INTO t VALUES (1, 99)';
+  const cases = [
+    [move('*'), reuse, '1|99 2|20', '1|10', 2],
+    [move('id + 5, v'), reuse, '1|99 2|20', '6|10', 2],
+    [move('id, -v'), reuse, '1|99 2|20', '1|-10 2|-20', 3],
+    [move('*'), 'UPDATE old SET v = 11 WHERE id = 1', '2|20', '1|11', 2],
+    ['UPDATE t SET id = id + 10', reuse, '1|99 2|20 11|10', '', 2],
+    ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 3],
+  ];
+  for (const [at, [mistake, later, rows, old, left]] of cases.entries()) {
+    const name = `moved${at}`;
+    const id = await mistaken(name, setup, `BEGIN; ${mistake}; COMMIT`, later);
+    const err = new RegExp(`(for|left) ${left} rows`);
+    t.match(await undo(name, id, '--yes', '--skip-conflicts'), { code: 0, err }, mistake);
+    t.strictSame([await rowsOf(name), await rowsOf(name, 'old')], [rows, old]);
+  }
+});
+
+t.test('no child goes to another parent, whatever foreign-keys is set to', async (t) => {
+  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, parent REFERENCES t); INSERT INTO c VALUES (1, 1), (2, 2)`;
+  for (const mode of ['on', 'off']) {
+    for (const [at, mistake] of ['DELETE FROM c; DELETE FROM t', 'DELETE FROM c'].entries()) {
+      const name = `family_${mode}${at}`;
+      const id = await mistaken(
+        name,
+        setup,
+        mistake,
+        'DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 99)',
+      );
+      t.match(await dqlited(['database', 'set', name, 'foreign-keys', mode, ...servers]), {
+        code: 0,
+      });
+      t.match(await undo(name, id, '--yes', '--skip-conflicts'), {
+        code: 0,
+        err: /skipped: c \(id = 1\)/,
+      });
+      t.strictSame([await rowsOf(name), await rowsOf(name, 'c')], ['1|99 2|20', '2|2']);
+    }
+  }
+});
+
+t.test('a script knows the conflicts that only the history shows', async (t) => {
+  const id = await mistaken(
+    'script',
+    accounts,
+    'UPDATE t SET v = 0',
+    'DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 0)',
+  );
+  const { out } = await undo('script', id, '--sql', '--skip-conflicts');
+  const copy = await site.dump('script');
+  const run = (input) => [
+    spawnSync('sqlite3', [copy], { input }).status,
+    sqlite(copy, 'SELECT v FROM t'),
+  ];
+  t.strictSame(run(out.replace('INSERT OR IGNORE INTO temp', 'BROKEN')), [1, '0\n0\n']);
+  t.strictSame(run(out), [0, '0\n20\n']);
+});
+
+t.test('other clients write while the rows are uploaded', async (t) => {
+  const setup = `CREATE TABLE log (a); CREATE TABLE t (id INTEGER PRIMARY KEY, v);
+    INSERT INTO t SELECT value, iif(value = 900, 'halfway', zeroblob(iif(value % 950 = 1, 1200000, 500))) FROM generate_series(1, 1000)`;
+  for (const mode of ['serial', 'concurrent']) {
+    const id = await mistaken(mode, setup, 'DELETE FROM t');
+    if (mode === 'concurrent')
+      await dqlited(['database', 'set', mode, 'transactions', mode, ...servers]);
+    for (const [at, flags] of [[], ['--table', 't', '--copy-to', 'copy']].entries()) {
+      const write = () =>
+        site.steps(mode, [`INSERT INTO log VALUES (1); CREATE TABLE other${at} (a)`]);
+      t.match(await undoAround('halfway', write, mode, id, ...flags), { code: 0, hasActed: true });
+    }
+    t.equal(
+      await sql(mode, ...['log', 't', 'copy'].map((name) => `SELECT count(*) FROM ${name}`)),
+      '2\n1000\n1000',
+    );
+  }
+});
