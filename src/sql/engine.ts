@@ -358,6 +358,7 @@ export interface StatementDetails {
   readonly explains: boolean;
   readonly connectionBound: boolean;
   readonly analyzes: boolean;
+  readonly writesTemporaryOnly?: boolean;
   readonly fingerprint: Fingerprint;
   readonly parameterNames: readonly (string | undefined)[];
   readonly columns: readonly {

@@ -11,6 +11,7 @@ export function detailsOf(statement: Statement): StatementDetails {
     explains,
     fingerprint: statement.fingerprint,
     readOnly,
+    ...(statement.writesTemporaryOnly && { writesTemporaryOnly: true }),
     parameterNames: Array.from({ length: parameterCount }, (_, i) =>
       statement.parameterName(i + 1),
     ),

@@ -4,7 +4,7 @@ import type { TableReversal } from './reversal.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 import type { NetChange } from './table-history.ts';
-import type { Row } from './version-diff.ts';
+import { isSameRow, type Row } from './version-diff.ts';
 
 /** If a change that `leads` is skipped, then so is every change of its group that `follows`. */
 export interface Link {
@@ -99,7 +99,11 @@ function byColumns(
     source,
     target,
     oldValues: ({ old, op }) => (oldOps.includes(op) ? valuesOf(old, from) : undefined),
-    newValues: ({ new: now, op }) => (newOps.includes(op) ? valuesOf(now, to) : undefined),
+    newValues: ({ new: now, old, op }) => {
+      // An updated row that had these values before is no copy.
+      const isNew = old === undefined || !isSameRow(valuesOf(old, to), valuesOf(now, to));
+      return newOps.includes(op) && isNew ? valuesOf(now, to) : undefined;
+    },
   };
 }
 

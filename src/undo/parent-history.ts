@@ -1,6 +1,7 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import type { RowChange } from '../changes/diff/change.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
+import { literalOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 import type { TableHistory } from './table-history.ts';
@@ -9,25 +10,60 @@ import { isSameRow, type Row } from './version-diff.ts';
 
 /**
  * Follows the parents of one foreign key, to find the keys that have passed from a deleted row to a
- * different one. A restored child would satisfy its constraint, but belong to the wrong parent.
+ * different one. A restored child would satisfy its constraint, but belong to the wrong parent,
+ * and so would a later child if the undo gave the key back.
  */
 export class ParentHistory {
   readonly key: ForeignKey;
+  /** The name of the parent table, as its definition spells it. */
+  readonly parent: string;
   readonly #positions: readonly number[];
+  readonly #childPositions: readonly number[];
   /** The last deleted row with each key, preceded by the number of its commit. */
   readonly #deleted: RowMap;
   /** The number of the commit in which each key passed to its current row. */
   readonly #reused = new Map<string, number>();
+  /** The number of the commit in which a selected change last inserted each key. */
+  readonly #inserted: RowMap;
+  /** The children that later writes have given to those keys, each with its parent's key. */
+  readonly #laterChildren = new Map<string, string>();
   #isChecked = true;
 
-  constructor(key: ForeignKey, parent: SchemaEntry, file: RowFile) {
+  constructor(key: ForeignKey, parent: SchemaEntry, child: SchemaEntry, file: RowFile) {
     this.key = key;
     this.#positions = positionsOf(key.to ?? [], parent);
+    this.parent = parent.name;
+    this.#childPositions = positionsOf(key.from, child);
+    this.#inserted = new RowMap(file);
     this.#deleted = new RowMap(file);
   }
 
   /** @param isLaterWrite false if the change is to be reversed, or is itself part of an undo */
-  add({ new: now, old }: RowChange, commit: number, isLaterWrite: boolean): void {
+  add(change: RowChange, commit: number, isLaterWrite: boolean): void {
+    if (change.table === this.parent) this.#addParent(change, commit, isLaterWrite);
+    if (change.table === this.key.child) this.#addChild(change, isLaterWrite);
+  }
+
+  /** Disputes the changes whose reversal would give a child to another parent. */
+  check(parents: TableHistory | undefined, children: TableHistory | undefined): void {
+    if (this.#isChecked) return;
+    this.#isChecked = true;
+    if (parents !== undefined && this.#laterChildren.size > 0) this.#checkParents(parents);
+    if (children !== undefined && this.#reused.size > 0) this.#checkChildren(children);
+  }
+
+  #addChild(change: RowChange, isLaterWrite: boolean): void {
+    if (this.#inserted.size === 0) return;
+    const key = textOf(change.new, this.#childPositions);
+    if (key === textOf(change.old, this.#childPositions)) return;
+    const child = change.key.map(literalOf).join();
+    this.#laterChildren.delete(child);
+    if (!isLaterWrite || key === undefined || this.#inserted.find(key) === undefined) return;
+    this.#laterChildren.set(child, key);
+    this.#isChecked = false;
+  }
+
+  #addParent({ new: now, old }: RowChange, commit: number, isLaterWrite: boolean): void {
     const key = old && now ? undefined : textOf(old ?? now, this.#positions);
     if (key === undefined) return;
     if (old !== undefined) {
@@ -39,14 +75,24 @@ export class ParentHistory {
       if (deletedIn === commit || isSameRow(row, now?.slice(0, row.length))) return;
       this.#reused.set(key, commit);
       this.#isChecked = false;
+    } else this.#inserted.put(key, [commit]);
+  }
+
+  #checkParents(parents: TableHistory): void {
+    const keys = new Set(this.#laterChildren.values());
+    // The delete of a replacement comes just before its insert.
+    let deleted: Row | undefined;
+    for (const change of parents.changes()) {
+      deleted = change.old ?? deleted;
+      const key = change.isReplacement ? textOf(change.new, this.#positions) : undefined;
+      if (key === undefined || !keys.has(key) || isSameRow(deleted, change.new)) continue;
+      if (this.#inserted.get(key)?.[0] === change.commit) continue;
+      parents.dispute(change, `later rows of ${this.key.child} refer to the row that took its id`);
     }
   }
 
-  /** Disputes the changes whose reversal would give a child to another parent. */
-  check(children: TableHistory): void {
-    if (this.#isChecked) return;
-    this.#isChecked = true;
-    const positions = positionsOf(this.key.from, children.table);
+  #checkChildren(children: TableHistory): void {
+    const positions = this.#childPositions;
     const reason = `the id of its parent row in ${this.key.parent} has been reused`;
     for (const change of children.changes()) {
       const key = textOf(change.old, positions);

@@ -54,7 +54,7 @@ export class RowHistory {
   readonly #tables = new Map<string, TableHistory>();
   /** The tables that are followed at present, by name. */
   #current = new Map<string, TableHistory>();
-  /** By the name of the parent table. */
+  /** The foreign keys, each under the names of both its tables. */
   readonly #parents = new Map<string, ParentHistory[]>();
   /** The selected tables before the range. */
   #initial: readonly SchemaEntry[] = [];
@@ -91,7 +91,9 @@ export class RowHistory {
     this.#kinds = [];
     this.#current = new Map(tables.map((history) => [history.table.name, history]));
     for (const [name, parents] of this.#parents) {
-      const needed = parents.filter(({ key }) => this.#current.has(key.child));
+      const needed = parents.filter(
+        ({ key, parent }) => this.#current.has(key.child) || this.#current.has(parent),
+      );
       if (needed.length > 0) this.#parents.set(name, needed);
       else this.#parents.delete(name);
     }
@@ -99,14 +101,13 @@ export class RowHistory {
 
   /** Whether a followed table has a foreign key. */
   get hasParents(): boolean {
-    return this.#parents.size > 0;
+    return [...this.#parents.values()].flat().some(({ key }) => this.#current.has(key.child));
   }
 
   /** Brings the tables' conflicts up to date with the changes to their parents. */
   checkParents(): void {
     for (const parent of [...this.#parents.values()].flat()) {
-      const children = this.#current.get(parent.key.child);
-      if (children !== undefined) parent.check(children);
+      parent.check(this.#current.get(parent.parent), this.#current.get(parent.key.child));
     }
   }
 
@@ -116,10 +117,12 @@ export class RowHistory {
     this.#initial = this.#selectedIn(schema).filter(isDeclared);
     this.#follow(schema);
     for (const key of foreignKeysOf(schema.filter(({ hasRows }) => hasRows))) {
-      const parent = tableIn(schema, key.parent);
-      if (parent === undefined || !this.#isNamed(key.child)) continue;
-      const others = this.#parents.get(parent.name) ?? [];
-      this.#parents.set(parent.name, [...others, new ParentHistory(key, parent, this.file)]);
+      const [parent, child] = [tableIn(schema, key.parent), tableIn(schema, key.child)];
+      if (!parent?.hasRows || !child || ![key.parent, key.child].some(this.#isNamed)) continue;
+      const history = new ParentHistory(key, parent, child, this.file);
+      for (const name of new Set([parent.name, child.name])) {
+        this.#parents.set(name, [...(this.#parents.get(name) ?? []), history]);
+      }
     }
   }
 
@@ -157,8 +160,8 @@ export class RowHistory {
       else this.#addWhole(rowsOf(versions.before, tableIn(diff.before, table.name)), 'drop');
     }
     for (const table of diff.after.filter(({ hasRows }) => hasRows)) {
-      const isOnlyParent = this.#parents.has(table.name) && !this.#current.has(table.name);
-      if (isOnlyParent && has(diff.before, table)) this.#addTable(diff, table);
+      const isOnlyRelated = this.#parents.has(table.name) && !this.#current.has(table.name);
+      if (isOnlyRelated && has(diff.before, table)) this.#addTable(diff, table);
     }
     if (!isInRange) return;
     this.#follow(diff.after);

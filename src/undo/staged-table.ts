@@ -188,6 +188,8 @@ export class StagedTable {
   /** Removes the rows that the commit wrote, and inserts the ones that it replaced. */
   write(): string[] {
     const { columns, locator } = this.reversal.shape;
+    const { counts } = this.reversal;
+    const removedCount = counts.insert + (this.#reinserts ? counts.update : 0);
     const [main, ready] = [this.#main, this.#ready];
     const located = locator.map(({ name }) => quotedName(name));
     const isTaken = `EXISTS (SELECT 1 FROM ${main} t WHERE ${this.#isSameRow})`;
@@ -201,11 +203,13 @@ export class StagedTable {
     );
     return [
       ...this.#updateInPlace(),
-      `DELETE FROM ${main} WHERE (${located.join(', ')}) IN (SELECT ${this.#keys.join(', ')} FROM ${ready} s WHERE s.op <> 'delete'${this.#unlessInPlace})`,
+      `DELETE FROM ${main} WHERE (${located.join(', ')}) IN (SELECT ${this.#keys.join(', ')} FROM ${ready} s WHERE s.op <> 'delete'${this.#unlessInPlace()})`,
+      // If the DELETE had nothing to do, only the count of an earlier statement shows that it failed.
+      `${recordFinding} (complete) SELECT changes() <= ${removedCount}`,
       finding(
         `iif(s.op = 'delete', '${reasons.reused}', 'the row cannot be removed')`,
         `iif(s.op = 'delete', ${phase.beforeWrite}, ${phase.constraint})`,
-        `${ready} s WHERE ${isTaken}${this.#unlessInPlace}`,
+        `${ready} s WHERE ${isTaken}${this.#unlessInPlace()}`,
       ),
       ...this.#inserts(isTaken),
       finding(
@@ -229,7 +233,7 @@ export class StagedTable {
     ];
   }
 
-  get #unlessInPlace(): string {
+  #unlessInPlace(): string {
     return this.reversal.updatesInPlace ? " AND s.op <> 'update'" : '';
   }
 
@@ -240,7 +244,7 @@ export class StagedTable {
       const pairs = columns.map(({ name }, at) => [quotedName(name), `s.o${at}`]);
       if (rowid !== undefined) pairs.unshift([rowid, 's.r']);
       return `INSERT OR IGNORE INTO ${this.#main} (${pairs.map(([name]) => name).join(', ')})
-  SELECT ${pairs.map(([, value]) => value).join(', ')} FROM ${this.#ready} s WHERE ${condition}${this.#unlessInPlace} AND ${isUndisputed}`;
+  SELECT ${pairs.map(([, value]) => value).join(', ')} FROM ${this.#ready} s WHERE ${condition}${this.#unlessInPlace()} AND ${isUndisputed}`;
     };
     if (hiddenRowid === undefined || !isLocatedByKey) {
       return [insert("s.op <> 'insert'", hiddenRowid)];

@@ -129,7 +129,9 @@ export class TableHistory {
       const run = this.#runAt(number);
       if (run.new && rowid === null) this.#dispute(number, reasons.deleted);
       if (!run.new && rowid !== null) this.#dispute(number, reasons.reused);
-      runs.put(literalOf(rowid), rowOfRun({ ...run, oldRowid: rowid, newRowid: rowid }));
+      // A conflict is reported with the last rowid that its row had.
+      const moved = this.#disputed.has(number) ? run : { ...run, oldRowid: rowid, newRowid: rowid };
+      runs.put(literalOf(rowid), rowOfRun(moved));
     }
     this.#runs = runs;
     this.lastOldRowid = lastOld;

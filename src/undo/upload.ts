@@ -17,12 +17,12 @@ export interface Upload {
   rows(): Iterable<Row>;
 }
 
-/** The approximate size of the values in one INSERT. */
-const statementBytes = 256 * 1024;
+/** The approximate length of an INSERT, which is long enough to run on an SQL thread. */
+const statementBytes = 128 * 1024;
 
 /**
  * Writes the statements that create and fill temporary tables. Their transaction never touches the
- * database, so it neither keeps the write lock nor conflicts with another writer.
+ * database, so it neither needs the write lock nor conflicts with another writer.
  * @param onRows called with the number of rows in each statement
  */
 export async function upload(
@@ -61,8 +61,9 @@ async function fill(
     const size = sizeOfRow(row);
     if (bytes + size > statementBytes) await flush();
     if (size <= statementBytes) {
-      batch.push(`(${row.map(literalOf).join()})`);
-      bytes += size;
+      const values = `(${row.map(literalOf).join()})`;
+      batch.push(values);
+      bytes += values.length;
       continue;
     }
     await longRows.insert(Buffer.from(`${insert}(`), row.map(cellOf));

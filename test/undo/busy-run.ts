@@ -40,8 +40,10 @@ export class BusyRun {
 
   /** Writes everything that precedes the undo. */
   async write(servers) {
-    const open = () => connect({ servers, database: this.name, connections: 1 });
-    [this.own, ...this.clients] = await Promise.all(Array.from({ length: clientCount + 1 }, open));
+    const options = { servers, database: this.name, connections: 1, timeoutMs: 600_000 };
+    this.own = await connect(options);
+    this.clients = [];
+    while (this.clients.length < clientCount) this.clients.push(await connect(options));
     const setup = tables.flatMap((table) => [
       `CREATE TABLE ${table} ${this.shape}`,
       `INSERT INTO ${table} SELECT value, 'pro', 0 FROM generate_series(1, ${rowCount})`,

@@ -15,7 +15,7 @@ const serverCount = numberSetting('UNDO_SERVERS', 3);
 const firstSeed = numberSetting('UNDO_SEED', 1);
 const otherProgram = textSetting('UNDO_PROGRAM', '') || undefined;
 /** These run side by side. A snapshot follows, so that the next commands have less to replay. */
-const batchSize = 10;
+const batchSize = 5;
 
 process.setMaxListeners(4 * batchSize);
 

@@ -148,6 +148,7 @@ t.test(
     );
     for (const start of [
       'DELETE FROM main',
+      'UPDATE OR IGNORE',
       'INSERT OR IGNORE',
       'DROP TRIGGER',
       'CREATE TRIGGER posted',

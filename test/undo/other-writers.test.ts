@@ -229,3 +229,37 @@ t.test('other clients write while the rows are uploaded', async (t) => {
     );
   }
 });
+
+t.test('the upload goes on while another client holds the write lock', async (t) => {
+  const setup = `CREATE TABLE t (id INTEGER PRIMARY KEY, v);
+    INSERT INTO t SELECT value, zeroblob(500) FROM generate_series(1, 500)`;
+  const id = await mistaken('held', setup, 'DELETE FROM t');
+  const other = await connect({ servers: [site.daemon.address], database: 'held', connections: 1 });
+  t.teardown(() => other.close());
+  const hold = async () => {
+    await other.exec('BEGIN IMMEDIATE');
+    await other.exec('INSERT INTO t VALUES (0, 0)');
+    proxy.arm({ atText: 'BEGIN EXCLUSIVE', action: () => other.exec('COMMIT') });
+  };
+  t.match(await undoAround('SAVEPOINT', hold, 'held', id), { code: 0, hasActed: true });
+  t.equal(await sql('held', 'SELECT count(*) FROM t'), '501');
+});
+
+t.test('a row with a new key is not mistaken for a child with the same values', async (t) => {
+  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE, v);
+    INSERT INTO c SELECT id, id, v FROM t`;
+  const later = 'INSERT INTO c VALUES (3, 102, 0)';
+  const id = await mistaken('rekeyed', setup, 'UPDATE t SET id = id + 100', later);
+  t.match(await undo('rekeyed', id, '--yes', '--skip-conflicts'), { code: 0 });
+  t.equal(await rowsOf('rekeyed'), '1|10 102|20');
+  t.equal(await rowsOf('rekeyed', 'c'), '1|1|10 2|102|20 3|102|0');
+});
+
+t.test('a later child does not pass to the row that had the id of its parent', async (t) => {
+  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t)`;
+  const reseed = 'DELETE FROM t; INSERT INTO t VALUES (1, 98), (2, 99)';
+  const range = await mistaken('reseeded', setup, reseed, 'INSERT INTO c VALUES (7, 2)');
+  t.match(await undo('reseeded', range, '--yes'), { code: 1, err: /id = 2\): later rows of c/ });
+  t.match(await undo('reseeded', range, '--yes', '--skip-conflicts'), { code: 0 });
+  t.equal(await rowsOf('reseeded'), '1|10 2|99');
+});

@@ -137,8 +137,20 @@ export class MovedTransaction implements TransactionThread {
 
   *#admit(text: BoundText): Steps<Effect> {
     const effect = effects.get(firstKeyword(text.sql)) ?? effectOf(yield* this.inspect(text));
-    yield* admitElsewhere(this.#context, effect === 'writes', this.#version);
+    const needsLock = effect === 'writes' && !(yield* this.#fillsTemporaryTable(text));
+    yield* admitElsewhere(this.#context, needsLock, this.#version);
     return effect;
+  }
+
+  /**
+   * A bulk load into a temporary table need not queue for the write lock. Ruling out triggers on the
+   * database takes a round trip to the thread, so only a statement that names `temp` is checked.
+   */
+  *#fillsTemporaryTable(text: BoundText): Steps<boolean> {
+    if (this.#context.writeAccess.holdsLock) return false;
+    const start = String.fromCharCode(...text.sql.subarray(0, 64));
+    if (!/^\s*INSERT\s+(OR\s+\w+\s+)?INTO\s+temp\./i.test(start)) return false;
+    return (yield* this.inspect(text)).details?.writesTemporaryOnly === true;
   }
 
   #next(text: BoundText, how: ThreadRun, stopped?: Stopped): ThreadCall {
