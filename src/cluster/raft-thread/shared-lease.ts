@@ -52,7 +52,8 @@ export class SharedLease {
   held(term: Term): boolean {
     Atomics.load(this.#fence, 0);
     const until = this.#until[0] ?? 0;
-    Atomics.load(this.#fence, 0);
+    // On arm64, an atomic load holds back only later loads. An update orders the earlier one too.
+    Atomics.add(this.#fence, 0, 0);
     if ((this.#clock.wallMs?.() ?? 0) >= (this.#untilWallMs[0] ?? 0)) return false;
     return this.#term[0] === term && this.#clock.now() < until;
   }
