@@ -23,6 +23,7 @@ export const wordings: { readonly [message: string]: (fields: Fields, server: Na
   'joined the cluster': () => 'this server joined the cluster',
   'this server leads': () => 'this server became the leader',
   'another server leads': (f, server) => `${server(f.leader, f.address)} became the leader`,
+  'leadership transferred': () => 'this server transferred its leadership',
   'leadership lost': () => 'this server stopped being the leader',
   'link to peer broke': (f, server) => `the connection to ${server(f.peer, f.address)} was lost`,
   'role changed': (f, server) => `${server(f.server, f.address)} became a ${f.to}`,

@@ -74,8 +74,12 @@ export class RaftStateTracker {
     const { state, term, leader, ready, configuration } = transition;
     const fields = { state, term, leader: leader?.id, address: leader?.address };
     if (ready && before?.ready !== true) this.#logger.info(fields, 'this server leads');
-    else if (!ready && before?.ready === true) this.#logger.warn(fields, 'leadership lost');
-    else if (state !== 'leader' && leader !== undefined && leader.id !== before?.leader?.id) {
+    else if (!ready && before?.ready === true) {
+      // A leader that steps down within its own term has lost its quorum, even during a transfer.
+      if (before.transferring && term > before.term)
+        this.#logger.info(fields, 'leadership transferred');
+      else this.#logger.warn(fields, 'leadership lost');
+    } else if (state !== 'leader' && leader !== undefined && leader.id !== before?.leader?.id) {
       this.#logger.info(fields, 'another server leads');
     } else if (state !== before?.state) this.#logger.debug(fields, 'state changed');
     if (transition.awaitsAdmission !== before?.awaitsAdmission) {
