@@ -218,6 +218,9 @@ export declare class TlsRecords {
  */
 export declare function version(): string;
 
+/** Ends the process from any thread, without running exit handlers or waiting for other threads. */
+export declare function exitAtOnce(status: number): void;
+
 /**
  * Returns the reason why io_uring is unusable on this machine, or null if it works. This actually opens a
  * ring, because the kernel version alone is not conclusive.

@@ -40,6 +40,13 @@ pub fn version() -> &'static str {
     env!("CARGO_PKG_VERSION")
 }
 
+/// Ends the process from any thread, without running exit handlers or waiting for other threads.
+#[napi]
+pub fn exit_at_once(status: i32) {
+    // SAFETY: `_exit` has no preconditions.
+    unsafe { libc::_exit(status) }
+}
+
 /// Returns the reason why io_uring is unusable on this machine, or null if it works. This actually opens a
 /// ring, because the kernel version alone is not conclusive.
 #[napi]

@@ -1,5 +1,7 @@
 import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
+import { isMainThread } from 'node:worker_threads';
+import { loadNativeAddon } from '../native/addon.ts';
 import { system } from '../native/system.ts';
 
 /** How much output a thread buffers for a slow reader. Beyond that, the oldest lines are dropped. */
@@ -10,6 +12,8 @@ const flushMs = 1000;
 const busyRetryMs = 5;
 /** The delay before retrying after any other error, such as a full disk. */
 const failedRetryMs = 1000;
+/** The exit status that shells and container engines report for SIGKILL. */
+const killedStatus = 137;
 
 type Outcome = 'written' | 'busy' | 'failed';
 
@@ -108,6 +112,10 @@ export const standardError = new StandardStream(2);
 export function killProcess(): void {
   standardError.close();
   process.kill(process.pid, 'SIGKILL');
+  // Linux discards that signal for process 1, which a server in a container usually is.
+  if (process.pid !== 1) return;
+  loadNativeAddon().addon?.exitAtOnce(killedStatus);
+  if (isMainThread) process.abort();
 }
 
 /**
