@@ -27,7 +27,15 @@ import { lock, tryToLock } from './lock.mjs';
 const program = fileURLToPath(import.meta.url);
 
 /** The source files and directories of the addon, and of the SQLite extension built with it. */
-const sources = ['Cargo.toml', 'Cargo.lock', 'build.rs', 'build.mjs', 'src', 'vfs'];
+const sources = [
+  'Cargo.toml',
+  'Cargo.lock',
+  'build.rs',
+  'build.mjs',
+  'build.notices.mjs',
+  'src',
+  'vfs',
+];
 /**
  * The name of the file that records which sources were last built (as a digest) and whether the
  * build succeeded. It is kept outside target/, which may be deleted to save space.
@@ -70,6 +78,8 @@ export function buildAddonLater(directory, say) {
     say(
       'building the addon in the background: this server runs without it, and the next start will use it',
     );
+    // biome-ignore lint/style/noProcessEnv: tells native-aio/index.js, on every thread, why the addon is missing
+    process.env.NATIVE_AIO ??= 'building';
     const held = tryToLock(join(directory, lockName));
     if (held === undefined) return;
     // Another process may have built the addon before this one acquired the lock.
