@@ -31,7 +31,7 @@ COPY --from=program /build/package.json ./
 COPY --from=program /build/node_modules node_modules
 COPY --from=program /build/dist dist
 COPY --from=program /build/packages/console/dist packages/console/dist
-COPY --from=addon /build/native-aio/index.js /build/native-aio/package.json native-aio/
+COPY --from=addon /build/native-aio/index.js /build/native-aio/package.json /build/native-aio/LICENSES native-aio/
 COPY --from=addon /build/native-aio/*.node /build/native-aio/*.so /build/native-aio/*.bin native-aio/
 COPY bin bin
 # A volume takes its owner from the folder in the image. 1000 is the user "node" of the base image.

@@ -16,6 +16,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { notices } from './build.notices.mjs';
 
 const here = fileURLToPath(new URL('.', import.meta.url));
 const typesPath = join(here, 'addon.d.ts');
@@ -60,6 +61,7 @@ function printTypes(typesFolder) {
 }
 
 function install() {
+  writeFileSync(join(here, 'LICENSES'), notices(here));
   const { glibcVersionRuntime } = process.report.getReport().header;
   const libc = glibcVersionRuntime === undefined ? 'musl' : 'gnu';
   const platform = `linux-${process.arch}-${libc}`;

@@ -28,7 +28,7 @@ export function buildLinuxArchive(out: string, node: string): string {
       copy(join(root, file), join(home, file));
     }
     copy(join(root, 'docs'), join(home, 'docs'));
-    write(join(home, 'LICENSE'), licenses(node, runtimeLicenses));
+    write(join(home, 'LICENSE'), licenses(node, runtimeLicenses()));
     const owner = ['--owner=0', '--group=0', '--mode=u+w,go-w,a+rX'];
     run('tar', '-czf', join(out, `${name}.tar.gz`), ...owner, '-C', parent, name);
     return `${name}.tar.gz`;

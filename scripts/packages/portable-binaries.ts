@@ -18,11 +18,17 @@ const [machine, condaPlatform] =
 /** The libraries that Node.js needs beside glibc. */
 const runtimeLibraries = ['libatomic.so.1', 'libgcc_s.so.1', 'libstdc++.so.6'];
 
-/** The license of `runtimeLibraries`, by the heading under which the archive lists it. */
-export const runtimeLicenses = {
-  [`${runtimeLibraries.join(', ')}, from GCC ${gccVersion} (https://gcc.gnu.org/): GNU GPL version 3, with this exception`]:
-    join(toolchain, 'share/licenses/gcc-libs/RUNTIME.LIBRARY.EXCEPTION'),
-};
+/** Returns the licenses of `runtimeLibraries`, by the headings under which the archive lists them. */
+export function runtimeLicenses(): Record<string, string> {
+  // GCC's package has only the exception, but Rust ships the license itself.
+  const texts = join(run('rustc', '--print', 'sysroot').trim(), 'share/doc/rust/licenses');
+  const gpl = join(texts, 'GPL-3.0-or-later.txt');
+  return {
+    [`${runtimeLibraries.join(', ')}, from GCC ${gccVersion} (https://gcc.gnu.org/): GNU GPL version 3, with this exception`]:
+      join(toolchain, 'share/licenses/gcc-libs/RUNTIME.LIBRARY.EXCEPTION'),
+    'GNU GPL version 3': existsSync(gpl) ? gpl : '/usr/share/common-licenses/GPL-3',
+  };
+}
 
 /** The directory with the libraries of `oldestGlibc`, once `makePortable` has run. */
 export const oldestGlibcDirectory = join(toolchain, `${machine}-conda-linux-gnu/sysroot/lib64`);

@@ -58,10 +58,13 @@ export function licenses(node: string, others: Readonly<Record<string, string>> 
     const wanted = 'bin/node in an unpacked release of Node.js with --node';
     throw new Error(`there is no ${nodeLicense}: name ${wanted}`);
   }
+  // A package that is built without cargo has no native code.
+  const crates = join(root, 'native-aio/LICENSES');
   const files = {
     dqlited: join(root, 'LICENSE'),
     'npm packages in dqlited': join(root, 'dist/js/LICENSES'),
     'npm packages in the console': join(root, 'packages/console/dist/LICENSES'),
+    ...(existsSync(crates) ? { 'Rust crates in the native code': crates } : {}),
     'Node.js': nodeLicense,
     ...others,
   };

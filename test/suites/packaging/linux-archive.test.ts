@@ -87,5 +87,8 @@ t.test('the archive needs only glibc and a shell', { skip, timeout: 1_200_000 },
   t.notOk(existsSync(join(root, 'srv/app.db')) && read('srv/app.db').includes('replicated'));
   t.notMatch(read('srv/environment'), /^(LD_LIBRARY_PATH|dqlited_self)=/m);
   t.match(read('opt/with space/packaging/dqlited.service'), 'ExecStart=/usr/bin/dqlited ');
-  t.match(read('opt/with space/LICENSE'), /Apache License.*Node\.js.*GCC RUNTIME LIBRARY/s);
+  t.match(
+    read('opt/with space/LICENSE'),
+    /Apache License.*napi-sys.*Node\.js.*GCC RUNTIME LIBRARY.*GNU GENERAL PUBLIC LICENSE/s,
+  );
 });
