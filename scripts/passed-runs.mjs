@@ -50,7 +50,12 @@ export function releaseObstacle(root) {
 
 /** @type {(root: string, commit: string, run: string) => string} */
 function recordPath(root, commit, run) {
-  return join(root, 'node_modules/.cache/passed-runs', `${commit}-${run}`);
+  // Unlike node_modules, git's directory survives `npm ci`.
+  return join(
+    git(root, 'rev-parse', '--absolute-git-dir') ?? root,
+    'passed-runs',
+    `${commit}-${run}`,
+  );
 }
 
 /** @type {(cwd: string, ...args: string[]) => string | undefined} */

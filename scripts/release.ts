@@ -1,7 +1,8 @@
 /**
  * `npm run package [-- --out DIRECTORY] [--node PROGRAM]` builds all release artifacts, and writes
  * their checksums to SHA256SUMS. `--node` names the Node.js executable to bundle. `npm run release`
- * does the same, but only for a commit that has passed every test.
+ * does the same, but only for a commit that has passed every test, and with `--complete`, which
+ * fails instead of leaving out an artifact whose tools are missing.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -28,34 +29,43 @@ function npmPackages(out: string): string[] {
   );
 }
 
-/** Returns whether `tools` are installed. If not, it says that `artifact` is left out. */
-function canBuild(artifact: string, ...tools: string[]): boolean {
-  const missing = tools.filter((tool) => spawnSync(tool, ['--version']).status !== 0);
+/** Returns whether `tools` are installed. If not, it says that `artifact` is left out, or throws. */
+function canBuild(artifact: string, tools: string[], isRequired: boolean): boolean {
+  const isMissing = (tool: string): boolean => spawnSync(tool, ['--version']).status !== 0;
+  const missing = process.platform === 'linux' ? tools.filter(isMissing) : ['Linux'];
   if (missing.length === 0) return true;
   const needs = missing.join(' and ');
+  if (isRequired) throw new Error(`the ${artifact} needs ${needs}`);
   process.stderr.write(`dqlited: the release has no ${artifact}, which needs ${needs}\n`);
   return false;
 }
 
-/** Builds the artifacts that bundle Node.js. */
-async function linuxPackages(out: string, given: string | undefined): Promise<string[]> {
-  if (process.platform !== 'linux') return [];
+/** Builds the artifacts, and returns their names. */
+async function buildAll(
+  out: string,
+  given: string | undefined,
+  isComplete: boolean,
+): Promise<string[]> {
+  const hasDebian = canBuild('Debian package', ['dpkg-deb'], isComplete);
+  const hasArchive = canBuild('Linux archive', ['cargo', 'micromamba'], isComplete);
   const node = async (): Promise<string> => (given === undefined ? shippedNode() : resolve(given));
-  const names: string[] = [];
-  if (canBuild('Debian package', 'dpkg-deb')) {
+  const names = npmPackages(out);
+  if (hasDebian) {
     names.push(make(process.execPath, 'scripts/deb.mjs', '--out', out, '--node', await node()));
   }
-  if (canBuild('Linux archive', 'cargo', 'micromamba')) {
+  if (hasArchive) {
     names.push(buildLinuxArchive(out, await node()));
   }
   return names;
 }
 
 try {
-  const { values } = parseArgs({ options: { out: { type: 'string' }, node: { type: 'string' } } });
+  const { values } = parseArgs({
+    options: { out: { type: 'string' }, node: { type: 'string' }, complete: { type: 'boolean' } },
+  });
   const out = resolve(values.out ?? join(root, 'release'));
   mkdirSync(out, { recursive: true });
-  const names = [...npmPackages(out), ...(await linuxPackages(out, values.node))];
+  const names = await buildAll(out, values.node, values.complete === true);
   const sums = names.map((name) => {
     const content = readFileSync(join(out, name));
     return `${createHash('sha256').update(content).digest('hex')}  ${name}\n`;
