@@ -20,7 +20,8 @@ class Native:
     """A database, and a connection that does exactly what SQLite does."""
 
     is_covered = False
-    # Whether SQLite's count of violations may be wrong, because of orphans that predate the transaction.
+    # Whether SQLite's count of violations may be wrong, because of orphans that predate the transaction,
+    # or because a table whose child rows are being kept is dropped again with foreign keys off.
     may_miscount = False
 
     def __init__(self, setup, enforces):
@@ -243,6 +244,7 @@ class Model(Native):
         is_parent = any(key[1] == table for one in tables.values() for key in KEY.finditer(one))
         if enforces and is_parent and (is_exempt or is_copied):
             self.is_covered = True
+            self.may_miscount |= is_exempt and any(parent == table for _, parent, *_ in self.owed)
             ids = [id for id, in self.rows(f"SELECT id FROM main.{table}")]
             restorable = self.children(table, "CASCADE" if self.has("cascades") else "")
             owed = [] if is_exempt else [(child, table, ids, self.restorers(child) if child in restorable else set()) for child in self.children(table)]
