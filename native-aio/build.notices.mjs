@@ -8,12 +8,24 @@ import { dirname, join } from 'node:path';
  * @returns {string}
  */
 export function notices(cwd) {
-  const run = (program, ...args) => execFileSync(program, args, { cwd, encoding: 'utf8', maxBuffer: 2 ** 26 }).trim();
+  const run = (program, ...args) =>
+    execFileSync(program, args, { cwd, encoding: 'utf8', maxBuffer: 2 ** 26 }).trim();
   const [, host] = /^host: (.*)/m.exec(run('rustc', '--version', '--verbose'));
-  const metadata = run('cargo', 'metadata', '--quiet', '--locked', '--format-version=1', `--filter-platform=${host}`);
+  const metadata = run(
+    'cargo',
+    'metadata',
+    '--quiet',
+    '--locked',
+    '--format-version=1',
+    `--filter-platform=${host}`,
+  );
   const crates = JSON.parse(metadata).packages.filter(({ source }) => source !== null);
   const standardTexts = join(run('rustc', '--print', 'sysroot'), 'share/doc/rust/licenses');
-  const library = { name: "Rust's standard library", license: 'MIT', authors: ['The Rust Project Developers'] };
+  const library = {
+    name: "Rust's standard library",
+    license: 'MIT',
+    authors: ['The Rust Project Developers'],
+  };
 
   /** Many crates have the same text, which is printed once under all their names. */
   const headingsByText = new Map();
@@ -24,7 +36,10 @@ export function notices(cwd) {
       headingsByText.set(text, [...(headingsByText.get(text) ?? []), heading]);
     }
   }
-  const sections = Array.from(headingsByText, ([text, headings]) => `${headings.join('\n')}\n\n${text}`);
+  const sections = Array.from(
+    headingsByText,
+    ([text, headings]) => `${headings.join('\n')}\n\n${text}`,
+  );
   return sections.join(`\n${'-'.repeat(80)}\n\n`);
 }
 

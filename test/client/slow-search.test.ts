@@ -19,7 +19,7 @@ function socketTo(self: bigint): Socket {
     read() {},
     write(bytes, _encoding, done) {
       framer.push(bytes);
-      isGreeted ||= framer.handshake() !== undefined;
+      if (!isGreeted) isGreeted = framer.handshake() !== undefined;
       for (let frame = framer.next(); frame; frame = framer.next()) {
         const writer = new Writer();
         const route = { kind: 'route', id: 1n, address: 'leader:1', self, cluster: 'c' } as const;
