@@ -23,6 +23,7 @@ export async function printedModules(): Promise<string> {
   return `// Printed by \`npm run wasm\` from the .wat files in this directory: do not edit.
 
 /** The bytes of each module, in base64. */
+// biome-ignore format: generated
 export const smallModules = {
 ${lines.join('')}} as const;
 `;
