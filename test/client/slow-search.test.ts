@@ -22,7 +22,14 @@ function socketTo(self: bigint): Socket {
       if (!isGreeted) isGreeted = framer.handshake() !== undefined;
       for (let frame = framer.next(); frame; frame = framer.next()) {
         const writer = new Writer();
-        const route = { kind: 'route', id: 1n, address: 'leader:1', self, cluster: 'c' } as const;
+        const route = {
+          kind: 'route',
+          id: 1n,
+          address: 'leader:1',
+          self,
+          cluster: 'c',
+          lineage: 'c',
+        } as const;
         const wantsMembers = decodeRequest(frame).kind === 'cluster';
         responses.write(writer, wantsMembers ? { kind: 'servers', servers: [] } : route);
         setImmediate(() => this.push(writer.takeBytes()));
