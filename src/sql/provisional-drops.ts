@@ -14,7 +14,7 @@ import { isDeterministic, isFailedConstraint } from './sqlite-failures.ts';
  * table-rebuild.ts), and repeats those writes.
  */
 
-/** These bound the record. A drop is final once more writes than this have followed it. */
+/** A drop becomes final once its record exceeds either limit. */
 const maxRecorded = { writes: 1000, bytes: 16 * 1024 ** 2 };
 
 /** A client's statement that writes, or that controls the transaction. */
