@@ -6,8 +6,8 @@ import { decodeChecked, encodeChecked } from './checked-json.ts';
 
 /**
  * An open segment does not record the index of its first entry, so this file does. It exists from a
- * server's first append until it stops cleanly or starts again, and is written like `appended`. A
- * missing, torn or stale file proves no loss.
+ * server's first append until it stops cleanly, and is written like `appended`. A missing, torn
+ * or stale file proves nothing.
  */
 export const positionsName = 'positions';
 const format = 1;

@@ -3,7 +3,6 @@ import type { EntryName } from '../../protocol/log.ts';
 import { parseFileName } from '../directory/file-names.ts';
 import type { LogNotes } from '../directory/log-notes.ts';
 import type { Positions } from '../directory/positions.ts';
-import { counterOf } from '../log/segment-names.ts';
 import type { Scan } from './scan.ts';
 import type { SegmentReport } from './segment-scan.ts';
 
@@ -80,4 +79,9 @@ export function hasOpenSegments({ log }: Scan, positions: Positions | undefined)
 
 function writtenIn(segments: readonly SegmentReport[]): SegmentReport[] {
   return segments.filter(({ entries, kind }) => kind === 'open' && entries !== undefined);
+}
+
+function counterOf(name: string): number {
+  const file = parseFileName(name);
+  return file.kind === 'open' ? file.counter : 0;
 }

@@ -391,7 +391,7 @@ class LogScan implements LogScanResult {
       severity: 'note',
       path,
       offset: undefined,
-      what: 'the snapshot covers its entries: a crash or an earlier copy has left it behind',
+      what: 'the snapshot covers its entries: a crash interrupted its removal',
       nextStep: 'The next start removes it',
     });
     this.repairs.push({ kind: 'removeCovered', path, last });

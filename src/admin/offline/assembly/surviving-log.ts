@@ -1,6 +1,6 @@
 import { basename, join } from 'node:path';
 import type { Index, Term } from '../../../base/ids.ts';
-import type { Entry, EntryName } from '../../../protocol/log.ts';
+import type { Entry } from '../../../protocol/log.ts';
 import type { LogNotes } from '../../../storage/directory/log-notes.ts';
 import { blockBytes, type Disk, type ReadableFile } from '../../../storage/disk/disk.ts';
 import { garblingUnreadable } from '../../../storage/disk/read-errors.ts';
@@ -12,11 +12,6 @@ import {
   readBatchAt,
 } from '../../../storage/log/segment-reader.ts';
 import { currentNotes, notedIndex } from '../../../storage/recovery/missing-end.ts';
-import {
-  findStaleSegments,
-  type ListedLog,
-  withoutStale,
-} from '../../../storage/recovery/stale-segments.ts';
 
 /** A log that may have gaps. */
 export interface EntrySource {
@@ -43,19 +38,20 @@ export class SurvivingLog implements EntrySource {
   readonly #disk: Disk;
   readonly #directory: string;
   /** Newest first. */
-  readonly #segments: Placed[] = [];
+  readonly #segments: Placed[];
   /** The offset of the first unreadable block in each file that has one. */
   readonly #unreadableFrom = new Map<string, number>();
 
-  /** @param snapshot the last entry of the newest snapshot, intact or not */
-  static async open(listed: ListedLog, snapshot: EntryName | undefined): Promise<SurvivingLog> {
-    const { directory, disk, notes } = listed;
-    const stale = await findStaleSegments(listed);
-    const names = withoutStale(listed.names, stale);
+  /** @param snapshotIndex the last entry of the newest snapshot, intact or not */
+  static async open(
+    disk: Disk,
+    directory: string,
+    notes: LogNotes,
+    snapshotIndex: number,
+  ): Promise<SurvivingLog> {
+    const names = await disk.list(directory);
     const log = new SurvivingLog(disk, directory, names, notes);
-    await log.#placeOpenSegments(names, snapshot);
-    // An earlier copy of a segment may have entries that are damaged in the segment itself.
-    for (const { closedAs, name } of stale) if (closedAs) log.#segments.push({ ...closedAs, name });
+    await log.#placeOpenSegments(names, snapshotIndex);
     return log;
   }
 
@@ -65,11 +61,7 @@ export class SurvivingLog implements EntrySource {
       this.#unreadableFrom.set(name, Math.min(offset, this.#unreadableFrom.get(name) ?? offset));
     });
     this.#directory = directory;
-    for (const one of closedSegments(names).sort((a, b) => b.last - a.last || a.first - b.first)) {
-      // As at a start, a segment that overlaps a newer one is left from a truncation.
-      if (one.last < (this.#segments.at(-1)?.first ?? Number.POSITIVE_INFINITY))
-        this.#segments.push(one);
-    }
+    this.#segments = closedSegments(names).sort((a, b) => b.last - a.last || a.first - b.first);
     this.notes = notes;
   }
 
@@ -106,25 +98,14 @@ export class SurvivingLog implements EntrySource {
     return entries;
   }
 
-  async #placeOpenSegments(
-    names: readonly string[],
-    snapshot: EntryName | undefined,
-  ): Promise<void> {
-    const [closed] = this.#segments;
-    const closedEnd = closed?.last;
+  async #placeOpenSegments(names: readonly string[], snapshotIndex: number): Promise<void> {
+    const closedEnd = this.#segments[0]?.last;
     const open = await Promise.all(openSegments(names).map(({ name }) => this.#measure(name)));
-    const latest =
-      open.findLast(({ term }) => term) ??
-      (closed && closed.last > (snapshot?.index ?? 0)
-        ? await this.#measure(closed.name)
-        : snapshot);
-    this.notes = currentNotes(this.notes, latest?.term);
+    this.notes = currentNotes(this.notes, open.findLast(({ term }) => term)?.term);
     const { isLiveCopy, positions } = this.notes;
     const newest = positions?.segments.at(-1);
-    let end = Math.max(closedEnd ?? 0, snapshot?.index ?? 0);
-    const isCurrent =
-      newest && newest.first > (names.includes(newest.name) ? (closedEnd ?? 0) : end);
-    const recorded = isCurrent ? positions?.segments : undefined;
+    const recorded = newest && newest.first > (closedEnd ?? 0) ? positions?.segments : undefined;
+    let end = Math.max(closedEnd ?? 0, snapshotIndex);
     // Without a record, an open segment follows the closed ones, unless the notes show a gap.
     const total = open.reduce((sum, { count, hidden }) => sum + count + hidden, 0);
     const hasGap = (closedEnd ?? end) < end || notedIndex(this.notes) > end + total;
