@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
-import { connect } from 'node:net';
 import { basename, join } from 'node:path';
+import { dialWithNode } from '../../../../packages/client/src/socket.ts';
 import { inspectDataDirectory } from '../../../../src/admin/offline/inspection.ts';
 import { salvage } from '../../../../src/admin/offline/salvage.ts';
 import { DirectoryStore } from '../../../../src/archive/store/directory-store.ts';
@@ -50,7 +50,7 @@ const intact = await loadIntact();
 const teardowns: (() => void)[] = [];
 const leader = await ScriptedServer.for({ teardown: (end) => teardowns.push(end) });
 const [host, port] = leader.address.split(':');
-const dialLeader = (_, options) => connect({ host, port: Number(port), ...options });
+const dialLeader = (_, options) => dialWithNode({ host, port: Number(port) }, options);
 interceptFileSystem();
 const modes = {
   'stopped, alone': { prepared: alone, hasArchive: true },
