@@ -169,7 +169,7 @@ export const commandTable = {
   open: {
     type: 1,
     schemas: [0],
-    doc: 'A database was opened. This command has no effect.',
+    doc: 'This command has no effect. A [reuse note](design/archive.md#undo) may follow the name.',
     fields: { name: nameText },
   },
   frames: {

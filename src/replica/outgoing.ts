@@ -6,6 +6,7 @@ import {
   withTransactionCount,
 } from '../protocol/commands.ts';
 import type { DeltaCodec } from '../protocol/page-delta.ts';
+import { encodeReuseNote } from '../protocol/reuse-note.ts';
 import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { maxEntryPages } from '../vfs/page-store.ts';
@@ -74,7 +75,7 @@ export class Outgoing {
     const { changedPages } = transaction;
     this.#changedPages = changedPages;
     this.#encoded = encoded;
-    this.#standsAlone = standsAlone || encoded !== undefined;
+    this.#standsAlone = standsAlone || encoded !== undefined || transaction.reuseNote !== undefined;
     const maxPages = takesParts ? limits.entryPages : maxEntryPages;
     const isWhole = encoded !== undefined || changedPages <= maxPages;
     this.parts = isWhole ? 1 : Math.ceil(changedPages / limits.entryPages);
@@ -174,6 +175,14 @@ export class Outgoing {
       return Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length);
     }
     return encodeFrames(database.name, this.#pagesNow().flat(), allocate);
+  }
+
+  /** Encodes the command that must come just before the transaction's last entry, if it needs one. */
+  reuseNote(allocate: Allocate): Buffer | undefined {
+    const [{ database, reuseNote }] = this.#transactions;
+    return reuseNote === undefined
+      ? undefined
+      : encodeReuseNote(database.name, reuseNote, allocate);
   }
 
   /** Returns the next part of a large transaction. */

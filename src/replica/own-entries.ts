@@ -104,7 +104,7 @@ export class OwnEntries {
     this.fullDisks.committed();
     const complete = this.proposals.committed(ticket);
     const timeMs = this.#timesMs.shift() ?? 0;
-    // More parts of the transaction are still to come.
+    // More entries of the transaction are still to come.
     if (complete === undefined) return;
     for (const by of complete.sessions) {
       complete.replica.commitOldest();

@@ -63,8 +63,8 @@ export class Proposals {
   readonly #group: GroupCommit;
   /** Shared memory for commands, which the Raft thread reads without copying. */
   readonly #commands = new SharedArena();
-  /** The proposals that Raft has not committed yet, oldest first. */
-  #proposed: { readonly ticket: Ticket; readonly of: Outgoing }[] = [];
+  /** The proposals that Raft has not committed yet, oldest first. A reuse note has no `of`. */
+  #proposed: { readonly ticket: Ticket; readonly of: Outgoing | undefined }[] = [];
   /**
    * The transactions that have not been completely proposed yet, queued per database. The databases
    * are served round-robin.
@@ -162,6 +162,7 @@ export class Proposals {
     assert(proposal?.ticket === ticket, 'proposals commit in the order they were made');
     this.#group.committed(ticket);
     const { of } = proposal;
+    if (of === undefined) return undefined;
     of.committed++;
     if (of.parts === 1) return of;
     this.#partsInFlight--;
@@ -226,6 +227,9 @@ export class Proposals {
   }
 
   #propose({ of, part }: NextEntry): Ticket {
+    const note = part?.last === false ? undefined : of.reuseNote(this.#allocate);
+    if (note !== undefined)
+      this.#proposed.push({ ticket: this.#deps.propose(note), of: undefined });
     const ticket = this.#deps.propose(part ?? of.command(this.#allocate, this.#deps.deltaCodec()));
     this.#proposed.push({ ticket, of });
     if (part === undefined) for (const by of of.sessions) this.#deps.onProposed(ticket, by);

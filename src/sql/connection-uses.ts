@@ -107,8 +107,10 @@ export class ConnectionUses {
   checksIntegrity = false;
   /** True if the current statement writes to a schema table, as CREATE, ALTER and DROP do. */
   changesSchema = false;
-  /** True if the current statement contains a DELETE, directly or through a trigger. */
-  deletes = false;
+  /** The tables of `main` that the current statement drops or deletes from, even through a trigger. */
+  readonly deletesFrom: string[] = [];
+  /** True if the current statement contains an UPDATE. */
+  updates = false;
   /** See `Connection.takeDestructive`. */
   wasDestructive = false;
   /** Which databases the current statement writes to, including writes to their schema tables. */
@@ -166,7 +168,8 @@ export class ConnectionUses {
     this.showsSchema = false;
     this.checksIntegrity = false;
     this.changesSchema = false;
-    this.deletes = false;
+    if (this.deletesFrom.length > 0) this.deletesFrom.length = 0;
+    this.updates = false;
     this.writesMain = false;
     this.writesTemporary = false;
     if (this.insertsInto.length > 0) this.insertsInto.length = 0;
@@ -216,7 +219,7 @@ export class ConnectionUses {
       case action.delete:
       case action.createVirtualTable:
         this.table ??= latin1At(memory.bytes, first);
-        this.#noteWrite(memory, code, first, second);
+        this.#noteWrite(memory, code, first, second, database);
         this.changesSchema ||= isSchemaTable(memory, first);
         if (!isTemporary(memory, database)) this.writesMain = true;
         // Track only writes that are authorized at compile time. Those authorized at run time come
@@ -259,13 +262,22 @@ export class ConnectionUses {
     this.#reads.push({ table, through: through === 0 ? '' : latin1At(bytes, through) });
   }
 
-  #noteWrite(memory: WasmMemory, code: number, table: number, column: number): void {
+  #noteWrite(
+    memory: WasmMemory,
+    code: number,
+    table: number,
+    column: number,
+    database: number,
+  ): void {
     if (code === action.insert) {
       this.insertsInto.push(latin1At(memory.bytes, table));
       this.watcher?.(nameAt(memory, table), undefined);
     } else if (code === action.update) {
+      this.updates = true;
       this.watcher?.(nameAt(memory, table), nameAt(memory, column));
-    } else this.deletes ||= code === action.delete;
+    } else if (code === action.delete && !isTemporary(memory, database)) {
+      this.deletesFrom.push(nameAt(memory, table));
+    }
   }
 
   #customize(): void {

@@ -218,7 +218,7 @@ export class SqliteConnection implements CoreConnection {
 
   /** Runs an internal query, and returns true if its first value is nonzero. */
   holds(sql: string): boolean {
-    return this.#forServer(() => this.core.holds(this, sql));
+    return this.forServer(() => this.core.holds(this, sql));
   }
 
   interceptPragma(call: PragmaCall): boolean {
@@ -513,7 +513,7 @@ export class SqliteConnection implements CoreConnection {
     // This pragma compiles every view just to count its columns, and carries on if that fails.
     this.deniesSelects = sql.startsWith('PRAGMA main.table_list');
     try {
-      return this.#forServer(() => runOwn(this, sql, ...values));
+      return this.forServer(() => runOwn(this, sql, ...values));
     } finally {
       this.deniesSelects = false;
     }
@@ -619,7 +619,7 @@ export class SqliteConnection implements CoreConnection {
   forgetSchema(): void {
     this.#hasPartialSchema = false;
     const writable = this.uses.settings.get('writable_schema');
-    this.#forServer(() => {
+    this.forServer(() => {
       this.core.forgetSchema(this);
       // Resetting the schema also turns `writable_schema` off, so restore it.
       if (writable !== undefined) this.core.holds(this, writable);
@@ -641,7 +641,7 @@ export class SqliteConnection implements CoreConnection {
    * Runs the server's internal SQL without recording it in `uses`, like `untracked`, and also
    * exempts it from the time limit of the client's statement.
    */
-  #forServer<Result>(run: () => Result): Result {
+  forServer<Result>(run: () => Result): Result {
     const { shouldStop } = this;
     this.shouldStop = undefined;
     try {

@@ -29,6 +29,7 @@ import {
 } from './stale-state.ts';
 import { dropTable, finishDrops, runInTransaction } from './table-rebuild.ts';
 import { tablesRead } from './tables-read.ts';
+import { WatchedWrite } from './watched-write.ts';
 
 const nothing = new Uint8Array(0);
 
@@ -94,7 +95,7 @@ export class SqliteStatement implements Statement {
   /** True while the statement is partway through its rows. */
   #hasBegun = false;
   readonly #changesSchema: boolean;
-  readonly #deletes: boolean;
+  readonly #write: WatchedWrite | undefined;
   /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
@@ -155,7 +156,7 @@ export class SqliteStatement implements Statement {
     this.schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
-    this.#deletes = connection.uses.deletes;
+    this.#write = this.readOnly ? undefined : new WatchedWrite(connection);
     connection.statements.add(this);
   }
 
@@ -351,7 +352,7 @@ export class SqliteStatement implements Statement {
     const { core, insertedTables, shouldStop, uses } = this.#connection;
     if (this.#changesSchema) core.compileBudget.beginSchemaChange(shouldStop);
     const known = uses.insertsInto.length;
-    const code = this.readOnly ? core.step(this.#live(), this.#connection) : this.#stepWrite();
+    const code = this.#write?.step(this.#live()) ?? core.step(this.#live(), this.#connection);
     // If SQLite has recompiled the statement, it may fire a new trigger.
     if (uses.insertsInto.length > known) {
       this.#insertsInto = [...new Set([...this.#insertsInto, ...uses.insertsInto.splice(known)])];
@@ -373,16 +374,6 @@ export class SqliteStatement implements Statement {
     if (tables.length === 0) return;
     this.plannedTables = tables;
     addPlanned(this.#connection.history, tables);
-  }
-
-  #stepWrite(): number {
-    const { core, pointer, uses } = this.#connection;
-    // The watcher would miss a truncation, so a DELETE counts as destructive without it.
-    const watcher = this.#deletes || core.broken ? undefined : core.build.rowWatcher;
-    watcher?.begin(pointer);
-    const code = core.step(this.#live(), this.#connection);
-    if (watcher?.end(pointer) ?? true) uses.wasDestructive = true;
-    return code;
   }
 
   #noteProgress(hasMore: boolean): void {

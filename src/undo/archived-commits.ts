@@ -142,7 +142,7 @@ export class ArchivedCommits {
         journal('commit').begin();
         apply();
         newest = commit;
-        visit(commit, journal('commit').versions());
+        visit(commit, journal('commit').versions(commit.reuseNote));
       };
       try {
         const found = await this.#replay(plan, span, observe, async ({ files }) =>
@@ -195,7 +195,7 @@ export class ArchivedCommits {
       if ((commit.transactionCount ?? 1) > 1) shared ??= commit;
       if (visit !== undefined) journal('commit').begin();
       apply();
-      visit?.(journal('commit').versions(), rows());
+      visit?.(journal('commit').versions(commit.reuseNote), rows());
     };
     const span = { after: (range.first - 1) as Index, last: range.last };
     return this.#replay(plan, span, observe, ({ databases, journal, rows }) => {
@@ -213,7 +213,8 @@ export class ArchivedCommits {
         shared,
         transactionCount: transactions || undefined,
       };
-      return use({ ...journal('range').versions(), ...commits, file: rows(), follow });
+      const versions = journal('range').versions(count === 1 ? first.reuseNote : undefined);
+      return use({ ...versions, ...commits, file: rows(), follow });
     }).catch((error: unknown) => {
       throw error instanceof GapError && error.isAtStart ? missing(range.first) : error;
     });

@@ -3,6 +3,7 @@ import type { RowChange, SchemaChange } from '../changes/diff/change.ts';
 import { ChangeFinder, contentOf } from '../changes/diff/change-finder.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { itemsOf, type Versions } from './page-journal.ts';
+import { RecreatedRows } from './recreated-rows.ts';
 import { fullTextOf } from './table-shape.ts';
 import { cookieOf, has, schemaOf, VersionDiff } from './version-diff.ts';
 
@@ -37,10 +38,12 @@ function* visibleChanges(
   const { after, before, changed } = versions;
   const hidden = ['sqlite_sequence', ...renumberedTables(versions, queries)];
   const dropped = new Set<string>();
+  const recreated = RecreatedRows.of(versions, () => schemaOf(after, queries));
   function* visible(change: RowChange): Generator<RowChange> {
     const owner = change.scope?.tables[1];
     if (owner === undefined) {
-      if (!hidden.includes(change.table)) yield change;
+      if (!hidden.includes(change.table))
+        yield* recreated.get(change.table)?.split(change) ?? [change];
     } else if (change.table === `${owner}_content`) yield { ...change, table: owner };
     else onIndex(owner);
   }

@@ -3,6 +3,7 @@ import type { DatabaseFile } from '../archive/restore/database-files.ts';
 import { writeAll } from '../archive/restore/write-all.ts';
 import type { Pages, Wait } from '../changes/diff/pages.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { decodeReuseNote, type TableReuse } from '../protocol/reuse-note.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
 
 /** Two versions of a database. One that does not exist reads as an empty database. */
@@ -12,6 +13,8 @@ export interface Versions {
   /** Includes every page of `after` that differs from `before`. */
   readonly changed: Iterable<number>;
   readonly dropsDatabase: boolean;
+  /** Set if a single commit lies between the versions, and has a reuse note. */
+  readonly reuse?: readonly TableReuse[] | undefined;
 }
 
 /**
@@ -52,7 +55,7 @@ export class PageJournal {
   }
 
   /** The state at `begin` and the current one. They are valid until the database changes. */
-  versions(): Versions {
+  versions(reuseNote: Buffer | undefined): Versions {
     const database = this.#database;
     const changed = [...this.#offsets.keys()];
     for (let added = this.#pageCount + 1; added <= database.pageCount; added++) changed.push(added);
@@ -65,6 +68,7 @@ export class PageJournal {
       after: pagesOf(this.#version + 1, database.pageCount, database.copyPage.bind(database)),
       changed: changed.filter((number) => number <= Math.max(1, database.pageCount)),
       dropsDatabase: database.pageCount === 0,
+      reuse: reuseNote && decodeReuseNote(reuseNote),
     };
   }
 

@@ -23,7 +23,7 @@ export class ParentHistory {
   readonly #deleted: RowMap;
   /** The number of the commit in which each key passed to its current row. */
   readonly #reused = new Map<string, number>();
-  /** The number of the commit in which a selected change last inserted each key. */
+  /** The number of the commit in which a selected change last inserted each key, or 0 if no REPLACE did. */
   readonly #inserted: RowMap;
   /** The children that later writes have given to those keys, each with its parent's key. */
   readonly #laterChildren = new Map<string, string>();
@@ -38,9 +38,12 @@ export class ParentHistory {
     this.#deleted = new RowMap(file);
   }
 
-  /** @param isLaterWrite false if the change is to be reversed, or is itself part of an undo */
-  add(change: RowChange, commit: number, isLaterWrite: boolean): void {
-    if (change.table === this.parent) this.#addParent(change, commit, isLaterWrite);
+  /**
+   * @param isLaterWrite false if the change is to be reversed, or is itself part of an undo
+   * @param isSplit true if the change is known not to be half of a REPLACE. See `RecreatedRows.split`
+   */
+  add(change: RowChange, commit: number, isLaterWrite: boolean, isSplit: boolean): void {
+    if (change.table === this.parent) this.#addParent(change, commit, isLaterWrite, isSplit);
     if (change.table === this.key.child) this.#addChild(change, isLaterWrite);
   }
 
@@ -63,7 +66,12 @@ export class ParentHistory {
     this.#isChecked = false;
   }
 
-  #addParent({ new: now, old }: RowChange, commit: number, isLaterWrite: boolean): void {
+  #addParent(
+    { new: now, old }: RowChange,
+    commit: number,
+    isLaterWrite: boolean,
+    isSplit: boolean,
+  ): void {
     const key = old && now ? undefined : textOf(old ?? now, this.#positions);
     if (key === undefined) return;
     if (old !== undefined) {
@@ -72,10 +80,10 @@ export class ParentHistory {
     } else if (isLaterWrite) {
       // A REPLACE, and a row that is put back as it was, continue the same parent.
       const [deletedIn = commit, ...row] = this.#deleted.get(key) ?? [];
-      if (deletedIn === commit || isSameRow(row, now?.slice(0, row.length))) return;
+      if ((deletedIn === commit && !isSplit) || isSameRow(row, now?.slice(0, row.length))) return;
       this.#reused.set(key, commit);
       this.#isChecked = false;
-    } else this.#inserted.put(key, [commit]);
+    } else this.#inserted.put(key, [isSplit ? 0 : commit]);
   }
 
   #checkParents(parents: TableHistory): void {

@@ -6,6 +6,7 @@ import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { tableFilter } from './commit-summary.ts';
 import { itemsOf, type Versions } from './page-journal.ts';
 import { ParentHistory } from './parent-history.ts';
+import { RecreatedRows } from './recreated-rows.ts';
 import type { RowFile } from './row-file.ts';
 import { TableHistory } from './table-history.ts';
 import { foreignKeysOf } from './table-shape.ts';
@@ -61,6 +62,10 @@ export class RowHistory {
   /** Empty after the range. */
   #kinds: readonly ChangeKind[];
   #commit = 0;
+  /** The schema after the current commit, once it has been needed. */
+  #schema: readonly SchemaEntry[] | undefined;
+  /** The rows that the current commit has recreated, by table. */
+  #recreated = new Map<string, RecreatedRows>();
 
   constructor(deps: RowHistoryDependencies) {
     this.#deps = deps;
@@ -82,6 +87,8 @@ export class RowHistory {
     if (this.altered !== undefined) return;
     if (++this.#commit === 1) this.#start(versions);
     const cookie = cookieOf(versions.after);
+    if (cookie !== this.schemaCookie) this.#schema = undefined;
+    this.#addRecreated(versions);
     if (cookie !== this.schemaCookie || !this.#addRows(versions)) this.#addSchemaChange(versions);
     this.schemaCookie = cookie;
   }
@@ -139,10 +146,22 @@ export class RowHistory {
     this.#current = new Map(this.#selectedIn(schema).map((table) => [table.name, this.of(table)]));
   }
 
+  /** A row that is recreated with the same values is not among the commit's changes. */
+  #addRecreated(versions: Versions): void {
+    this.#recreated = RecreatedRows.of(
+      versions,
+      () => (this.#schema ??= schemaOf(versions.after, this.#deps.queries)),
+    );
+    for (const [name, rows] of this.#recreated) {
+      const kind = rows.onlyReplaces ? 'update' : 'delete';
+      if (!this.#kinds.includes(kind)) this.#current.get(name)?.keepRecreated(rows);
+    }
+  }
+
   /** Returns false if `PRAGMA writable_schema` has changed a table, which precedes any rows. */
   #addRows({ after, before, changed }: Versions): boolean {
     for (const change of itemsOf(this.#finder.between(before, after, changed))) {
-      if ('key' in change) this.#addChange(change, change.op, false);
+      if ('key' in change) this.#addRow(change, false);
       else if ('type' in change && change.type === 'table') return false;
     }
     return true;
@@ -172,7 +191,7 @@ export class RowHistory {
 
   #addTable(diff: VersionDiff, table: SchemaEntry): void {
     if (!diff.isRenumbered(table)) {
-      for (const change of diff.changesOf(table)) this.#addChange(change, change.op, diff.isUndo);
+      for (const change of diff.changesOf(table)) this.#addRow(change, diff.isUndo);
     } else if (table.definition.key.length === 0) {
       this.#current.get(table.name)?.renumber(diff);
       this.renumberings++;
@@ -187,13 +206,18 @@ export class RowHistory {
     }
   }
 
-  #addChange(change: RowChange, kind: ChangeKind, isUndo: boolean): void {
+  #addRow(change: RowChange, isUndo: boolean): void {
+    const parts = this.#recreated.get(change.table)?.split(change) ?? [change];
+    for (const part of parts) this.#addChange(part, part.op, isUndo, parts.length > 1);
+  }
+
+  #addChange(change: RowChange, kind: ChangeKind, isUndo: boolean, isSplit = false): void {
     const history = this.#current.get(change.table);
     const isSelected = history !== undefined && this.#kinds.includes(kind);
     if (isSelected) history.select(change, this.#commit);
     else history?.keep(change, isUndo);
     for (const parent of this.#parents.get(change.table) ?? []) {
-      parent.add(change, this.#commit, !isSelected && !isUndo);
+      parent.add(change, this.#commit, !isSelected && !isUndo, isSplit);
     }
     this.#deps.onChange?.();
   }

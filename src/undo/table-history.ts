@@ -1,6 +1,7 @@
 import { isSameValue, type RowChange, type SqlValue } from '../changes/diff/change.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { literalOf } from './literals.ts';
+import { notedIdOf, type RecreatedRows } from './recreated-rows.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 import { isSameRow, type Row, rowidOf, type VersionDiff } from './version-diff.ts';
@@ -11,6 +12,8 @@ export const reasons = {
   deleted: 'the row has been deleted since',
   reused: 'its id has been reused',
 } as const;
+
+const recreated = 'the row has been deleted and created again since';
 
 /** The net effect of selected changes to one row that no other write came between. */
 export interface NetChange {
@@ -62,6 +65,8 @@ export class TableHistory {
   lastOldRowid: bigint | undefined;
   readonly #file: RowFile;
   #runs: RowMap;
+  /** The number of each run, by the `notedIdOf` its row. It is built when a commit first needs it. */
+  #numbers: RowMap | undefined;
   readonly #disputed = new Set<number>();
 
   constructor(table: SchemaEntry, file: RowFile) {
@@ -83,13 +88,13 @@ export class TableHistory {
       const run = this.#runAt(number);
       if (!this.#disputed.has(number) && isSameRow(run.new, old)) {
         const longer = { ...run, hasGap: run.hasGap || !old, new: now, newRowid: rowid };
-        this.#runs.put(key, rowOfRun(longer), number);
+        this.#index(this.#runs.put(key, rowOfRun(longer), number));
         return;
       }
       this.#dispute(number, run.new ? reasons[old ? 'changed' : 'deleted'] : reasons.reused);
     }
     const run = { commit, hasGap: false, old, new: now, oldRowid: rowid, newRowid: rowid };
-    this.#runs.put(key, rowOfRun(run));
+    this.#index(this.#runs.put(key, rowOfRun(run)));
   }
 
   /**
@@ -110,8 +115,16 @@ export class TableHistory {
       (run.hasGap || !isSameValue(value, run.old?.[at])) &&
       isSameValue(value, now[at]) &&
       !isSameValue(value, old?.[at]);
-    if (run.new && !old) this.#dispute(number, 'the row has been deleted and created again since');
+    if (run.new && !old) this.#dispute(number, recreated);
     else if (run.new?.some(isRewritten)) this.#dispute(number, reasons.changed);
+  }
+
+  /** Adds a later write that has recreated rows, whatever their values. It precedes the commit's changes. */
+  keepRecreated(rows: RecreatedRows): void {
+    for (const number of this.#candidatesAmong(rows)) {
+      const id = this.#notedIdAt(number);
+      if (id !== undefined && rows.has(id)) this.#dispute(number, recreated);
+    }
   }
 
   /** Follows the rows of a table without a primary key to their new rowids. */
@@ -134,6 +147,7 @@ export class TableHistory {
       runs.put(literalOf(rowid), rowOfRun(moved));
     }
     this.#runs = runs;
+    this.#numbers = undefined;
     this.lastOldRowid = lastOld;
   }
 
@@ -144,6 +158,31 @@ export class TableHistory {
 
   *changes(): Generator<NetChange> {
     for (let number = 0; number < this.#runs.size; number++) yield* this.#changesAt(number);
+  }
+
+  /** Yields the numbers of the runs whose rows may be among these, in whichever way is shorter. */
+  *#candidatesAmong(rows: RecreatedRows): Generator<number> {
+    const { size } = this.#runs;
+    if (rows.idCount >= size) {
+      for (let number = 0; number < size; number++) yield number;
+      return;
+    }
+    if (this.#numbers === undefined) {
+      this.#numbers = new RowMap(this.#file);
+      for (let number = 0; number < size; number++) this.#index(number);
+    }
+    for (const id of rows.ids()) yield* (this.#numbers.get(String(id)) ?? []) as number[];
+  }
+
+  #index(number: number): void {
+    const id = this.#numbers && this.#notedIdAt(number);
+    if (id !== undefined) this.#numbers?.put(String(id), [number]);
+  }
+
+  /** Returns undefined if the run has deleted its row. */
+  #notedIdAt(number: number): bigint | undefined {
+    const run = this.#runAt(number);
+    return run.new && notedIdOf(this.table, run.new, run.newRowid);
   }
 
   #dispute(number: number, reason: string): void {

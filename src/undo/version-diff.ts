@@ -23,7 +23,6 @@ export const undoCookieStep = 1024;
 export class VersionDiff {
   readonly before: readonly SchemaEntry[];
   readonly after: readonly SchemaEntry[];
-  /** Whether the later version is the work of `dqlited undo`. */
   readonly isUndo: boolean;
   readonly #versions: Versions;
   #comparison: Comparison | undefined;
@@ -31,7 +30,7 @@ export class VersionDiff {
   constructor(versions: Versions, queries: SchemaQueries) {
     this.before = schemaOf(versions.before, queries);
     this.after = schemaOf(versions.after, queries);
-    this.isUndo = ((cookieOf(versions.after) - cookieOf(versions.before)) | 0) >= undoCookieStep;
+    this.isUndo = isUndo(versions);
     this.#versions = versions;
   }
 
@@ -72,6 +71,11 @@ export class VersionDiff {
     resultOf(marks.mark(before, after, this.#versions.changed, roots));
     return { before, after, marks };
   }
+}
+
+/** Returns whether the later version is the work of `dqlited undo`. */
+export function isUndo({ after, before }: Versions): boolean {
+  return ((cookieOf(after) - cookieOf(before)) | 0) >= undoCookieStep;
 }
 
 export function schemaOf(pages: Pages, queries: SchemaQueries): SchemaEntry[] {

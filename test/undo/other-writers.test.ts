@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
+import { maxNotedRanges } from '../../src/protocol/reuse-note.ts';
 import { dqlited } from '../support/command-line.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { sqlite } from '../support/native-sqlite.ts';
@@ -160,7 +161,7 @@ t.test('skipping neither loses nor doubles a moved row', async (t) => {
     [move('id, -v'), reuse, '1|99 2|20', '1|-10 2|-20', 3],
     [move('*'), 'UPDATE old SET v = 11 WHERE id = 1', '2|20', '1|11', 2],
     ['UPDATE t SET id = id + 10', reuse, '1|99 2|20 11|10', '', 2],
-    ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 3],
+    ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 4],
   ];
   for (const [at, [mistake, later, rows, old, left]] of cases.entries()) {
     const name = `moved${at}`;
@@ -263,3 +264,97 @@ t.test('a later child does not pass to the row that had the id of its parent', a
   t.match(await undo('reseeded', range, '--yes', '--skip-conflicts'), { code: 0 });
   t.equal(await rowsOf('reseeded'), '1|10 2|99');
 });
+
+t.test('a row that one transaction recreates is a later write, and no other row is', async (t) => {
+  const shapes = [
+    '(id INTEGER PRIMARY KEY, v, w)',
+    '(id INT, v, w)',
+    '(id TEXT PRIMARY KEY, v, w)',
+    "(g AS (1), v, k DEFAULT 'é', id REAL, w, PRIMARY KEY (id, k, id)) WITHOUT ROWID",
+  ];
+  const insert = 'INTO @ (id, v, w) VALUES';
+  // Each recreates row 3, which has the highest rowid.
+  const writes = [
+    `DELETE FROM @ WHERE id = 3; INSERT ${insert} (3, 0, 'eve'), (4, 0, 0); UPDATE @ SET w = 1 WHERE id = 1`,
+    `DELETE FROM @ WHERE id = 3; INSERT ${insert} (3, 0, 0)`,
+    `REPLACE ${insert} (3, 0, 'eve')`,
+    `REPLACE ${insert} (3, 0, 0)`,
+    `INSERT ${insert} (4, 0, 0); UPDATE OR REPLACE @ SET id = 3 WHERE id = 4`,
+  ];
+  const cases = shapes.flatMap((shape, s) =>
+    writes
+      .slice(0, shape.includes('KEY') ? undefined : 2)
+      .map((write, w) => ({ name: `é${s}${w}`, shape, write })),
+  );
+  const each = (make) => cases.map((one) => make(one).replaceAll('@', one.name)).join(';');
+  for (const begin of ['BEGIN', 'BEGIN CONCURRENT']) {
+    const name = begin.replace(' ', '_');
+    const id = await mistaken(
+      name,
+      each(
+        ({ shape }) => `CREATE TABLE @ ${shape}; INSERT ${insert} (1, 7, 0), (2, 7, 0), (3, 7, 0)`,
+      ),
+      `BEGIN; ${each(() => 'UPDATE @ SET v = 0')}; COMMIT`,
+      each(({ write }) => `${begin}; ${write}; COMMIT`),
+    );
+    t.match(await undo(name, id, '--yes'), { code: 1, err: `conflict with ${cases.length} rows` });
+    t.match(await undo(name, id, '--yes', '--skip-conflicts'), { code: 0 });
+    t.strictSame(
+      (
+        await sql(
+          name,
+          each(() => "SELECT '@', group_concat(v ORDER BY id) FROM @ WHERE id < 4"),
+        )
+      ).split('\n'),
+      cases.map(({ name }) => `${name}|7,7,0`),
+    );
+  }
+});
+
+t.test('a table that one transaction empties and refills holds later writes', async (t) => {
+  const refill = 'INSERT INTO t VALUES (1, 0), (2, 0)';
+  const writes = [
+    `DELETE FROM t; ${refill}`,
+    `DROP TABLE t; CREATE TABLE t (id INTEGER PRIMARY KEY, v); ${refill}`,
+    // This one runs on an SQL thread, spans several log entries, and has too many ids to list.
+    `DELETE FROM t; ${refill}; INSERT INTO t SELECT 2 * value, zeroblob(400) FROM generate_series(2, ${maxNotedRanges + 9})`,
+  ];
+  for (const [at, write] of writes.entries()) {
+    const id = await mistaken(
+      `refilled${at}`,
+      accounts,
+      'UPDATE t SET v = 0',
+      `BEGIN; ${write}; COMMIT`,
+    );
+    t.match(
+      await undo(`refilled${at}`, id, '--yes'),
+      { code: 1, err: /conflict with 2 rows/ },
+      write,
+    );
+  }
+});
+
+t.test(
+  'an id that passes to another row within one transaction takes no children along',
+  async (t) => {
+    const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t)`;
+    const child = 'INSERT INTO c VALUES (7, 1)';
+    const swap = 'BEGIN; DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 99); COMMIT';
+    const replace = 'REPLACE INTO t VALUES (1, 11)';
+    const cases = [
+      ['', swap, child, { code: 1, err: /later rows of c/ }],
+      ['', 'UPDATE t SET id = id - 1', child, { code: 1, err: /later rows of c/ }],
+      [child, 'DELETE FROM c', swap, { code: 1, err: /parent row in t has been reused/ }],
+      ['', replace, child, { code: 0 }],
+      [child, 'DELETE FROM c', replace, { code: 0 }],
+    ];
+    for (const [at, [earlier, mistake, later, result]] of cases.entries()) {
+      const id = await mistaken(`passed${at}`, `${setup}; ${earlier}`, mistake, later);
+      t.match(await undo(`passed${at}`, id, '--yes'), result, `${mistake}, then ${later}`);
+    }
+    t.match(await commits('passed1', `DELETE FROM c; ${swap}`), [
+      {},
+      { tables: { t: { inserted: 1, updated: 0, deleted: 1 } } },
+    ]);
+  },
+);

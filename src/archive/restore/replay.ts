@@ -33,6 +33,8 @@ export interface ReplayedCommit {
   readonly timeMs: number;
   /** Undefined if a C server or a release before 0.6.0 wrote the entry. */
   readonly transactionCount: number | undefined;
+  /** The `open` command just before the entry. See `decodeReuseNote`. */
+  readonly reuseNote: Buffer | undefined;
 }
 
 /** The destination of a restore. */
@@ -72,6 +74,9 @@ export class Replay {
   #term = 0 as Term;
   /** The databases that have an incomplete multi-part transaction. */
   readonly #unfinished = new Set<ReplayedDatabase>();
+
+  /** The last `open` command. */
+  #note: Entry | undefined;
 
   /** @param start the snapshot that has already been restored into the databases */
   constructor(
@@ -120,6 +125,8 @@ export class Replay {
     const command = decodeCommand(entry.data);
     switch (command.kind) {
       case 'open':
+        this.#note = entry;
+        return;
       case 'undo':
       case 'checkpoint':
         return;
@@ -144,16 +151,18 @@ export class Replay {
 
   #applyObserved(
     command: CommandOf<'delta'> | CommandOf<'frames'> | CommandOf<'part'>,
-    { data, index }: Entry,
+    { data, index, term }: Entry,
     timeMs: number,
   ): void {
     const apply = (): void =>
       command.kind === 'delta' ? this.#applyDelta(command, index) : this.#applyPages(command);
+    const note = this.#note;
     const commit = {
       name: command.name,
       index,
       timeMs,
       transactionCount: transactionCountOf(data),
+      reuseNote: note?.index === index - 1 && note.term === term ? note.data : undefined,
     };
     if (this.#databases.observe === undefined || (command.kind === 'part' && !command.last))
       apply();

@@ -89,6 +89,7 @@ export interface CoreConnection extends Connection {
   handlePragma(name: string): PragmaResult | undefined;
   holds(sql: string): boolean;
   untracked<Result>(run: () => Result): Result;
+  forServer<Result>(run: () => Result): Result;
   refreshSchema(): void;
   forgetSchema(): void;
   failure(doing?: FailurePhase): DqliteError;

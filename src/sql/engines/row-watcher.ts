@@ -1,33 +1,54 @@
 import { instantiate } from './small-modules.ts';
 
+/** Receives the arguments of the pre-update hook. `schema` and `table` point to names. */
+export interface RowListener {
+  onRow(op: number, schema: number, table: number, oldRowid: bigint, newRowid: bigint): void;
+}
+
 /**
- * Tells whether a step is destructive: it deletes a row, or updates several. That includes the work
- * of triggers, cascades and REPLACE, but not a DELETE that truncates its table.
+ * Watches the rows that a step changes. That includes the work of triggers, cascades and REPLACE,
+ * but not a DELETE that truncates its table.
  */
 export interface RowWatcher {
-  begin(connection: number): void;
-  /** Returns whether the step since `begin` was destructive. */
+  /**
+   * @param listener hears of deletes and changed rowids and, after the first of those, of every
+   * change that may give a row a new id
+   * @param hasRemoved whether to act as if there had been a delete already
+   */
+  begin(connection: number, listener: RowListener, hasRemoved: boolean): void;
+  /** Returns whether the step since `begin` was destructive: it deleted a row, or updated several. */
   end(connection: number): boolean;
+  /** `sqlite3_preupdate_old` and `sqlite3_preupdate_new`, which only the listener may call. */
+  readonly values: Record<'old' | 'new', PreupdateApi['sqlite3_preupdate_old']>;
+}
+
+export interface PreupdateApi {
+  sqlite3_preupdate_hook(connection: number, hook: number, context: number): number;
+  sqlite3_preupdate_old(connection: number, column: number, result: number): number;
+  sqlite3_preupdate_new(connection: number, column: number, result: number): number;
 }
 
 /**
  * The hook is set only during a step, because SQLite does not compile a DELETE into a truncation
  * while there is one.
- * @param setHook `sqlite3_preupdate_hook`
  */
-export function rowWatcher(
-  table: WebAssembly.Table,
-  setHook: (connection: number, hook: number, context: number) => void,
-): RowWatcher {
-  const exports = instantiate('rowWatcher', {});
+export function rowWatcher(table: WebAssembly.Table, api: PreupdateApi): RowWatcher {
+  let current: RowListener | undefined;
+  const report: RowListener['onRow'] = (...change) => current?.onRow(...change);
+  const exports = instantiate('rowWatcher', { report });
   const takeWeight = exports.takeWeight as () => number;
   const hook = table.grow(1);
   table.set(hook, exports.hook);
   return {
-    begin: (connection) => setHook(connection, hook, 0),
+    begin(connection, listener, hasRemoved) {
+      current = listener;
+      api.sqlite3_preupdate_hook(connection, hook, Number(hasRemoved));
+    },
     end(connection) {
-      setHook(connection, 0, 0);
+      current = undefined;
+      api.sqlite3_preupdate_hook(connection, 0, 0);
       return takeWeight() >>> 0 > 1;
     },
+    values: { old: api.sqlite3_preupdate_old, new: api.sqlite3_preupdate_new },
   };
 }

@@ -9,7 +9,7 @@ import {
 } from './build.ts';
 import type { EngineHost } from './host.ts';
 import { quotedStringLogger } from './quoted-strings.ts';
-import { rowWatcher } from './row-watcher.ts';
+import { type PreupdateApi, rowWatcher } from './row-watcher.ts';
 import { StackGuard } from './stack-guard.ts';
 import { refuse, type SystemImport, systemImports, writeLocalTime } from './system-imports.ts';
 import { WasmMemory } from './wasm-memory.ts';
@@ -79,7 +79,7 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
     memory,
     table,
     stackGuard,
-    rowWatcher: rowWatcher(table, call.sqlite3_preupdate_hook),
+    rowWatcher: rowWatcher(table, call),
     batchAtomic: false,
     install(functions) {
       const first = table.grow(Object.keys(functions).length);
@@ -123,10 +123,12 @@ const wideNames = [
   'sqlite3_last_insert_rowid',
   'sqlite3_changes64',
   'sqlite3_preupdate_hook',
+  'sqlite3_preupdate_old',
+  'sqlite3_preupdate_new',
   'sqlite3_column_decltype',
 ] as const;
 
-interface WideApi {
+interface WideApi extends PreupdateApi {
   __wasm_call_ctors(): void;
   _emscripten_stack_alloc(sizeBytes: number): number;
   _emscripten_stack_restore(pointer: number): void;
@@ -138,7 +140,6 @@ interface WideApi {
   sqlite3_column_int64(statement: number, column: number): bigint;
   sqlite3_last_insert_rowid(connection: number): bigint;
   sqlite3_changes64(connection: number): bigint;
-  sqlite3_preupdate_hook(connection: number, hook: number, context: number): number;
   sqlite3_column_decltype(statement: number, column: number): number;
 }
 

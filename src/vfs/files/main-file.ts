@@ -348,7 +348,18 @@ export class MainFile {
     if (this.#transaction === undefined) return resultCode.ok;
     if (this.#isConcurrent) return resultCode.busySnapshot;
     this.#transaction.complete = true;
+    if (this.#transaction.changedPages === 0) this.#keepReuseNote(this.#transaction);
     return resultCode.ok;
+  }
+
+  /**
+   * SQLite writes no page to replace a row with an identical one. The reuse note must still reach
+   * the log, so the transaction rewrites page 1, which outdates SQLite's change counter.
+   */
+  #keepReuseNote(transaction: WriteTransaction): void {
+    if (transaction.reuse?.isEmpty !== false || transaction.deletion) return;
+    const pageOne = readablePageOne(this.database, transaction.base);
+    if (pageOne && transaction.write(1, Buffer.from(pageOne), 0)) this.#dropsCache = true;
   }
 
   /**

@@ -74,7 +74,11 @@ export interface PagedDatabase {
    * number to the buffer pool slot that holds its contents. The database takes ownership of those
    * slots.
    */
-  publish(slots: ReadonlyMap<number, number>, pageCount: number): SpeculativeTransaction;
+  publish(
+    slots: ReadonlyMap<number, number>,
+    pageCount: number,
+    reuseNote?: string,
+  ): SpeculativeTransaction;
   /** Publishes an empty database as the newest version. */
   publishDeletion(): SpeculativeTransaction;
 }
@@ -116,6 +120,8 @@ export interface SpeculativeTransaction {
   readonly deletes: boolean;
   /** True if the transaction changed the schema cookie. */
   readonly changesSchema: boolean;
+  /** See `ReuseRecorder.text`. */
+  readonly reuseNote?: string | undefined;
   /**
    * The changed pages, each listed once, in no particular order. Use `runsFrom` for large
    * transactions.

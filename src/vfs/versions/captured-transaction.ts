@@ -16,6 +16,7 @@ export class CapturedTransaction implements SpeculativeTransaction {
   readonly before: Version;
   readonly pageCount: number;
   readonly shrinks: boolean;
+  readonly reuseNote: string | undefined;
   /** The numbers of the changed pages. */
   readonly numbers: readonly number[];
   /** The buffer pool slots that hold the changed pages, in the same order as `numbers`. */
@@ -27,7 +28,9 @@ export class CapturedTransaction implements SpeculativeTransaction {
     before: Version,
     version: { readonly number: number; readonly pageCount: number },
     { numbers, slots }: Pick<CapturedTransaction, 'numbers' | 'slots'>,
+    reuseNote?: string,
   ) {
+    this.reuseNote = reuseNote;
     this.database = database;
     this.version = version.number;
     this.before = before;

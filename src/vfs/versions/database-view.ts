@@ -52,6 +52,7 @@ export interface WrittenTransaction extends WrittenLocations {
    */
   readonly command: Uint8Array | undefined;
   readonly deletion: boolean;
+  readonly reuseNote?: string | undefined;
 }
 
 /** A transaction whose pages are still in its thread's memory. */
@@ -159,8 +160,12 @@ export class DatabaseView implements PagedDatabase {
     return slot === 0 ? undefined : this.#shared.page(slot);
   }
 
-  publish(slots: ReadonlyMap<number, number>, pageCount: number): SpeculativeTransaction {
-    return this.#publish(slots, pageCount, false);
+  publish(
+    slots: ReadonlyMap<number, number>,
+    pageCount: number,
+    reuseNote?: string,
+  ): SpeculativeTransaction {
+    return this.#publish(slots, pageCount, false, reuseNote);
   }
 
   publishDeletion(): SpeculativeTransaction {
@@ -202,6 +207,7 @@ export class DatabaseView implements PagedDatabase {
     slots: ReadonlyMap<number, number>,
     pageCount: number,
     deletion: boolean,
+    reuseNote?: string,
   ): SpeculativeTransaction {
     const numbers = [...slots.keys()];
     const before = this.head;
@@ -220,6 +226,7 @@ export class DatabaseView implements PagedDatabase {
       // pages.
       command: isWhole ? encodeFrames(this.name, transaction.pages, sharedBytes) : undefined,
       deletion,
+      reuseNote,
     });
     return transaction;
   }

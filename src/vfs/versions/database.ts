@@ -172,10 +172,14 @@ export class Database implements PagedDatabase {
    * number to the buffer pool slot that holds its contents. The database takes ownership of those
    * slots.
    */
-  publish(slots: ReadonlyMap<number, number>, pageCount: number): SpeculativeTransaction {
+  publish(
+    slots: ReadonlyMap<number, number>,
+    pageCount: number,
+    reuseNote?: string,
+  ): SpeculativeTransaction {
     const draft = this.draft();
     for (const [page, slot] of slots) draft.put(page, slot);
-    return this.publishDraft(draft, pageCount);
+    return this.publishDraft(draft, pageCount, reuseNote);
   }
 
   /**
@@ -187,14 +191,14 @@ export class Database implements PagedDatabase {
   }
 
   /** Publishes a draft as the newest version. */
-  publishDraft(draft: VersionDraft, pageCount: number): SpeculativeTransaction {
+  publishDraft(draft: VersionDraft, pageCount: number, reuseNote?: string): SpeculativeTransaction {
     assert(!this.#closed, 'a closed database takes no transactions');
     assert(draft.follows(this.#head), 'a version follows the head');
     draft.finish(pageCount);
     const { number, tree } = draft;
     this.#pages += draft.newPages;
     const version = new Version(number, tree, pageCount, this.#counter.next());
-    const transaction = new CapturedTransaction(this, this.#head, version, draft);
+    const transaction = new CapturedTransaction(this, this.#head, version, draft, reuseNote);
     this.#chain.push({ version, tree, transaction });
     this.#setHead(version);
     return transaction;

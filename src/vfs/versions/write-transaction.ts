@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import type { ReuseRecorder } from '../../protocol/reuse-note.ts';
 import type {
   PagedDatabase,
   SpeculativeTransaction,
@@ -34,6 +35,8 @@ export class WriteTransaction {
   pageCount: number;
   /** Why the last page write was rejected. */
   refusal: WriteRefusal | undefined;
+  /** Set once the transaction may have removed a row. */
+  reuse: ReuseRecorder | undefined;
   readonly #capacity: PageCapacity;
   readonly #database: PagedDatabase;
   readonly #memory: PageMemory;
@@ -141,7 +144,7 @@ export class WriteTransaction {
     }
     const slots = this.#slots;
     this.#slots = new Map();
-    return this.#database.publish(slots, this.pageCount);
+    return this.#database.publish(slots, this.pageCount, this.reuse?.text());
   }
 
   #discard(number: number): void {

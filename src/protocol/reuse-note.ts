@@ -1,0 +1,144 @@
+/**
+ * If a transaction deletes a row and creates another with the same id, its pages show an update, or
+ * no change at all. The leader therefore logs a *reuse note* just before such a transaction, which
+ * lists the ids that it inserted into a table after deleting from that table. A listed row that
+ * existed before the transaction has been recreated.
+ *
+ * The note is a text that follows the name in an `open` command, which has no effect on any server:
+ *
+ *   {"format":1,"tables":[{"name":"t","onlyReplaces":false,"ranges":[["2","5"]]}]}
+ *
+ * A row's id is its rowid or, in a WITHOUT ROWID table, the result of `idOfKey`.
+ */
+import { type Allocate, encodeCommand } from './commands.ts';
+import { padded, wordBytes } from './words.ts';
+
+export type IdRange = [first: bigint, last: bigint];
+
+/** The part of a note that concerns one table. */
+export interface TableReuse {
+  readonly name: string;
+  /** True if only REPLACE removed rows, so that each new row stands for the old one with its id. */
+  readonly onlyReplaces: boolean;
+  /** In any order, and possibly overlapping. They can include inserts that were rolled back. */
+  readonly ranges: readonly IdRange[];
+}
+
+/** A value in a primary key. A text is given as its bytes. */
+export type KeyValue = bigint | number | Uint8Array;
+
+export const allIds: Readonly<IdRange> = [-(2n ** 63n), 2n ** 63n - 1n];
+
+/** Keeps a note under 512 KiB. A table that needs more ranges gets one that spans them all. */
+export const maxNotedRanges = 10_000;
+
+const format = 1;
+
+interface Draft {
+  onlyReplaces: boolean;
+  /** Spans the ids of the removed rows. */
+  readonly removed: IdRange;
+  ranges: IdRange[];
+  isSpanned: boolean;
+}
+
+/** Collects the note of one transaction. */
+export class ReuseRecorder {
+  readonly #tables = new Map<string, Draft>();
+  #rangeCount = 0;
+
+  get isEmpty(): boolean {
+    return this.#rangeCount === 0;
+  }
+
+  hasRemovedFrom(table: string): boolean {
+    return this.#tables.has(table);
+  }
+
+  /** Records that rows with ids in this range may have been removed. */
+  remove(table: string, ids: Readonly<IdRange>, byReplace: boolean): void {
+    let draft = this.#tables.get(table);
+    if (draft === undefined) {
+      draft = { onlyReplaces: true, removed: [...ids], ranges: [], isSpanned: false };
+      this.#tables.set(table, draft);
+    }
+    draft.onlyReplaces &&= byReplace;
+    widen(draft.removed, ids);
+  }
+
+  /** Records that a row with an id in this range has been inserted. */
+  insert(table: string, ids: Readonly<IdRange>): void {
+    const draft = this.#tables.get(table);
+    if (draft === undefined || ids[1] < draft.removed[0] || ids[0] > draft.removed[1]) return;
+    const last = draft.ranges.at(-1);
+    if (last && (draft.isSpanned || (ids[0] <= last[1] + 1n && ids[1] >= last[0] - 1n))) {
+      widen(last, ids);
+      return;
+    }
+    draft.ranges.push([...ids]);
+    if (++this.#rangeCount <= maxNotedRanges) return;
+    this.#rangeCount -= draft.ranges.length - 1;
+    draft.ranges = [draft.ranges.reduce(widen)];
+    draft.isSpanned = true;
+  }
+
+  /** Returns the note, or undefined if the transaction needs none. */
+  text(): string | undefined {
+    if (this.isEmpty) return undefined;
+    const tables = [...this.#tables]
+      .filter(([, { ranges }]) => ranges.length > 0)
+      .map(([name, { onlyReplaces, ranges }]) => ({
+        name,
+        onlyReplaces,
+        ranges: ranges.map((range) => range.map(String)),
+      }));
+    return JSON.stringify({ format, tables });
+  }
+}
+
+/** Encodes the command that carries a note about the database `name`. */
+export function encodeReuseNote(name: string, text: string, allocate: Allocate): Buffer {
+  const head = encodeCommand({ kind: 'open', name }, Buffer.allocUnsafe);
+  const command = allocate(head.length + padded(Buffer.byteLength(text) + 1)).fill(0);
+  command.write(text, head.copy(command));
+  return command;
+}
+
+/** Reads the note in an encoded `open` command. Returns undefined if it has none of this format. */
+export function decodeReuseNote(command: Buffer): TableReuse[] | undefined {
+  const start = padded(command.indexOf(0, wordBytes) + 1);
+  if (start >= command.length) return undefined;
+  const note = JSON.parse(command.toString('utf8', start, command.indexOf(0, start)));
+  if (note.format !== format) return undefined;
+  return note.tables.map((table: { ranges: string[][] }) => ({
+    ...table,
+    ranges: table.ranges.map((range) => range.map(BigInt)),
+  }));
+}
+
+/**
+ * Hashes a primary key, whose distinct columns are in the table's order. Each value is followed by
+ * the byte 255, and a number counts as its decimal text. The hash is the signed 64-bit FNV-1a.
+ */
+export function idOfKey(key: readonly KeyValue[]): bigint {
+  let [high, low] = [0xcbf29ce4, 0x84222325];
+  const add = (byte: number): void => {
+    const mixed = (low ^ byte) >>> 0;
+    const product = mixed * 0x1b3;
+    high = (Math.imul(high, 0x1b3) + (mixed << 8) + Math.floor(product / 2 ** 32)) | 0;
+    low = product >>> 0;
+  };
+  for (const value of key) {
+    // SQLite may store an integral REAL as an integer.
+    const exact = typeof value === 'number' && Number.isInteger(value) ? BigInt(value) : value;
+    for (const byte of exact instanceof Uint8Array ? exact : Buffer.from(String(exact))) add(byte);
+    add(255);
+  }
+  return (BigInt(high) << 32n) | BigInt(low);
+}
+
+function widen(range: IdRange, [first, last]: Readonly<IdRange>): IdRange {
+  if (first < range[0]) range[0] = first;
+  if (last > range[1]) range[1] = last;
+  return range;
+}
