@@ -9,6 +9,7 @@ import type { CertificateDescription } from '../../security/certificates/descrip
 import {
   clientNamed,
   isHostName,
+  isWildcardName,
   serverName,
   serverOn,
 } from '../../security/certificates/holder.ts';
@@ -62,7 +63,10 @@ function addInit(cert: Command, terminal: Terminal): void {
     .argument('<host...>', `the servers, each as ${hostForm}`, addServer)
     .addHelpText(
       'after',
-      '\nExample:\n  dqlited cert init 10.0.0.1 10.0.0.2 db3.example.com,10.0.0.3',
+      `
+Examples:
+  dqlited cert init 10.0.0.1 10.0.0.2 db3.example.com,10.0.0.3
+  dqlited cert init '*.db.example.com'    # one certificate for any number of servers`,
     )
     .action(async (servers: readonly (readonly string[])[], { dir }: DirectoryOptions) => {
       const { authorityKey, createDirectory, issue } = await import(
@@ -93,7 +97,7 @@ function nextSteps(
   own: string,
 ): string[] {
   const addressOf = ({ host }: { readonly host: string }): string =>
-    `${isIP(host) === 6 ? `[${host}]` : host}:9001`;
+    `${isIP(host) === 6 ? `[${host}]` : host.replace('*', 'HOST')}:9001`;
   const all = servers.map(addressOf).join(',');
   return [
     'Copy each directory to its server, and start the servers:',
@@ -270,6 +274,8 @@ function parseHosts(text: string): readonly string[] {
     const endpoint = isIP(part) === 0 ? parseAddress(part) : { host: part };
     const host = endpoint !== undefined && 'host' in endpoint ? endpoint.host : undefined;
     if (host && isHostName(host) && !wildcardHosts.includes(host)) return host;
-    throw new InvalidArgumentError(`It must be ${hostForm}.`);
+    if (host && isWildcardName(host)) return host;
+    const form = part.includes('*') ? 'a host name, or a wildcard like *.example.com' : hostForm;
+    throw new InvalidArgumentError(`It must be ${form}.`);
   });
 }

@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { parsePinnedAddress } from '../../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
+import { isWildcardName } from '../../security/certificates/holder.ts';
 import { packagedService, serviceConfig } from '../local-server.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import {
@@ -44,6 +45,11 @@ Example:
   dqlited start --address 10.0.0.2:9001 --join TOKEN       # on the new machine`,
     )
     .action(async (servers: readonly (readonly string[])[], options: InviteOptions) => {
+      if (servers.flat().some(isWildcardName)) {
+        throw new UsageError(
+          'a token is for one server: name its host, or issue a wildcard certificate with `dqlited cert issue --server`',
+        );
+      }
       const { environment } = terminal;
       const { server, value: status } = await firstReply(
         await selectedServers(options, environment),

@@ -136,8 +136,8 @@ export async function readCertificates(path: string): Promise<CertificateDescrip
 
 /**
  * Returns the name of a holder's directory. Colons are replaced, because `scp` treats whatever
- * precedes a colon as a host name.
+ * precedes a colon as a host name, and so is the asterisk, which a shell would expand.
  */
 function directoryNameOf({ name, hosts }: Holder): string {
-  return (hosts[0] ?? name).replaceAll(':', '-');
+  return (hosts[0] ?? name).replaceAll(':', '-').replace('*', '_');
 }

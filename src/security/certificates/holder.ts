@@ -30,3 +30,11 @@ export function clientNamed(name: string): Holder {
 export function isHostName(text: string): boolean {
   return isIP(text) !== 0 || (text.length <= 253 && /^[\w-]+(\.[\w-]+)*$/.test(text));
 }
+
+/**
+ * Returns true for a name like `*.db.example`, whose asterisk matches one label. TLS libraries
+ * ignore a wildcard that fewer than two labels follow.
+ */
+export function isWildcardName(text: string): boolean {
+  return /^\*\..+\./.test(text) && isHostName(text.slice(2)) && isIP(text.slice(2)) === 0;
+}
