@@ -33,6 +33,7 @@ COPY --from=program /build/dist dist
 COPY --from=program /build/packages/console/dist packages/console/dist
 COPY --from=addon /build/native-aio/index.js /build/native-aio/package.json /build/native-aio/LICENSES native-aio/
 COPY --from=addon /build/native-aio/*.node /build/native-aio/*.so /build/native-aio/*.bin native-aio/
+COPY LICENSE ./
 COPY bin bin
 # A volume takes its owner from the folder in the image. 1000 is the user "node" of the base image.
 RUN ln -s /opt/dqlited/bin/dqlited /usr/local/bin/dqlited \
@@ -42,7 +43,8 @@ USER 1000:1000
 # The server finds its own address in DQLITED_CLUSTER. It needs certificates in /var/lib/dqlited-tls, or DQLITED_INSECURE=true on a
 # network that only trusted machines reach.
 # The server keeps its compiled program in CACHE_DIRECTORY, so that it starts faster after the first time.
-ENV NODE_ENV=production CACHE_DIRECTORY=/var/cache/dqlited DQLITED_DATA_DIR=/var/lib/dqlited DQLITED_LISTEN=0.0.0.0:9001
+# [::] accepts both IPv4 and IPv6.
+ENV NODE_ENV=production CACHE_DIRECTORY=/var/cache/dqlited DQLITED_DATA_DIR=/var/lib/dqlited DQLITED_LISTEN=[::]:9001
 VOLUME /var/lib/dqlited /var/lib/dqlited-tls
 EXPOSE 9001
 # The same as /readyz over HTTP: the server leads or knows a leader, and keeps up.

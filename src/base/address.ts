@@ -61,8 +61,13 @@ export function networkOf(address: string): string {
 
 /** Like `networkOf`, for an IP address without a port. */
 export function networkOfHost(ip: string): string {
-  const host = ip.replace(/^::ffff:(?=.*\.)/i, '');
+  const host = unmapped(ip);
   if (!host.includes(':') || host.includes('.')) return host;
   const [head = ''] = host.split('::');
   return [...head.split(':'), '0', '0', '0'].slice(0, 4).join(':');
+}
+
+/** Removes the prefix with which a dual-stack socket reports an IPv4 address. */
+export function unmapped(ip: string): string {
+  return ip.replace(/^::ffff:(?=.*\.)/i, '');
 }

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { unmapped } from '../../base/address.ts';
 import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
 
 /** What the server knows about the remote end of a connection before receiving any request. */
@@ -42,10 +43,11 @@ export function originOf({ remoteAddress, remotePort }: Socket): ClientOrigin {
   if (remoteAddress === undefined) {
     return { address: 'a unix socket', isLocal: true, transport: 'unix', tls: undefined };
   }
+  const ip = unmapped(remoteAddress);
   return {
-    address: `${remoteAddress}:${remotePort}`,
-    ip: remoteAddress,
-    isLocal: /^(::ffff:)?127\.|^::1$/.test(remoteAddress),
+    address: `${ip}:${remotePort}`,
+    ip,
+    isLocal: /^127\.|^::1$/.test(ip),
     transport: 'tcp',
     tls: undefined,
   };

@@ -1,4 +1,4 @@
-import { connect, type Server, Socket } from 'node:net';
+import { connect, type ListenOptions, type Server, Socket } from 'node:net';
 import { getSystemErrorName } from 'node:util';
 import { type Dial, dialWithResolver, whenReady } from '../../../packages/client/src/internal.ts';
 import type { Endpoint } from '../../base/address.ts';
@@ -44,7 +44,7 @@ function openAbstractSocket(endpoint: { readonly path: string }): Socket {
  */
 export async function listenOn(server: Server, endpoint: Endpoint, backlog: number): Promise<void> {
   if ('path' in endpoint) expectLinux();
-  const target = 'path' in endpoint && needsAddon ? boundSocket(endpoint.path) : endpoint;
+  const target = listeningTarget(endpoint);
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
     server.listen({ ...target, backlog }, () => {
@@ -52,6 +52,13 @@ export async function listenOn(server: Server, endpoint: Endpoint, backlog: numb
       resolve();
     });
   });
+}
+
+function listeningTarget(endpoint: Endpoint): ListenOptions | { readonly fd: number } {
+  if ('path' in endpoint) return needsAddon ? boundSocket(endpoint.path) : endpoint;
+  // [::] includes IPv4. Without a host, Node.js listens there too, but falls back to 0.0.0.0 on a
+  // kernel without IPv6.
+  return endpoint.host === '::' ? { port: endpoint.port } : endpoint;
 }
 
 function expectLinux(): void {
