@@ -2,175 +2,139 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFile, cp, mkdir, realpath, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { ciOnly, nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
-import { condaPrograms, shippedNode } from '../interop/tools.ts';
-import { debianTree } from './debian.ts';
+import { condaPrograms } from '../interop/tools.ts';
+import { currentImage, podmanVariables, present } from './images.ts';
 import { command } from './machine.ts';
 
 const root = join(import.meta.dirname, '../../..');
 const composeFile = join(root, 'packaging/compose.yaml');
-t.setTimeout(1_200_000);
+t.setTimeout(1_800_000);
 
-const compose = ciOnly.skip ? { missing: ciOnly.skip } : condaPrograms('docker-compose');
-
-t.test(
-  'docker-compose understands packaging/compose.yaml',
-  { skip: compose.missing ?? false },
-  async (t) => {
-    const program = join(present(compose).command, 'docker-compose');
-    const services = await command(program, '--file', composeFile, 'config', '--services');
-    t.strictSame(services.trim().split('\n').sort(), [
-      'certificates',
-      ...['dqlited-1', 'dqlited-2', 'dqlited-3'],
-    ]);
-  },
+const composeProgram = join(
+  present(condaPrograms('docker-compose=5.5.1')).command,
+  'docker-compose',
 );
+const directory = await temporaryDirectory(t);
+const engine = await startEngine(t);
+const podman = (...args: string[]) => command('podman', '--remote', '--url', engine, ...args);
+await podman('load', '--input', await currentImage());
 
-t.test(
-  'the Dockerfile builds, and packaging/compose.yaml starts a cluster of its image',
-  nightlyOnly,
-  async (t) => {
-    const debian = present(await debianTree());
-    const node = present(shippedNode());
-    const engine = present(condaPrograms('docker-compose'));
-    const directory = await temporaryDirectory(t);
-    t.teardown(() =>
-      command('umount', '--recursive', `${directory}/images/overlay`).catch(() => {}),
-    );
-    const podman = await podmanIn(directory);
-    await baseImage(podman, directory, debian.path, node.command);
-    const toolchain = (await command('rustc', '--print', 'sysroot')).trim();
-    const bases = ['--build-arg', 'NODE=localhost/base', '--build-arg', 'RUST=localhost/base'];
-    const volume = `${toolchain}:/opt/rust:ro`;
-    await podman('build', ...building, ...bases, '--volume', volume, '--tag', 'dqlited', root);
+t.test('the Compose file builds the image once, and outwaits a slow stop', async (t) => {
+  const config = await command(composeProgram, '--file', composeFile, 'config', '--format=json');
+  const { certificates, ...servers } = JSON.parse(config).services;
+  t.match(certificates, { image: 'dqlited', build: { context: root } });
+  t.strictSame(
+    Object.values(servers).map((one) => [
+      one.image,
+      one.build,
+      one.pull_policy,
+      one.stop_grace_period,
+    ]),
+    Array(3).fill(['dqlited', undefined, 'never', '1m0s']),
+  );
+});
 
-    const socket = await startEngine(t, directory);
-    const program = join(engine.command, 'docker-compose');
-    const run = (...args: string[]): Promise<string> =>
-      command('env', `DOCKER_HOST=unix://${socket}`, program, '--file', composeFile, ...args);
-    t.teardown(() => run('down', '--volumes', '--timeout', '1'));
-    await run('up', '--detach', '--no-build', '--pull', 'never');
-    const dqlited = (at: number, ...args: string[]): Promise<string> =>
-      run('exec', '-T', `dqlited-${at}`, 'dqlited', ...args);
-    await until(
-      () =>
-        dqlited(3, 'health').then(
-          () => true,
-          () => false,
-        ),
-      () => 'the third server is ready',
-    );
-    await dqlited(1, 'sql', 'app', 'CREATE TABLE notes AS SELECT 42 AS answer');
-    const rows = await dqlited(2, 'sql', 'app', 'SELECT answer FROM notes', '--format', 'csv');
-    t.equal(rows, 'answer\n42\n');
-  },
-);
+t.test('the Compose file starts a cluster, whose servers have only their own keys', async (t) => {
+  const { compose, inServer, up } = project(t);
+  await up();
+  await inServer(1, 'dqlited sql app "CREATE TABLE notes AS SELECT 42 AS answer"');
+  for (const at of [1, 2, 3]) {
+    const keys = await inServer(at, 'find /var/lib/dqlited* -name "*.key"');
+    t.equal(keys, '/var/lib/dqlited-tls/tls.key\n');
+  }
+  await compose('cp', 'certificates:/var/lib/dqlited-tls/ops', directory);
+  t.match(await readFile(join(directory, 'ops/tls.key'), 'utf8'), 'PRIVATE KEY');
 
-/** @throws Error with the reason if the tool is missing */
-function present<T extends { readonly missing?: string | true | undefined }>(tool: T) {
-  if (tool.missing !== undefined) throw new Error(String(tool.missing));
-  return tool as Exclude<T, { readonly missing: string | true }>;
+  await compose('stop');
+  t.equal(await podman('ps', '--all', '--format={{.ExitCode}}'), '0\n'.repeat(4), 'a clean stop');
+  await compose('down');
+  await up();
+  t.equal(await inServer(2, 'dqlited sql --format csv app "SELECT * FROM notes"'), 'answer\n42\n');
+});
+
+t.test('a cluster forms on a network that has only IPv6', async (t) => {
+  await podman('network', 'create', '--subnet=fd00:9001::/64', 'ipv6');
+  const override = join(directory, 'ipv6.yaml');
+  await writeFile(override, 'networks: { default: { external: true, name: ipv6 } }\n');
+  const { inServer, up } = project(t, '--file', override);
+  await up();
+  t.equal(await inServer(1, 'ip -4 address show scope global'), '');
+  await inServer(1, 'dqlited sql app "CREATE TABLE notes AS SELECT 6 AS answer"');
+  t.equal(await inServer(2, 'dqlited sql --format csv app "SELECT * FROM notes"'), 'answer\n6\n');
+});
+
+t.test('a hung server ends, although it is process 1', async (t) => {
+  const hang = join(import.meta.dirname, '../multi-server/hang-on-signal.mjs');
+  await podman(
+    ...['run', '--detach', '--name=hung', '--network=none', `--volume=${hang}:/hang.mjs:ro`],
+    ...['--env=NODE_OPTIONS=--import=/hang.mjs', '--env=DQLITED_LISTEN=127.0.0.1:9001', 'dqlited'],
+  );
+  t.teardown(() => podman('rm', '--force', '--time=0', 'hung'));
+  await untilSuccess(() => podman('exec', 'hung', 'dqlited', 'health'));
+  t.match(await podman('exec', 'hung', 'readlink', '/proc/1/exe'), /\/node$/m);
+  await podman('kill', '--signal=USR2', 'hung');
+  t.equal(await podman('wait', 'hung'), '137\n');
+});
+
+t.test('the image has the notices of what it bundles', async (t) => {
+  const read = (path) =>
+    podman('run', '--rm', '--network=none', '--entrypoint=cat', 'dqlited', path);
+  t.match(await read('LICENSE'), 'Apache License');
+  t.match(await read('dist/js/LICENSES'), 'commander');
+  t.match(await read('packages/console/dist/LICENSES'), 'Permission is hereby granted');
+  const crates = await read('native-aio/LICENSES');
+  for (const name of ['io-uring', 'libloading', 'napi-sys', "Rust's"]) t.match(crates, name);
+});
+
+/** Returns commands for the Compose project, which is removed when the test ends. */
+function project(t: Test, ...options: string[]) {
+  const program = [`DOCKER_HOST=${engine}`, composeProgram, '--file', composeFile, ...options];
+  const compose = (...args: string[]) => command('env', ...program, ...args);
+  const inServer = (at: number, script: string) =>
+    compose('exec', '-T', `dqlited-${at}`, 'sh', '-c', script);
+  t.teardown(() => compose('down', '--volumes', '--timeout', '1'));
+  const up = async (): Promise<void> => {
+    await compose('up', '--detach', '--no-build');
+    for (const at of [1, 2, 3]) await untilSuccess(() => inServer(at, 'dqlited health'));
+  };
+  return { compose, inServer, up };
 }
 
-type Podman = (...args: string[]) => Promise<string>;
-
-/** Build without a registry, and without the privileges that are unavailable inside a container. */
-const building = [
-  '--network',
-  'host',
-  '--isolation',
-  'chroot',
-  '--layers=false',
-  '--format',
-  'docker',
-];
-
-/** Returns a Podman that keeps its settings and all images in the given directory. */
-async function podmanIn(directory: string): Promise<Podman> {
-  const storage = `[storage]\ndriver = "overlay"\ngraphroot = "${directory}/images"\nrunroot = "${directory}/run"\n`;
-  await writeFile(join(directory, 'storage.conf'), storage);
-  const settings = `[containers]
-default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
-[engine]
-runtime = "runc"
-cgroup_manager = "cgroupfs"
-events_logger = "file"
-[network]
-network_backend = "netavark"
-network_config_dir = "${directory}/networks"
-`;
-  await writeFile(join(directory, 'containers.conf'), settings);
-  return (...args) => command('env', ...variables(directory), 'podman', ...args);
+function untilSuccess(attempt: () => Promise<unknown>): Promise<void> {
+  let failure = '';
+  const failed = (error): Promise<boolean> => {
+    failure = `${error.message}${error.stdout}`;
+    return pause(1000, false);
+  };
+  return until(
+    () => attempt().then(() => true, failed),
+    () => failure,
+  );
 }
 
-function variables(directory: string): string[] {
-  return [
-    `CONTAINERS_CONF=${directory}/containers.conf`,
-    `CONTAINERS_STORAGE_CONF=${directory}/storage.conf`,
-    `TMPDIR=${directory}`,
-  ];
-}
-
-/**
- * Builds the image localhost/base, a stand-in for the Node.js and Rust images: Debian with Node.js,
- * npm and a C compiler.
- */
-async function baseImage(
-  podman: Podman,
-  directory: string,
-  debian: string,
-  node: string,
-): Promise<void> {
-  const archive = join(directory, 'debian.tar');
-  await command('tar', '--directory', debian, '--create', '--file', archive, '.');
-  await podman('import', archive, 'localhost/debian');
-  const context = join(directory, 'base');
-  await mkdir(context);
-  await copyFile(node, join(context, 'node'));
-  const npm = dirname(dirname(await realpath((await command('which', 'npm')).trim())));
-  await cp(npm, join(context, 'npm'), { recursive: true });
-  // Downloads may go through a proxy whose CA only this machine trusts.
-  await copyFile('/etc/ssl/certs/ca-certificates.crt', join(context, 'ca.crt'));
-  const steps = `FROM localhost/debian
-COPY node /usr/local/bin/node
-COPY npm /usr/local/lib/node_modules/npm
-RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev libatomic1 \\
- && ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm
-COPY ca.crt /etc/ssl/certs/ca-certificates.crt
-ENV NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
-ENV PATH=/opt/rust/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-`;
-  await writeFile(join(context, 'Dockerfile'), steps);
-  await podman('build', ...building, '--tag', 'localhost/base', context);
-}
-
-/**
- * Starts the container engine for docker-compose in its own network namespace, and returns its
- * socket path.
- */
-async function startEngine(t: Test, directory: string): Promise<string> {
-  const network = `dqlited-engine-${process.pid}`;
-  await command('ip', 'netns', 'add', network);
-  t.teardown(() => command('ip', 'netns', 'delete', network));
-  await command('ip', '-n', network, 'link', 'set', 'lo', 'up');
+/** Starts a container engine in its own network and mount namespaces, and returns its URL. */
+async function startEngine(t: Test): Promise<string> {
   const socket = join(directory, 'podman.sock');
-  const service = ['podman', 'system', 'service', '--time', '0', `unix://${socket}`];
-  // Use nsenter, because `ip netns exec` would hide the cgroups.
-  const args = [`--net=/run/netns/${network}`, 'env', ...variables(directory), ...service];
-  const engine = spawn('nsenter', args, { stdio: 'ignore' });
+  const service = `ip link set lo up && exec podman system service --time 0 unix://${socket}`;
+  const args = [
+    '--net',
+    '--mount',
+    'env',
+    ...(await podmanVariables(directory)),
+    'sh',
+    '-c',
+    service,
+  ];
+  const child = spawn('unshare', args, { stdio: 'ignore' });
   t.teardown(async () => {
-    if (engine.exitCode === null && engine.kill()) await once(engine, 'exit');
+    if (child.exitCode === null && child.kill()) await once(child, 'exit');
   });
-  const responses = () =>
-    command('curl', '--unix-socket', socket, 'http://podman/_ping').then(
-      () => true,
-      () => false,
-    );
-  await until(responses, () => 'podman answers');
-  return socket;
+  await untilSuccess(() => command('curl', '--unix-socket', socket, 'http://podman/_ping'));
+  return `unix://${socket}`;
 }
