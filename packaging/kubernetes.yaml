@@ -1,18 +1,33 @@
 # A three-server cluster for Kubernetes, which tolerates the loss of any one server.
+# Generated from packaging/helm/dqlited by `npm run manifest`.
 #
-# 1. Build the image, push it to your registry, and set "image" below to its name.
+# 1. Build the image, push it to your registry, and set "image" below to its name. To test on a
+#    single node, also remove "affinity".
 # 2. Create certificates for the servers and for yourself. Replace "default" with your namespace:
 #
-#      dqlited cert init dqlited,dqlited-0.dqlited.default.svc,dqlited-1.dqlited.default.svc,dqlited-2.dqlited.default.svc
+#      dqlited cert init 'dqlited,*.dqlited.default.svc,dqlited-client,dqlited-client.default.svc,localhost'
 #      kubectl create secret generic dqlited-tls --from-file=dqlited-certs/dqlited
 #
 # 3. Start the servers and check their status:
 #
 #      kubectl apply --filename packaging/kubernetes.yaml
+#      kubectl rollout status statefulset/dqlited
 #      kubectl exec dqlited-0 -- dqlited status
 #
-# Clients connect to dqlited:9001. To add servers, increase "replicas".
+# Clients connect to dqlited-client:9001. To add servers, increase "replicas". Before you decrease
+# it, read docs/operations/kubernetes.md.
 
+# Evict at most one server at a time when nodes are drained.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: dqlited
+  labels: { app.kubernetes.io/name: dqlited }
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: dqlited }
+---
 # Gives each server a DNS name even before it is ready, because servers must find each other to
 # become ready.
 apiVersion: v1
@@ -27,16 +42,16 @@ spec:
   ports:
     - { name: dqlited, port: 9001 }
 ---
-# Evict at most one server at a time when nodes are drained.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
+# The address for clients, which leads only to ready servers.
+apiVersion: v1
+kind: Service
 metadata:
-  name: dqlited
+  name: dqlited-client
   labels: { app.kubernetes.io/name: dqlited }
 spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app.kubernetes.io/name: dqlited }
+  selector: { app.kubernetes.io/name: dqlited }
+  ports:
+    - { name: dqlited, port: 9001 }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -55,23 +70,22 @@ spec:
       labels: { app.kubernetes.io/name: dqlited }
     spec:
       affinity:
-        # Two servers on the same node would fail together. To test on a single node, remove
-        # "affinity".
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: { app.kubernetes.io/name: dqlited }
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: dqlited
+            topologyKey: kubernetes.io/hostname
       automountServiceAccountToken: false
-      # Otherwise Kubernetes would set variables such as DQLITED_PORT.
       enableServiceLinks: false
       securityContext:
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
         runAsNonRoot: true
         runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        seccompProfile: { type: RuntimeDefault }
-      # Before it exits, a server transfers leadership and finishes its requests.
+        seccompProfile:
+          type: RuntimeDefault
       terminationGracePeriodSeconds: 60
       containers:
         - name: dqlited
@@ -81,30 +95,17 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-            - { name: DQLITED_ADDRESS, value: $(POD_NAME).dqlited.$(POD_NAMESPACE).svc:9001 }
-            # A single DNS name that resolves to all servers.
-            - { name: DQLITED_CLUSTER, value: dqlited:9001 }
-            # Makes the server reject work before the kernel would kill it. Keep it equal to the
-            # container's limit below.
-            - { name: DQLITED_MEMORY_LIMIT, value: 2GiB }
-          ports:
-            - { name: dqlited, containerPort: 9001 }
-          # A server with a large log can take a long time to start.
-          startupProbe:
-            httpGet: { path: /livez, port: dqlited, scheme: HTTPS }
-            periodSeconds: 5
-            failureThreshold: 120
-          livenessProbe:
-            httpGet: { path: /livez, port: dqlited, scheme: HTTPS }
-            timeoutSeconds: 10
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: { path: /readyz, port: dqlited, scheme: HTTPS }
-            timeoutSeconds: 5
-            periodSeconds: 5
+            - { name: DQLITED_ADDRESS, value: "$(POD_NAME).dqlited.$(POD_NAMESPACE).svc:9001" }
+            - { name: DQLITED_CLUSTER, value: "dqlited:9001" }
+            # Makes the server reject work before the kernel would kill it.
+            - name: DQLITED_MEMORY_LIMIT
+              valueFrom: { resourceFieldRef: { resource: limits.memory } }
           resources:
-            requests: { cpu: 250m, memory: 2Gi }
-            limits: { memory: 2Gi }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 250m
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
@@ -113,9 +114,23 @@ spec:
             - { name: data, mountPath: /var/lib/dqlited }
             - { name: tls, mountPath: /var/lib/dqlited-tls, readOnly: true }
             - { name: tmp, mountPath: /tmp }
+          ports:
+            - { name: dqlited, containerPort: 9001 }
+          # A server with a large log can take a long time to start.
+          startupProbe:
+            httpGet: { path: /livez, port: dqlited, scheme: HTTPS }
+            periodSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: { path: /livez, port: dqlited, scheme: HTTPS }
+            timeoutSeconds: 10
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: dqlited, scheme: HTTPS }
+            timeoutSeconds: 5
+            periodSeconds: 2
       volumes:
-        # Scratch space for the databases that `dqlited backup verify` and `dqlited restore --as`
-        # write.
+        # Scratch space for `dqlited backup verify` and `dqlited restore --as`.
         - { name: tmp, emptyDir: {} }
         - name: tls
           secret: { secretName: dqlited-tls, defaultMode: 0440 }

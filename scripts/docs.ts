@@ -12,6 +12,7 @@ import { requests, retiredRequests } from '../src/protocol/requests.ts';
 import { olderResponses, responses } from '../src/protocol/responses.ts';
 import { describeRoles } from '../src/protocol/roles.ts';
 import { describeValues } from '../src/protocol/values.ts';
+import { fileKeyOf, settingNames } from '../src/settings/options.ts';
 import {
   describeSettings,
   describeTraceParts,
@@ -56,6 +57,10 @@ const root = join(import.meta.dirname, '..');
 const printedFiles: readonly { readonly file: string; readonly print: () => string }[] = [
   { file: 'docs/pictures/architecture.svg', print: architecturePicture },
   { file: 'src/embedded/server-settings.ts', print: printSettingsType },
+  {
+    file: 'packaging/helm/dqlited/setting-names.txt',
+    print: () => `${settingNames.map(fileKeyOf).sort().join('\n')}\n`,
+  },
 ];
 
 /**

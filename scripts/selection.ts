@@ -102,7 +102,9 @@ export function nightlyJobs(plan: Plan): Job[] {
 /** Divides the nightly run into shares that take about equally long. */
 function nightlyShares(plans: readonly Plan[]): Job[][] {
   const shares = Array.from({ length: shareCount }, () => ({ jobs: [] as Job[], seconds: 0 }));
-  const jobs = plans.filter(runsNightly).flatMap(nightlyJobs);
+  const jobs = plans
+    .filter((plan) => runsNightly(plan) && !plan.traits.has('no-turns'))
+    .flatMap(nightlyJobs);
   for (const job of jobs.sort((a, b) => cost(b) - cost(a))) {
     const shortest = shares.reduce((a, b) => (b.seconds < a.seconds ? b : a));
     shortest.jobs.push(job);

@@ -14,6 +14,7 @@
  * | `nightly 200s`   | `.ci/nightly` runs the file, and CI does so in turns. Beside one of the    |
  * |                  | clauses above, this is the time that the file takes at its nightly size.   |
  * | `nightly 3x200s` | The same, in three parts (see `isInThisPart`).                             |
+ * | `no-turns`       | CI takes no turns at the nightly size, which is too large for its budget.  |
  * | `covers PATH...` | What the file tests, besides its own directory and that one's twin in src. |
  * | `alone`          | No other file runs in parallel, because this one waits for low-priority    |
  * |                  | work, which other tests would starve inside a cgroup.                      |
@@ -29,7 +30,14 @@ import { dirname, join, resolve } from 'node:path';
 const root = join(import.meta.dirname, '..');
 
 const kinds = ['short', 'always', 'long'] as const;
-const traits = ['alone', 'own-process', 'both-nodes', 'real-clock', 'downloads'] as const;
+const traits = [
+  'alone',
+  'own-process',
+  'both-nodes',
+  'real-clock',
+  'downloads',
+  'no-turns',
+] as const;
 
 /** When and how a test file runs. */
 export interface Plan {

@@ -39,10 +39,11 @@ for (const [title, change] of Object.entries(changes)) {
 
   t.test(`a change to ${title}: every file and every nightly part gets its turn`, async (t) => {
     const files = new Set(runs.flat().map(({ plan }) => plan));
-    t.equal(files.size, plans.length);
+    const wanted = plans.filter(({ traits }) => !traits.has('no-turns'));
+    t.equal(files.size, wanted.length);
     t.strictSame(
       namesOf(runs.flat().filter(({ isNightly }) => isNightly)).sort(),
-      namesOf(plans.filter(runsNightly).flatMap(nightlyJobs)).sort(),
+      namesOf(wanted.filter(runsNightly).flatMap(nightlyJobs)).sort(),
     );
   });
 
