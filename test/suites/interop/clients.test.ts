@@ -1,15 +1,15 @@
 // Plan: long 40s, covers src/frontends/dqlite src/gateway src/protocol, downloads
 
 import { execFile } from 'node:child_process';
-import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { ciOnly } from '../../support/settings.ts';
 import { cNodeMissing, startCNode } from './c-node.ts';
 import { goReport, pythonReport } from './reports.ts';
+import { shellSession } from './shell-session.ts';
 import { goProgram, pythonProgram, shellProgram, type Tool } from './tools.ts';
 
 const execute = promisify(execFile);
@@ -80,8 +80,8 @@ t.test(
     t.teardown(() => node.kill());
     const daemon = await daemonFor(t);
 
-    const theirs = await shellSession(t, node);
-    const ours = await shellSession(t, daemon);
+    const theirs = await shellSession(t, node.address);
+    const ours = await shellSession(t, daemon.address);
 
     t.same(ours, theirs);
     t.match(ours, { '.leader': /ADDRESS/, 'SELECT * FROM t': /1\|one/ });
@@ -111,46 +111,4 @@ async function reportOf(
   const args = [...variables, tool.command, ...tool.args, server.address, database];
   const { stdout } = await execute('/usr/bin/env', args, { timeout: deadlineMs });
   return JSON.parse(stdout);
-}
-
-/**
- * Runs statements and dot commands, each in its own shell. Returns their outputs, with the address
- * replaced by ADDRESS.
- */
-async function shellSession(t: Test, server: ServerProcess): Promise<Record<string, string>> {
-  const commands = [
-    'CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT, b BLOB, yes BOOLEAN, at DATETIME)',
-    "INSERT INTO t VALUES (1, 'one', x'0102', 1, '2026-01-02 03:04:05')",
-    "INSERT INTO t VALUES (2, NULL, NULL, NULL, NULL), (3, '', 1.5, 0, 1700000000)",
-    'SELECT * FROM t',
-    'SELECT count(*) AS n, max(v) FROM t',
-    "UPDATE t SET v = 'two' WHERE id = 2",
-    'DELETE FROM t WHERE id = 3',
-    'SELECT v FROM t ORDER BY id DESC',
-    'SELECT * FROM absent',
-    'INSERT INTO t(id) VALUES (1)',
-    'nonsense',
-    '.leader',
-    '.cluster',
-    '.describe ADDRESS',
-    '.weight ADDRESS 7',
-    '.describe ADDRESS',
-    '.dump ADDRESS app',
-    '.nonsense',
-  ];
-  const directory = await temporaryDirectory(t);
-  const printed: Record<string, string> = {};
-  for (const [i, command] of commands.entries()) {
-    const text = command.replace('ADDRESS', server.address);
-    const run = execute('dqlite', ['-s', server.address, 'app', text], {
-      cwd: directory,
-      timeout: deadlineMs,
-    });
-    const { stdout, stderr } = await run.catch((error) => error);
-    const output = `${stdout}${stderr}`.replaceAll(server.address, 'ADDRESS');
-    printed[printed[command] === undefined ? command : `${command} (${i})`] = output;
-  }
-  printed.files = (await readdir(directory)).sort().join(' ');
-  printed.image = (await readFile(join(directory, 'app'))).subarray(0, 15).toString();
-  return printed;
 }

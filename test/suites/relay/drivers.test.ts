@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { parseToken } from '../../../src/security/certificates/token.ts';
 import { auditOf } from '../../support/audit.ts';
-import { program, temporaryDirectory } from '../../support/daemon.ts';
+import { daemonFor, program, temporaryDirectory } from '../../support/daemon.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { goReport, pythonReport } from '../interop/reports.ts';
+import { shellSession } from '../interop/shell-session.ts';
 import { goProgram, pythonProgram, shellProgram, type Tool } from '../interop/tools.ts';
 import { needsHaproxy, runIn, startBalancer } from './load-balancer.ts';
 import { secureCluster } from './secure-cluster.ts';
@@ -45,46 +46,37 @@ function checkReport(
   });
 }
 
+async function checkDrivers(t: Test, network: string, more: string[]) {
+  const go = (version: string) => goProgram(join(interop, 'go', version));
+  await checkReport(t, network, 'go1', go('v1'), more, goReport('go1', 200));
+  await checkReport(t, network, 'go3', go('v3'), more, goReport('go3', 300));
+  await checkReport(t, network, 'python', pythonProgram(), more, pythonReport('python'));
+}
+
 t.test('drivers work behind a load balancer', needsHaproxy, async (t) => {
   const network = await behindBalancer(
     t,
     await TestCluster.of(t, 3, ['--client-address', address]),
   );
-  await checkReport(t, network, 'go1', goProgram(join(interop, 'go/v1')), [], goReport('go1', 200));
-  await checkReport(t, network, 'python', pythonProgram(), [], pythonReport('python'));
+  await checkDrivers(t, network, []);
 });
 
 t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
   const { ca, certificates, cluster, ops } = await secureCluster(t, ['--client-address', address]);
   const network = await behindBalancer(t, cluster, ca);
-  await checkReport(
-    t,
-    network,
-    'go3',
-    goProgram(join(interop, 'go/v3')),
-    [ops],
-    goReport('go3', 300),
-  );
-
-  const python = pythonProgram();
-  await t.test('python', { skip: python.missing ?? false }, async (t) => {
-    if (python.missing !== undefined) return;
-    const line = [python.command, join(interop, 'python/over-tls.py'), address, ops, 'SELECT 42'];
-    for (const _ of cluster.nodes) t.equal((await runIn(network, line)).stdout, '42\n');
-  });
+  await checkDrivers(t, network, [ops]);
 
   await t.test('the dqlite shell', { skip: shellProgram().missing ?? false }, async (t) => {
     const directory = await temporaryDirectory(t);
-    const line = [
-      'dqlite',
-      '--cert',
-      join(ops, 'tls.crt'),
-      '--key',
-      join(ops, 'tls.key'),
-      '-s',
-      address,
-      'shell',
-    ];
+    const secure = ['dqlite', '--cert', join(ops, 'tls.crt'), '--key', join(ops, 'tls.key')];
+    const balanced = await shellSession(t, address, ['ip', 'netns', 'exec', network, ...secure]);
+    const direct = await shellSession(t, (await daemonFor(t)).address);
+    // The members differ, and `.describe` reaches whichever of them the load balancer picks.
+    const comparable = (printed: object) =>
+      Object.entries(printed).filter(([command]) => !/^\.(cluster|describe)/.test(command));
+    t.same(comparable(balanced), comparable(direct));
+
+    const line = [...secure, '-s', address, 'shell'];
     const shell = async (text: string) => (await runIn(network, [...line, text], directory)).stdout;
     await shell('CREATE TABLE t (v)');
     for (const { address: member, id } of cluster.nodes) {

@@ -1,9 +1,10 @@
-"""Uses the Python clients as applications do, and prints a report in JSON: workload.py ADDRESS DATABASE"""
+"""Uses the Python clients as applications do, and prints a report in JSON: workload.py ADDRESS DATABASE [CERTIFICATES]"""
 
 import asyncio
 import datetime
 import itertools
 import json
+import ssl
 import sys
 
 import dqlitedbapi
@@ -18,6 +19,17 @@ SLOW = "WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM s LIMIT ?) SE
 NEVER = 86400
 
 
+async def dial_with_tls(address):
+    directory = sys.argv[3]
+    context = ssl.create_default_context(cafile=f"{directory}/ca.crt")
+    context.load_cert_chain(f"{directory}/tls.crt", f"{directory}/tls.key")
+    host, _, port = address.rpartition(":")
+    return await asyncio.open_connection(host, port, ssl=context, server_hostname="dqlited")
+
+
+OPTIONS = {"timeout": NEVER, "dial_func": dial_with_tls if len(sys.argv) > 3 else None}
+
+
 def told(error, address):
     """The server's text, without the address that the client adds."""
     return str(error).removesuffix(f" to {address}")
@@ -26,7 +38,7 @@ def told(error, address):
 async def with_client(address, database):
     """dqlite-client, the asynchronous client that the other packages use."""
     report = {}
-    connection = await connect(address, database=database, timeout=NEVER)
+    connection = await connect(address, database=database, **OPTIONS)
     await connection.execute("CREATE TABLE kinds (low INTEGER, high INTEGER, r REAL, t TEXT, b BLOB, empty BLOB, n TEXT, yes BOOLEAN, no BOOLEAN)")
     values = [-(2**63), 2**63 - 1, 1.5, "hé\nllo", b"\x00\x01\xff", b"", None, True, False]
     report["insert"] = await connection.execute("INSERT INTO kinds VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", values)
@@ -60,7 +72,7 @@ async def with_client(address, database):
         for doublings in itertools.count():
             await asyncio.wait_for(connection.fetchval(SLOW, [1000000 << doublings]), timeout=0.05)
     except TimeoutError:
-        connection = await connect(address, database=database, timeout=NEVER)
+        connection = await connect(address, database=database, **OPTIONS)
         report["canceled"] = await connection.fetchval("SELECT 1")
     await connection.close()
     return report
@@ -68,7 +80,7 @@ async def with_client(address, database):
 
 async def with_pool(address, database):
     """Eight tasks insert rows at the same time through a pool. After "database is locked" a task tries again."""
-    pool = await create_pool([address], database=database, timeout=NEVER, max_size=8)
+    pool = await create_pool([address], database=database, max_size=8, **OPTIONS)
     async with pool.acquire() as connection:
         await connection.execute("CREATE TABLE written (writer INTEGER, n INTEGER)")
 
@@ -93,7 +105,7 @@ async def with_pool(address, database):
 
 async def with_cluster(address, database):
     """The requests about the cluster."""
-    cluster = ClusterClient.from_addresses([address], timeout=NEVER)
+    cluster = ClusterClient.from_addresses([address], **OPTIONS)
     await cluster.set_weight(42, address=address)
     files = await cluster.dump(database)
     return {
@@ -107,7 +119,7 @@ async def with_cluster(address, database):
 
 def with_dbapi(address, database):
     """dqlite-dbapi, the synchronous client (PEP 249)."""
-    connection = dqlitedbapi.connect(address, database=database, timeout=NEVER)
+    connection = dqlitedbapi.connect(address, database=database, **OPTIONS)
     cursor = connection.cursor()
     cursor.execute("CREATE TABLE events (id INTEGER PRIMARY KEY, at DATETIME, day DATE, unix DATETIME)")
     at = datetime.datetime(2026, 2, 3, 4, 5, 6, 789000)
@@ -158,7 +170,7 @@ class Book(Base):
 
 def with_sqlalchemy(address, database):
     """sqlalchemy-dqlite, with two related classes."""
-    engine = create_engine(f"dqlite://{address}/{database}?timeout={NEVER}")
+    engine = create_engine(f"dqlite://{address}/{database}", connect_args=OPTIONS)
     Base.metadata.create_all(engine)
     born = datetime.datetime(1900, 1, 2, 3, 4, 5)
     with Session(engine) as session:
@@ -190,7 +202,7 @@ def with_sqlalchemy(address, database):
 
 
 async def with_booleans(address, database):
-    connection = await connect(address, database=database, timeout=NEVER)
+    connection = await connect(address, database=database, **OPTIONS)
     await connection.execute("CREATE TABLE flags (b BOOLEAN)")
     await connection.execute("INSERT INTO flags VALUES (NULL), (0)")
     rows = await connection.fetchall("SELECT b FROM flags")

@@ -1,4 +1,4 @@
-// Runs the workload with go-dqlite 1, and prints its report: main ADDRESS DATABASE
+// Runs the workload with go-dqlite 1, and prints its report: main ADDRESS DATABASE [CERTIFICATES]
 package main
 
 import (
@@ -18,7 +18,11 @@ func main() {
 
 	store := client.NewInmemNodeStore()
 	must(store.Set(ctx, []client.NodeInfo{{Address: address}}))
-	dqlite, err := driver.New(store)
+	dial := client.DefaultDialFunc
+	if len(os.Args) > 3 {
+		dial = client.DialFuncWithTLS(dial, workload.TLSConfig(os.Args[3]))
+	}
+	dqlite, err := driver.New(store, driver.WithDialFunc(dial))
 	must(err)
 	sql.Register("dqlite-under-test", dqlite)
 	db, err := sql.Open("dqlite-under-test", database)
@@ -26,7 +30,7 @@ func main() {
 	defer db.Close()
 
 	report := workload.Run(db, workload.Driver{ErrorCode: errorCode, Parameters: 200})
-	report["client"] = cluster(ctx, address, database)
+	report["client"] = cluster(ctx, address, database, dial)
 	report.Print()
 }
 
@@ -39,8 +43,8 @@ func errorCode(err error) (int, bool) {
 }
 
 // cluster uses the requests about the cluster, and reports their results.
-func cluster(ctx context.Context, address, database string) map[string]any {
-	dqlite, err := client.New(ctx, address)
+func cluster(ctx context.Context, address, database string, dial client.DialFunc) map[string]any {
+	dqlite, err := client.New(ctx, address, client.WithDialFunc(dial))
 	must(err)
 	defer dqlite.Close()
 	leader, err := dqlite.Leader(ctx)

@@ -5,8 +5,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"database/sql"
 	"errors"
 	"os"
@@ -24,7 +22,7 @@ func main() {
 	must(store.Set(ctx, []client.NodeInfo{{Address: address}}))
 	dial := client.DefaultDialFunc
 	if len(os.Args) > 3 {
-		dial = client.DialFuncWithTLS(dial, tlsConfig(os.Args[3]))
+		dial = client.DialFuncWithTLS(dial, workload.TLSConfig(os.Args[3]))
 	}
 	dqlite, err := driver.New(store, driver.WithDialFunc(dial))
 	must(err)
@@ -67,23 +65,6 @@ func cluster(ctx context.Context, address, database string, dial client.DialFunc
 		"weight": metadata.Weight,
 		"files":  []string{files[0].Name, files[1].Name},
 		"image":  string(files[0].Data[:15]),
-	}
-}
-
-// tlsConfig makes the configuration that go-dqlite's app.SimpleDialTLSConfig makes. That package needs the C library.
-func tlsConfig(directory string) *tls.Config {
-	cert, err := tls.LoadX509KeyPair(directory+"/tls.crt", directory+"/tls.key")
-	must(err)
-	authorities, err := os.ReadFile(directory + "/ca.crt")
-	must(err)
-	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(authorities)
-	return &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		RootCAs:            pool,
-		Certificates:       []tls.Certificate{cert},
-		ClientSessionCache: tls.NewLRUClientSessionCache(0),
-		ServerName:         "dqlited",
 	}
 }
 
