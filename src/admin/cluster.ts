@@ -261,6 +261,17 @@ export async function reportOf(
   return readReport((await askServer(address, request, 'report', signal, dial)).report);
 }
 
+/** Returns the report of whichever process the server at `address` reaches as the member `id`. */
+export async function memberReportVia(
+  address: string,
+  id: bigint,
+  signal: AbortSignal,
+  dial: Dial,
+): Promise<Report> {
+  const request = { kind: 'inquireMember', format: 0n, id } as const;
+  return readReport((await askServer(address, request, 'report', signal, dial)).report);
+}
+
 /**
  * Fetches a database page from a server. Returns undefined if the server does not have the page.
  */

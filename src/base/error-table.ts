@@ -204,6 +204,12 @@ const ownErrors = {
     message: 'cannot relay, because the leader runs C dqlite or a dqlited older than 0.6.0',
     doc: 'Upgrade the leader, transfer leadership, or connect to the leader directly.',
   },
+  clone: {
+    wire: 1,
+    message:
+      'this server is a clone of another, and serves no requests: run `dqlited status` on it',
+    doc: 'The server runs on a copy of a data directory, and has seen its original running.',
+  },
   memberUnreachable: {
     wire: 1,
     message: 'the leader cannot reach that member',

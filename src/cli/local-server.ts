@@ -75,7 +75,7 @@ export async function findLocalServer(
   const options = command.opts<LocalServerOptions>();
   if (options.dataDir !== undefined) {
     const status = await askLocalServer(options, environment, 'status');
-    command.setOptionValueWithSource('servers', [status.address], 'default');
+    command.setOptionValueWithSource('servers', [addressOf(status)], 'default');
     return status;
   }
   const named = settings.address.kind.read(environment[variableOf('address')] ?? '');
@@ -84,10 +84,15 @@ export async function findLocalServer(
   // Use the status only if it came from the server at `address`. The server found through the data
   // directory may be a different one.
   const status = address === undefined || found?.address === address ? found : undefined;
-  const known = status?.address ?? address;
+  const known = status === undefined ? address : addressOf(status);
   const servers = known === undefined ? configuredServers(environment) : [known];
   if (servers !== undefined) command.setOptionValueWithSource('servers', servers, 'default');
   return status;
+}
+
+/** Returns the address at which this machine reaches a local server, rather than its original. */
+function addressOf({ address, isClone, listen }: Status): string {
+  return isClone ? listen : address;
 }
 
 /**

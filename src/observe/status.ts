@@ -10,6 +10,8 @@ export type Status = {
   readonly id: bigint;
   readonly address: string;
   readonly listen: string;
+  /** Set if this server has seen its id alive elsewhere, in which case `address` may lead there. */
+  readonly isClone?: true;
   /**
    * Who can use this server's port: a `PortProtection` value such as `TLS` or `this machine` (see
    * src/cluster/members/port-protection.ts).

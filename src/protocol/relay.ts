@@ -69,6 +69,12 @@ export const relayRequestTable = {
     doc: 'Asks the leader to send WEIGHT to the member `id`.',
     fields: { format: uint64, id: uint64, weight: uint64 },
   },
+  inquireMember: {
+    type: 18,
+    schemas: [firstSchema + 5],
+    doc: 'Asks any server to send INQUIRE to the member `id`, and to return the response.',
+    fields: { format: uint64, id: uint64 },
+  },
 } as const;
 
 export const relayResponseTable = {

@@ -81,6 +81,11 @@ export class ClusterEntry {
     return this.#guard.because ?? this.#search?.because ?? this.#refusal;
   }
 
+  /** Whether this server is a clone, and what to do about that. */
+  get clone(): Pick<CloneGuard, 'advice' | 'state'> {
+    return this.#guard;
+  }
+
   /** The name of the directory in which the cluster keeps its archive. */
   get archiveName(): string {
     return archiveNameOf(this.#founding);
@@ -152,7 +157,9 @@ export class ClusterEntry {
       this.#search = undefined;
     }
     this.#guard.watch(signal).catch(this.#deps.fatal);
-    const servers = config.join ?? config.cluster?.filter((one) => one !== identity.address);
+    const others = config.join ?? config.cluster?.filter((one) => one !== identity.address);
+    // A moved server that lists only itself learns of the leader once the other members find it.
+    const servers = others?.length === 0 ? [identity.address] : others;
     if (servers !== undefined && (await directory.joining())) {
       const refused = (because: string): void => {
         this.#refusal = because;

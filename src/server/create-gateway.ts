@@ -18,7 +18,7 @@ interface GatewayModules {
   readonly replication: Replication;
   readonly sql: StartedSql;
   readonly cluster: ClusterView;
-  readonly entry: Pick<ClusterEntry, 'archiveName' | 'clusterName'>;
+  readonly entry: Pick<ClusterEntry, 'archiveName' | 'clone' | 'clusterName'>;
   readonly limits: SessionLimits;
   readonly slowStatements: SlowStatements;
 }
@@ -49,6 +49,7 @@ export function createGateway(
       clientAddress: config.clientAddress,
       clusterName: () => entry.clusterName,
       lineage: () => entry.archiveName,
+      cloneState: () => entry.clone.state,
     },
     cluster,
     onAudit: access.onAudit,

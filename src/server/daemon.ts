@@ -294,6 +294,8 @@ export class Daemon {
     scrub.start();
     await this.#entry.enter(signal);
     await raftState.untilSettled();
+    // A clone would take the archive from its original.
+    if (this.#entry.clone.state !== undefined) return;
     this.#archive = await startArchive({
       directory: this.#resources.directory.path,
       clusterName: (await this.#resources.directory.founding())?.cluster,

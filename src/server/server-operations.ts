@@ -227,8 +227,15 @@ export class ServerOperations implements Operations {
       isLockedOut: this.#isLockedOut(),
     });
     const { loopbackAdvice } = this.#modules.replication.names;
-    if (loopbackAdvice === undefined) return overview;
-    return { ...overview, advice: [loopbackAdvice, ...overview.advice] };
+    const cloneAdvice = entry.clone.state === 'isolated' ? entry.clone.advice : undefined;
+    const advice = [cloneAdvice ?? [], loopbackAdvice ?? [], overview.advice].flat();
+    // The leader's view of this server's id may be that of another process.
+    const isFollower = servers.some(({ id, role }) => id === self.id && role !== 'spare');
+    if (advice.length === 0 && isFollower && raft.consensus.latest.leader === undefined)
+      advice.push(
+        'the leader has not contacted this server: if that lasts, check that its address leads here from the other members',
+      );
+    return { ...overview, advice };
   }
 
   async health(isLocal = false): Promise<Health> {
@@ -437,6 +444,7 @@ export class ServerOperations implements Operations {
       id,
       address,
       listen: config.listen ?? address,
+      ...(this.#modules.entry.clone.state !== undefined && { isClone: true }),
       protection,
       tls: tls?.status(),
       dataDir: directory.path,

@@ -160,6 +160,7 @@ export const rows: Readonly<Record<string, Row>> = {
   relayFor: { send: frame(18, Buffer.alloc(80), 177), allowed: ['server'], first: true },
   endRelay: { send: frame(18, uint64(0), 178), allowed: [...accepted, 'stranger'], first: true },
   describeMember: { send: frame(18, Buffer.alloc(16), 179), allowed: accepted },
+  inquireMember: { send: frame(18, Buffer.alloc(16), 181), allowed: ['server'] },
   weighMember: { send: frame(18, Buffer.alloc(24), 180), allowed: operators },
   logIn: {
     send: frame(1, Buffer.concat([text('user'), text('password')]), 129),

@@ -59,7 +59,7 @@ export class ClusterSearch {
       self: { ...identity, version, list: [...cluster].sort(), newCluster, isWitness: witness },
       rules,
       entries: cluster,
-      behind: (entry) => behind(dial, entry),
+      behind: (entry) => behind(dial, entry, !isOneName(config) && cluster.length >= config.voters),
       ask: (address, proposal) => ask(dial, address, proposal),
       newName: newClusterName,
       clock: nodeClock,
@@ -103,8 +103,16 @@ export class ClusterSearch {
   }
 }
 
-/** Queries the servers behind a name. Until the name resolves, it counts as one silent server. */
-async function behind(dial: Dial, entry: string): Promise<Sighting[] | undefined> {
+/**
+ * Queries the servers behind a name. Until the name resolves, it counts as one silent server.
+ * @param mayBeAlias whether the list has an entry for each voter. If so, a name that leads to one
+ * server is an alias of that server, and its dead addresses do not hold up the founding
+ */
+async function behind(
+  dial: Dial,
+  entry: string,
+  mayBeAlias: boolean,
+): Promise<Sighting[] | undefined> {
   const host = hostOf(entry);
   const signal = AbortSignal.timeout(askTimeoutMs);
   try {
@@ -112,7 +120,14 @@ async function behind(dial: Dial, entry: string): Promise<Sighting[] | undefined
   } catch {
     return [{ entry: `${entry} (the name does not resolve yet)`, report: undefined }];
   }
-  return sightingsBehind(entry, (pinned) => ask(dial, pinned, undefined), dial.resolver, signal);
+  const all = await sightingsBehind(
+    entry,
+    (pinned) => ask(dial, pinned, undefined),
+    dial.resolver,
+    signal,
+  );
+  const found = all?.filter(({ report }) => report !== undefined);
+  return mayBeAlias && found?.length === 1 ? found : all;
 }
 
 /**

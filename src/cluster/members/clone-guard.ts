@@ -1,18 +1,20 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
+import { isIP } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Dial } from '../../../packages/client/src/internal.ts';
-import { membersKnownBy, reportOf } from '../../admin/cluster.ts';
+import { memberReportVia, membersKnownBy, reportOf } from '../../admin/cluster.ts';
 import { listedServers } from '../../admin/listed-servers.ts';
 import { isListening } from '../../admin/listening.ts';
-import { logsFromLeader } from '../../admin/member-reports.ts';
-import { parseAddress } from '../../base/address.ts';
+import { hostOf, parseAddress } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
 import { shellWord } from '../../base/shell-word.ts';
+import { anySignal } from '../../base/signals.ts';
+import type { CloneState } from '../../gateway/ports/cluster-view.ts';
 import type { Report } from '../../protocol/report.ts';
 import type { Transition } from '../../raft/events.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
-import { type Config, electionTimeoutMs } from '../../settings/config.ts';
+import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { cloneMarkerPath, markClone, readOriginal } from '../../storage/directory/clone-marker.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
@@ -22,16 +24,16 @@ import {
   type CloneVerdict,
   cloneVerdict,
   formerAddress,
-  isIdAtWork,
+  hasNamesake,
   type Sighting,
 } from './clone-verdict.ts';
 import type { RaftStateTracker } from './raft-state-tracker.ts';
 
 const askTimeoutMs = 2000;
-/** The former address gets extra time to resolve, so that slow DNS does not hide the original. */
+/** Names get extra time to resolve, so that slow DNS does not hide the original. */
 const lookupTimeoutMs = 12_000;
-/** Many servers cannot reach their own public address, and every start of theirs waits this long. */
-const ownAddressTimeoutMs = 500;
+/** A start waits this long for a silent member, or for a public address that it cannot reach. */
+const startTimeoutMs = 500;
 /** The pause between checks while a server with a new address waits. */
 const unsureMs = 500;
 /** The pause between checks while a running server has no leader. Most elections are shorter. */
@@ -56,9 +58,7 @@ export class CloneGuard {
   readonly #deps: CloneGuardDependencies;
   readonly #run = randomUUID();
   #verdict: CloneVerdict = { kind: 'genuine' };
-  #wasLed = false;
-  /** Since when every check has found the members working with this server's id. */
-  #atWorkSince: number | undefined;
+  #isOnlyMember = false;
 
   constructor(deps: CloneGuardDependencies) {
     this.#deps = deps;
@@ -66,10 +66,24 @@ export class CloneGuard {
 
   /** Why this server stays out of its cluster, or undefined if it may take part. */
   get because(): string | undefined {
-    const verdict = this.#verdict;
-    if (verdict.kind !== 'clone') return verdict.kind === 'unsure' ? verdict.because : undefined;
-    const { directory } = this.#deps;
-    return `server ID already in use: it was seen responding at ${verdict.original}, so this server is a clone. To make it a separate cluster, stop it and run \`dqlited recover ${shellWord(directory.path)}\`. To let it replace the original, stop both, delete ${shellWord(cloneMarkerPath(directory.path))}, and start only this one`;
+    if (this.#verdict.kind === 'unsure') return this.#verdict.because;
+    return this.state === 'excluded' ? this.advice : undefined;
+  }
+
+  /** Undefined unless this server is a clone. */
+  get state(): CloneState | undefined {
+    if (this.#verdict.kind !== 'clone') return undefined;
+    return this.#isOnlyMember ? 'isolated' : 'excluded';
+  }
+
+  /** The operator's choices, if this server is a clone. */
+  get advice(): string | undefined {
+    if (this.#verdict.kind !== 'clone') return undefined;
+    const { path } = this.#deps.directory;
+    const limits = this.#isOnlyMember
+      ? ', which serves no dqlite drivers and writes no archive'
+      : '';
+    return `server ID already in use: it was seen responding at ${this.#verdict.original}, so this server is a clone${limits}. To make it a separate cluster, stop it and run \`dqlited recover ${shellWord(path)} --new-archive\`. To let it replace the original, stop both, delete ${shellWord(cloneMarkerPath(path))}, and start only this one`;
   }
 
   /** What other servers need to know for their own checks. */
@@ -77,16 +91,23 @@ export class CloneGuard {
     return { run: this.#run, ...(this.#verdict.kind === 'clone' && { isClone: true }) };
   }
 
-  /** Makes the first check. A server that binds its recorded address asks nobody. */
+  /** Makes the first check. A server that binds its recorded IP address asks nobody. */
   async checkAtStart(): Promise<void> {
     const { config, directory } = this.#deps;
+    const inquiry = await this.#inquiry();
+    const { recorded, self } = inquiry;
+    this.#isOnlyMember = recorded.length === 1 && recorded[0]?.id === self.id;
     const original = await readOriginal(directory.path);
     if (original !== undefined) return this.#adopt({ kind: 'clone', original });
-    const inquiry = await this.#inquiry();
     if (formerAddress(inquiry) !== undefined) return this.#adopt(await this.#check());
-    if (config.listen === undefined) return;
-    const look = (address: string) => this.#look(address, ownAddressTimeoutMs);
-    await this.#adopt(await cloneVerdict({ ...inquiry, recorded: [], listed: [], look }));
+    const look = (address: string) => this.#look(address, startTimeoutMs);
+    const verdicts = await Promise.all([
+      this.#askMembers(AbortSignal.timeout(startTimeoutMs)),
+      config.listen === undefined
+        ? undefined
+        : cloneVerdict({ ...inquiry, recorded: [], listed: [], look }),
+    ]);
+    await this.#adopt(verdicts.find((one) => one?.kind === 'clone') ?? { kind: 'genuine' });
   }
 
   /** Resolves once this server may take part, which a clone never may. Rejects on abort. */
@@ -95,7 +116,7 @@ export class CloneGuard {
       await pause(unsureMs, undefined, { signal });
       await this.#adopt(await this.#check());
     }
-    if (this.#verdict.kind === 'clone' && !signal.aborted) await once(signal, 'abort');
+    if (this.state === 'excluded' && !signal.aborted) await once(signal, 'abort');
     signal.throwIfAborted();
   }
 
@@ -109,42 +130,52 @@ export class CloneGuard {
     const isLeftOut = ({ configuration, leader }: Transition): boolean =>
       leader === undefined &&
       configuration.servers.some(({ id, role }) => id === identity.id && role !== 'spare');
-    void raftState
-      .until(({ leader }) => leader !== undefined)
-      .then(() => {
-        this.#wasLed = true;
-      });
+    if (this.state !== undefined) return;
+    // The first check did not wait for slow members.
+    await this.#stopIfClone(this.#askMembers(signal), signal);
     for (;;) {
       await raftState.until(isLeftOut);
       await pause(leaderlessMs, undefined, { ref: false });
       if (signal.aborted) return;
       if (!isLeftOut(raft.consensus.latest)) continue;
-      // A file that cannot be read just now is no reason to stop a server.
-      const verdict = await this.#recheck().catch(() => undefined);
-      if (verdict?.kind !== 'clone' || signal.aborted) continue;
-      await this.#adopt(verdict);
-      throw new StartFailure(this.because);
+      await this.#stopIfClone(this.#check(), signal);
+      await this.#stopIfClone(this.#askMembers(signal), signal);
     }
   }
 
-  async #recheck(): Promise<CloneVerdict> {
-    const verdict = await this.#check();
-    if (verdict.kind === 'clone' || this.#wasLed) return verdict;
-    const { config, dial, identity } = this.#deps;
-    const [timeoutMs, askedAt] = [electionTimeoutMs(config), performance.now()];
-    const look = (address: string) => this.#look(address, askTimeoutMs);
-    const logsAt = (leader: string) => logsFromLeader(leader, dial);
-    const isAtWork = await isIdAtWork({ ...(await this.#inquiry()), look }, logsAt, timeoutMs);
-    this.#atWorkSince = isAtWork ? (this.#atWorkSince ?? performance.now()) : undefined;
-    // For up to two election timeouts, the members may just remember this server's previous run.
-    const hasLasted = askedAt - (this.#atWorkSince ?? askedAt) > 3 * timeoutMs;
-    return hasLasted && !this.#wasLed ? { kind: 'clone', original: identity.address } : verdict;
+  async #stopIfClone(check: Promise<CloneVerdict>, signal: AbortSignal): Promise<void> {
+    // A file that cannot be read just now is no reason to stop a server.
+    const verdict = await check.catch(() => undefined);
+    if (verdict?.kind !== 'clone' || signal.aborted) return;
+    await this.#adopt(verdict);
+    throw new StartFailure(this.advice);
+  }
+
+  /** Checks whether this server's host name means another machine to the other members. */
+  async #askMembers(signal: AbortSignal): Promise<CloneVerdict> {
+    const { dial, identity } = this.#deps;
+    const host = hostOf(identity.address);
+    if (host === undefined || isIP(host) !== 0) return { kind: 'genuine' };
+    const { recorded, self } = await this.#inquiry();
+    // The list may lead to clones, so only a server that has recorded no members relies on it.
+    const members =
+      recorded.length > 0 ? recorded.map(({ address }) => address) : await this.#listed();
+    const inTime = anySignal([signal, AbortSignal.timeout(lookupTimeoutMs)]);
+    const isClone = await hasNamesake(self, members, (member) =>
+      memberReportVia(member, identity.id, inTime, dial),
+    );
+    return isClone ? { kind: 'clone', original: identity.address } : { kind: 'genuine' };
+  }
+
+  async #listed(): Promise<readonly string[]> {
+    const { config, identity } = this.#deps;
+    const cluster = config.join ?? config.cluster;
+    return (await listedServers({ address: identity.address, cluster })).entries;
   }
 
   async #check(): Promise<CloneVerdict> {
-    const { config, dial, identity } = this.#deps;
-    const cluster = config.join ?? config.cluster;
-    const { entries: listed } = await listedServers({ address: identity.address, cluster });
+    const { dial } = this.#deps;
+    const listed = await this.#listed();
     const inquiry = await this.#inquiry();
     const former = parseAddress(formerAddress(inquiry) ?? '');
     if (former !== undefined && 'host' in former) {
@@ -180,6 +211,7 @@ export class CloneGuard {
     if (verdict.kind === 'clone') await markClone(directory.path, verdict.original);
     const before = this.because;
     this.#verdict = verdict;
+    if (this.state === 'isolated') logger.warn({ because: this.advice }, 'this server is a clone');
     const { because } = this;
     if (because === undefined || because === before) return;
     logger.warn({ because }, 'this server stays out of its cluster');

@@ -1,5 +1,4 @@
 import type { Report } from '../../protocol/report.ts';
-import type { MemberLog } from '../../protocol/responses.ts';
 import { majority } from '../../raft/quorum.ts';
 
 /** An entry of a member list. */
@@ -78,32 +77,24 @@ export async function cloneVerdict(inquiry: CloneInquiry): Promise<CloneVerdict>
 }
 
 /**
- * Returns whether the members are working with some process under this server's id. This reveals a
- * clone that has kept its original's name and resolves it to itself, and so cannot see the original.
- * @param logsAt asks a leader how its members follow it
- * @param recentMs the maximum age of the leader's last acknowledgement from that process
+ * Returns whether another member reaches a different process at this server's address. This reveals
+ * a clone that resolves its original's name to itself, and so cannot see the original.
+ * @param reportVia asks the member at an address for the report of the server with this id
  */
-export async function isIdAtWork(
-  { look, recorded, self }: Pick<CloneInquiry, 'look' | 'recorded' | 'self'>,
-  logsAt: (leader: string) => Promise<readonly MemberLog[]>,
-  recentMs: number,
+export function hasNamesake(
+  self: CloneInquiry['self'],
+  members: readonly string[],
+  reportVia: (member: string) => Promise<Report>,
 ): Promise<boolean> {
-  const voters = recorded.filter(({ id, role }) => role === 'voter' && id !== self.id);
-  const reports = await Promise.all(
-    voters.map(async ({ address }) => ofSameCluster(self, await look(address))?.report),
-  );
-  const leader = reports.find((report) => report?.member?.state === 'leader');
-  if (leader === undefined) {
-    const followsId = (report: Report | undefined): boolean =>
-      report?.leader?.id === self.id &&
-      report.member?.state === 'follower' &&
-      !report.member.awaitsAdmission;
-    return reports.length > 0 && reports.every(followsId);
-  }
-  const own = (await logsAt(leader.address)).find(({ id }) => id === self.id);
-  // A new leader presumes that every member has just responded, but knows no index yet.
-  if (own === undefined || own.lastIndex === 0) return false;
-  return Math.max(own.answeredMs, own.followedMs) < recentMs;
+  const sightings = members
+    .filter((address) => address !== self.address)
+    .map(async (member) => {
+      const report = await reportVia(member);
+      if (report.address === self.address && isTwin(self, ofSameCluster(self, { report })))
+        return true;
+      throw new Error(`${member} sees no other process`);
+    });
+  return Promise.any(sightings).catch(() => false);
 }
 
 /** Drops a sighting of this very process, of a server without data, or of another cluster. */
@@ -162,6 +153,8 @@ function doubtAboutList(
     return `it has a new address, and lists ${clone.address}, which is a clone. If this server has moved, stop that one. ${advice}`;
   }
   const isFound = targets.some((address) => seen.get(address)?.members !== undefined);
-  if (isFound || !others.some(({ role }) => role === 'voter')) return undefined;
+  // A founder may list only itself, in which case the others have to find it.
+  if (isFound || targets.length === 0 || !others.some(({ role }) => role === 'voter'))
+    return undefined;
   return `it has a new address, and no other member responds at the addresses in --cluster or --join. If this server has moved, start the others. ${advice}`;
 }

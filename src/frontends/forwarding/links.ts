@@ -1,4 +1,5 @@
 import type { Dial } from '../../../packages/client/src/internal.ts';
+import { DqliteError } from '../../base/errors.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import type { LinkUser, OpenLink } from './link.ts';
@@ -50,12 +51,14 @@ export class Links {
   /**
    * Returns a function that opens a link to the leader. If no leader is known, the link goes to
    * this server, where the session waits for one.
+   * @throws DqliteError `clone` if this server will never have a leader
    */
   async toLeader(identity: Identity): Promise<OpenLink> {
     const { dial, gateway } = this.#deps;
     const { cluster, consensus, leaderMonitor, machine, server } = gateway.shared;
     if (machine.leadingTerm !== undefined || machine.leadershipPending)
       return this.toLocal(identity);
+    if (server.cloneState?.() === 'excluded') throw DqliteError.of('clone');
     // During an election, use the local link. The other voters may still report the old leader, and
     // this server may itself win.
     if (consensus.latest.leader === undefined && leaderMonitor.pending)

@@ -213,6 +213,7 @@ const needs: {
   connect: 'raft',
   actFor: 'raft',
   actForToken: 'raft',
+  inquireMember: 'raft',
   relayFor: 'raft',
   statistics: 'raft',
   page: 'raft',

@@ -10,8 +10,16 @@ import type { Transition } from '../../raft/events.ts';
 /** A leader's id and address. */
 export type Leader = NonNullable<Transition['leader']>;
 
-/** The requests that the leader sends to a member that its client cannot reach. */
+/**
+ * What becomes of a server that has seen its id alive elsewhere. The clone of a cluster's only member
+ * is `isolated`: it has no peers to disturb, so it serves its own data. Any other is `excluded`.
+ */
+export type CloneState = 'excluded' | 'isolated';
+
+/** The requests that a server sends to a member that its client cannot reach. */
 export interface MemberRequests {
+  /** Rejects with `memberUnreachable`. */
+  report(address: string): Promise<Report>;
   /** Rejects with `memberUnreachable`. */
   describe(address: string): Promise<ResponseOf<'metadata'>>;
   /** Rejects with `memberUnreachable`. */

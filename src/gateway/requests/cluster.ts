@@ -24,6 +24,8 @@ const noServer = { id: 0n, address: '' };
  */
 export function leader(session: Session, { unused }: RequestOf<'leader'>): Steps | undefined {
   const wantsRoute = unused === routeQuery.waiting || unused === routeQuery.immediate;
+  if (wantsRoute && session.shared.server.cloneState?.() === 'excluded')
+    throw DqliteError.of('clone');
   const respond = wantsRoute ? replyWithRoute : nameLeader;
   const known = knownLeader(session);
   // A witness is a voter that serves no clients and normally hands over leadership if it is
@@ -71,8 +73,10 @@ export function replyWithRoute(session: Session, leader: Leader | undefined): vo
   session.reply({ kind: 'route', id, address, self, ...names });
 }
 
-function nameLeader(session: Session, leader: Leader | undefined): void {
-  const { clientAddress, id: self } = session.shared.server;
+function nameLeader(session: Session, known: Leader | undefined): void {
+  const { clientAddress, cloneState, id: self } = session.shared.server;
+  // A clone's address would lead the driver to the original.
+  const leader = cloneState?.() === undefined ? known : undefined;
   const { id, address: own } = leader ?? noServer;
   // A relayed session cannot follow the leader, so its driver must see that the leader has moved.
   const reachesLeader = session.routing === 'relayed' ? id === self : leader !== undefined;
@@ -153,12 +157,14 @@ export function weight(session: Session, request: RequestOf<'weight'>): undefine
 }
 
 export function* describeMember(session: Session, request: RequestOf<'describeMember'>): Steps {
+  mustLead(session);
   const { address, members } = memberFor(session, request);
   if (request.id === session.shared.server.id) describe(session, { kind: 'describe', format: 0n });
   else session.reply(yield* resultOf(session.task, members.describe(address)));
 }
 
 export function* weighMember(session: Session, request: RequestOf<'weighMember'>): Steps {
+  mustLead(session);
   const { address, members } = memberFor(session, request);
   const { id, weight } = request;
   if (id === session.shared.server.id) session.shared.weight = weight;
@@ -167,12 +173,17 @@ export function* weighMember(session: Session, request: RequestOf<'weighMember'>
   session.reply({ kind: 'empty', unused: 0n });
 }
 
+export function* inquireMember(session: Session, request: RequestOf<'inquireMember'>): Steps {
+  const { address, members } = memberFor(session, request);
+  const report = yield* resultOf(session.task, members.report(address));
+  session.reply({ kind: 'report', format: 1n, report: toWireJson(report) });
+}
+
 function memberFor(
   session: Session,
   { format, id }: { readonly format: bigint; readonly id: bigint },
 ): { address: string; members: MemberRequests } {
   if (format !== 0n) throw DqliteError.of('badFormatVersion');
-  mustLead(session);
   const { cluster, consensus } = session.shared;
   const member = consensus.latest.configuration.servers.find((server) => server.id === id);
   if (member === undefined || cluster.members === undefined) throw DqliteError.of('serverNotFound');

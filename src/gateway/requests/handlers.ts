@@ -13,6 +13,7 @@ import {
   forceAssign,
   forceRemove,
   inquire,
+  inquireMember,
   leader,
   logs,
   newestEntry,
@@ -106,6 +107,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   endRelay,
   describeMember,
   weighMember,
+  inquireMember,
 };
 
 /**

@@ -9,7 +9,7 @@ import type { DropReport } from '../../sql/engine.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import { LeaseKeeper } from '../leases/lease-keeper.ts';
 import type { AuditEvent, Identity, Login } from '../ports/access.ts';
-import type { ClusterView } from '../ports/cluster-view.ts';
+import type { CloneState, ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
 import type { Grant } from '../ports/grant.ts';
 import type { SessionLimits } from '../ports/limits.ts';
@@ -89,6 +89,8 @@ export interface ServerDescription {
   readonly clusterName?: () => string | undefined;
   /** See `Route.lineage`. */
   readonly lineage?: () => string;
+  /** Returns undefined unless this server is a clone. */
+  readonly cloneState?: () => CloneState | undefined;
 }
 
 /** The state shared by all sessions on this server. */

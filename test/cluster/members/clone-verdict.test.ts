@@ -1,5 +1,5 @@
 import t from 'tap';
-import { cloneVerdict, isIdAtWork } from '../../../src/cluster/members/clone-verdict.ts';
+import { cloneVerdict, hasNamesake } from '../../../src/cluster/members/clone-verdict.ts';
 
 const ids = [1n, 2n, 3n];
 const recorded = ids.map((id) => ({ id, address: `old${id}`, role: 'voter' }));
@@ -61,19 +61,14 @@ t.test('a server that was added under another name needs no list', async (t) => 
 
 t.test('the members reveal an original that has the same name as its clone', async (t) => {
   const self = { id: 1n, address: 'old1', cluster: 'c', run: 'self' };
-  const isAtWork = (second, third, log) => {
-    const world = { ...running(2n, 'old2', second), ...running(3n, 'old3', third) };
-    const logs = [{ id: 1n, lastIndex: 9, answeredMs: 5, followedMs: 5, ...log }];
-    return isIdAtWork({ self, recorded, look: async (at) => world[at] }, async () => logs, 1000);
-  };
-  const leads = { member: { state: 'leader' } };
-  const follows = { member: { state: 'follower' }, leader: self };
-  t.ok(await isAtWork(leads, {}), 'the original follows');
-  t.ok(await isAtWork(follows, follows), 'the original leads');
-  t.notOk(await isAtWork(follows, {}), 'one voter is out of date');
-  t.notOk(await isAtWork(leads, {}, { answeredMs: 5000 }), 'nobody acknowledges');
-  t.notOk(await isAtWork(leads, {}, { lastIndex: 0 }), 'the leader is new');
-  t.notOk(await isAtWork({ ...leads, cluster: 'other' }, {}));
+  const isRevealedBy = (more) =>
+    hasNamesake(self, ['old1', 'old2', 'old3'], async (member) => {
+      if (member !== 'old3') throw new Error('down');
+      return running(1n, 'old1', more).old1.report;
+    });
+  t.ok(await isRevealedBy({}));
+  for (const more of [{ run: 'self' }, { cluster: 'other' }, { isClone: true }, { address: 'far' }])
+    t.notOk(await isRevealedBy(more), JSON.stringify(more));
 });
 
 t.test('a frozen process or a C server at the old address may be the original', async (t) => {

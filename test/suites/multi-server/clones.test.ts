@@ -1,8 +1,9 @@
 // Plan: long 45s, covers src/cluster/members src/cluster/peers src/frontends/forwarding
 
-import { cp, rm } from 'node:fs/promises';
+import { cp, readdir, rm } from 'node:fs/promises';
 import t from 'tap';
-import { leaderKnownBy, membersKnownBy } from '../../../src/admin/cluster.ts';
+import { Connection } from '../../../packages/client/src/internal.ts';
+import { membersKnownBy } from '../../../src/admin/cluster.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { readFoundingFile } from '../../../src/storage/directory/app-files.ts';
 import { cloneMarkerPath, readOriginal } from '../../../src/storage/directory/clone-marker.ts';
@@ -31,16 +32,23 @@ function untilItSays(directory, pattern) {
   );
 }
 
-async function checkStaysOut(t, address) {
+async function leaderForDrivers(address) {
+  const connection = await Connection.open(address);
+  const leader = await connection.ask({ kind: 'leader', unused: 0n }, 'server');
+  connection.close();
+  return leader.address;
+}
+
+async function checkStaysOut(t, address, cause) {
   const [http, command, leader, members, ready] = await Promise.all([
     post(address, 'DELETE FROM orders'),
     dqlited(['sql', '--servers', address, '--timeout', '1000', 'app', 'DELETE FROM orders']),
-    leaderKnownBy(address),
+    leaderForDrivers(address),
     membersKnownBy(address),
     fetch(`http://${address}/readyz`),
   ]);
-  t.same([http.status, ready.status, leader, members], [503, 503, undefined, []]);
-  t.match(command.err, /no leader/);
+  t.same([http.status, ready.status, leader, members], [503, 503, '', []]);
+  t.match([command.err, await http.text()], [cause, cause]);
 }
 
 t.test('a clone of three servers cannot touch its original', async (t) => {
@@ -59,7 +67,11 @@ t.test('a clone of three servers cannot touch its original', async (t) => {
   await untilItSays(staging.directory(2), /its cluster is running at/);
   for (const at of [0, 1]) launchClone(at);
   for (const at of [0, 1]) await untilItSays(staging.directory(at), /this server is a clone/);
-  await Promise.all(staging.addresses.map((address) => checkStaysOut(t, address)));
+  await Promise.all(
+    staging.addresses.map((address, at) =>
+      checkStaysOut(t, address, at < 2 ? /is a clone/ : /no leader/),
+    ),
+  );
   await production.start(2);
   await untilItSays(staging.directory(2), /this server is a clone/);
 
@@ -97,18 +109,42 @@ t.test('a clone of three servers cannot touch its original', async (t) => {
   t.equal(await orders(production.addresses[1]), 3);
 });
 
-t.test("a clone that has kept its original's address sends no clients there", async (t) => {
-  const [directory, cloned] = [await temporaryDirectory(t), await temporaryDirectory(t)];
-  const [port, listen] = [await lastingPort(), `127.0.0.1:${await lastingPort()}`];
-  await (await startDaemon({ directory, port })).stop();
-  await copy(directory, cloned);
-  const original = await startDaemon({ directory, port });
-  const flags = ['--listen', listen];
-  const clone = launchServer(daemonCommand({ directory: cloned, port, flags }));
-  clone.ready.catch(() => {});
-  t.teardown(() => Promise.all([original.kill(), clone.server.kill()]));
-  await untilItSays(cloned, /this server is a clone/);
-  t.equal(await leaderKnownBy(listen), undefined);
-  t.equal(await clone.server.stop(), 0);
-  t.match((await dqlited(['recover', cloned])).err, /give it its own address/);
+t.test(
+  'the clone of a lone server serves its own data, and sends no clients to its original',
+  async (t) => {
+    const [directory, cloned] = [await temporaryDirectory(t), await temporaryDirectory(t)];
+    const [port, listen] = [await lastingPort(), `127.0.0.1:${await lastingPort()}`];
+    const first = await startDaemon({ directory, port });
+    await post(first.address, 'CREATE TABLE orders AS VALUES (1), (2), (3), (4)');
+    await first.stop();
+    await copy(directory, cloned);
+    const original = await startDaemon({ directory, port });
+    const archive = await temporaryDirectory(t);
+    const flags = ['--listen', listen, '--backup-to', archive];
+    const clone = launchServer(daemonCommand({ directory: cloned, port, flags }));
+    t.teardown(() => Promise.all([original.kill(), clone.server.kill()]));
+    await clone.ready;
+    await untilItSays(cloned, /this server is a clone.*--new-archive/);
+    t.equal(await leaderForDrivers(listen), '');
+    const deleteOne = 'DELETE FROM orders WHERE rowid = (SELECT max(rowid) FROM orders)';
+    await post(listen, deleteOne);
+    await dqlited(['sql', '--servers', listen, 'app', deleteOne]);
+    await dqlited(['sql', 'app', deleteOne], { DQLITED_DATA_DIR: cloned });
+    t.same([await orders(listen), await orders(original.address)], [1, 4]);
+    t.equal(await clone.server.stop(), 0);
+    t.same(await readdir(archive), []);
+    t.match((await dqlited(['recover', cloned])).err, /give it its own address/);
+  },
+);
+
+t.test('servers that move together may all list just one of them', async (t) => {
+  const servers = await Listed.of(t, 3);
+  await servers.startAll();
+  await untilThreeVoters(servers);
+  await post(servers.addresses[0], 'CREATE TABLE orders AS VALUES (1)');
+  for (const address of servers.addresses) await orders(address);
+  await servers.moveAll([await lastingPort(), await lastingPort(), await lastingPort()]);
+  for (const at of [0, 1, 2]) servers.ownFlags.set(at, ['--cluster', servers.addresses[0]]);
+  await servers.startAll();
+  t.same(await Promise.all(servers.addresses.map(orders)), [1, 1, 1]);
 });

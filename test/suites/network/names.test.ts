@@ -118,6 +118,21 @@ t.test('names that DNS never answers hold up nothing', needsSite, async (t) => {
       `${name} exits`,
     );
   }
+
+  await site.setDns({});
+  const withoutGetent = [
+    'unshare',
+    '--mount',
+    'sh',
+    '-c',
+    'mount --bind /dev/null /usr/bin/getent && exec "$@"',
+    'sh',
+  ];
+  t.match(
+    await site.run(0, ...withoutGetent, process.execPath, '--input-type=module', '--eval', script),
+    { code: 0, output: /42/ },
+    'an application works without getent',
+  );
 });
 
 t.test('one name stands for all servers', needsSite, async (t) => {
@@ -180,3 +195,12 @@ t.test(
     await t.resolves(site.untilWritable());
   },
 );
+
+t.test('a cluster forms from aliases that also have a dead address', needsSite, async (t) => {
+  const site = await Site.open(t);
+  site.zone.dead = hostNumbers.refuses;
+  await site.publish();
+  for (const n of [1, 2, 3])
+    site.start(n, ['--address', `${ipOf(4, n)}:9001`, '--cluster', site.list.join()]);
+  await t.resolves(site.untilStarted());
+});

@@ -174,6 +174,11 @@ export class Site {
 
   async kill(n: number): Promise<void> {
     this.#expectNoCrash();
+    await this.discard(n);
+  }
+
+  /** Like `kill`, for a server that may have exited by itself. */
+  async discard(n: number): Promise<void> {
     const server = this.#servers.get(n);
     this.#servers.delete(n);
     await end(server);

@@ -68,12 +68,13 @@ export function failureOf(error: unknown, details: HttpError['details'] = {}): H
   const { code, extended_code, message } = toClientError(error, false);
   // SQLITE_FULL is transient only if the server is short of disk space or memory. The same code is
   // used when the request itself exceeds a limit, and retrying that is pointless.
-  const isPassing = [
+  const isUnavailable = [
+    errorTable.clone,
     errorTable.diskFull,
     errorTable.temporaryDiskFull,
     errorTable.memoryLimit,
   ].some((row) => row.message === message);
-  const status = isPassing ? 503 : statusOf(code);
+  const status = isUnavailable ? 503 : statusOf(code);
   return new HttpError(status, extended_code ?? code, message, details);
 }
 
