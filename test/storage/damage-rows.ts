@@ -191,9 +191,7 @@ export const rows: readonly Row[] = [
   {
     damage: 'last closed segment: missing, before an open segment with entries',
     make: async (disk) => disk.remove(second),
-    outcome: {
-      refused: { path: directory, what: /entries 17 to 32 are in no segment.* open-\d+ holds/ },
-    },
+    outcome: { loaded: [32, 33, 42], aside: [closedSegmentName(1 as Index, 16 as Index)] },
   },
   {
     damage: 'newest snapshot: the data missing',

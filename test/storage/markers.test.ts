@@ -8,6 +8,8 @@ import { readPositions } from '../../src/storage/directory/positions.ts';
 import { asideDirectories } from '../../src/storage/directory/set-aside.ts';
 import { isUnadmitted } from '../../src/storage/directory/unadmitted.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
+import { indexOfStamp } from '../../src/storage/log/index-stamp.ts';
+import { readStamp } from '../../src/storage/log/segment-reader.ts';
 
 /** Never change this fixture. It has the small files of a data directory in the formats of 0.4.0. */
 const directory = join(import.meta.dirname, '../fixtures/markers');
@@ -33,4 +35,11 @@ t.test('the records of open segments and of lost data stay readable', async (t) 
   t.strictSame(readCommitNote(losses), { index: 45, term: 2 });
   t.equal(await knownArchivePath(losses), '/mnt/backup');
   t.strictSame(readLosses(losses), ['entries 43 to 45 are missing']);
+});
+
+t.test("an open segment's stamp stays readable", async (t) => {
+  const path = join(import.meta.dirname, '../fixtures/index-stamp/open-1');
+  const file = await new NodeDisk().openForReading(path);
+  t.teardown(() => file.close());
+  t.equal(indexOfStamp(await readStamp(file), 50_000_000), 40_000_000);
 });

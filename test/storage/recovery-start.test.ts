@@ -347,7 +347,7 @@ t.test(
     const cases = [
       [{}, {}, '1-3 checkpoint', 0],
       [{ verifiesAll: true }, {}, '1-3 corrupt-checkpoint', 1],
-      [{}, liveCopy, '1-3 corrupt-checkpoint positions', 1],
+      [{}, liveCopy, '1-3 corrupt-checkpoint', 1],
     ];
     for (const [options, more, files, damaged] of cases) {
       const found = await started(await dataDisk(closed(1, 3), bad, more), options);

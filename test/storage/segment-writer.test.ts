@@ -2,7 +2,7 @@ import t from 'tap';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { batchBytesLimit, SegmentWriter } from '../../src/storage/log/segment-writer.ts';
 import { entry } from './store-support.ts';
-import { broken, full, pathOf, segmentOf, tracedDisk } from './traced-disk.ts';
+import { broken, full, pathOf, stampedSegmentOf, tracedDisk } from './traced-disk.ts';
 
 const block = 4096;
 const batchOf = (sizeBytes: number, index = 1) => [entry(index, 1, sizeBytes - 32)];
@@ -19,7 +19,9 @@ async function begun(sizeBytes: number, firstBatchBytes = 40) {
   };
   await begin('a');
   const holds = async (name: string, ...batches) =>
-    (await files.read(name)).equals(Buffer.concat([segmentOf(...batches)], files.size(name)));
+    (await files.read(name)).equals(
+      Buffer.concat([stampedSegmentOf(...batches)], files.size(name)),
+    );
   return { files, writer, watched, begin, holds };
 }
 

@@ -27,6 +27,28 @@ const stored = {
 };
 const directoryName = 'aside-20261226T155416479Z';
 
+t.test('a marker that comes back after its move overwrites no files', async (t) => {
+  for (const [place, isDamaged] of [
+    ['', true],
+    ['.rebuilt', true],
+    ['', undefined],
+  ]) {
+    const directory = await temporaryDirectory(t);
+    for (const content of ['former', 'current']) {
+      await writeFile(join(directory, segment), content);
+      await mkdir(join(directory, place), { recursive: true });
+      if (place) await writeFile(join(directory, place, segment), 'rebuilt');
+      await markAside(join(directory, place), { ...JSON.parse(stored.record), isDamaged });
+      await finishAside(directory);
+    }
+    const aside = (await asideDirectories(directory)).map(({ path }) => path);
+    const places = isDamaged ? [...aside, directory] : aside;
+    const contents = await Promise.all(places.map((path) => readFile(join(path, segment), 'utf8')));
+    t.strictSame(contents.sort(), ['current', 'former']);
+    t.equal((await readdir(directory)).length, 2);
+  }
+});
+
 t.test(
   'a start continues with files that a crash has left half moved, and loses none',
   async (t) => {

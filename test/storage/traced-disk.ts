@@ -3,7 +3,7 @@ import { nullLogger } from '../../src/base/logger.ts';
 import { readWhole, writeWhole } from '../../src/storage/disk/disk.ts';
 import { Space } from '../../src/storage/disk/space.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
-import { encodeBatch } from '../../src/storage/log/segment.ts';
+import { encodeBatch, encodeBatchHeader } from '../../src/storage/log/segment.ts';
 import { scanSegment } from '../../src/storage/log/segment-reader.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { entry } from './store-support.ts';
@@ -30,6 +30,13 @@ export const segmentOf = (...parts) =>
     Buffer.of(1, 0, 0, 0, 0, 0, 0, 0),
     ...parts.map((part) => (Array.isArray(part) ? encodeBatch(part) : part)),
   ]);
+
+/** Encodes a segment as the log writes it, with a stamp in the first batch. */
+export function stampedSegmentOf(first, ...rest): Buffer {
+  const batch = encodeBatch(first);
+  encodeBatchHeader(first, batch.readUInt32LE(4), batch, true);
+  return segmentOf(batch, ...rest);
+}
 
 export function flipped(bytes: Buffer, at = bytes.length - 1): Buffer {
   return Buffer.from(bytes).fill(bytes[at] ^ 1, at, at + 1);

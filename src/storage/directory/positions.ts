@@ -5,9 +5,9 @@ import { type Disk, readWhole } from '../disk/disk.ts';
 import { decodeChecked, encodeChecked } from './checked-json.ts';
 
 /**
- * An open segment does not record the index of its first entry, so this file does. It exists from a
- * server's first append until it stops cleanly, and is written like `appended`. A missing, torn
- * or stale file proves nothing.
+ * This file names the recent open segments and the index of their first entries. It exists from a
+ * server's first append until it stops cleanly or starts again, and is written like `appended`. A
+ * missing, torn or stale file proves no loss.
  */
 export const positionsName = 'positions';
 const format = 1;

@@ -1,4 +1,5 @@
-import { readdir, readFile, rename, rmdir } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { readdir, readFile, rename, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { createDirectory } from '../disk/create-directory.ts';
@@ -81,6 +82,7 @@ export async function hasFilesToSetAside(directory: string): Promise<boolean> {
  */
 export async function finishAside(directory: string): Promise<void> {
   const rebuilt = join(directory, rebuiltName);
+  await discardRepeatedMarks(directory);
   const names = await readdir(rebuilt).catch(() => undefined);
   const disk = new NodeDisk();
   if (names?.includes(markName)) {
@@ -96,13 +98,39 @@ export async function finishAside(directory: string): Promise<void> {
   await disk.syncDirectory(directory);
 }
 
+/**
+ * A copy of the directory can bring back a marker whose move is complete. Following it again would
+ * set the current files aside, over those of the first move.
+ */
+async function discardRepeatedMarks(directory: string): Promise<void> {
+  async function completedIn(place: string): Promise<AsideRecord | undefined> {
+    const record = parseRecord(await readFile(join(place, markName), 'utf8').catch(() => ''));
+    return record && existsSync(join(targetOf(directory, record), recordName)) ? record : undefined;
+  }
+  const rebuilt = join(directory, rebuiltName);
+  if (await completedIn(rebuilt)) {
+    // The marker is the evidence against the other files, so it goes last.
+    for (const name of await readdir(rebuilt)) if (name !== markName) await rm(join(rebuilt, name));
+    await new NodeDisk().syncDirectory(rebuilt);
+    await rm(rebuilt, { recursive: true });
+  }
+  const record = await completedIn(directory);
+  if (record?.isDamaged) await rm(join(directory, markName));
+  // Diverged files have come back too, and cannot be told from the current ones.
+  else if (record) await markAside(directory, { ...record, at: new Date().toISOString() });
+}
+
+function targetOf(directory: string, { at }: AsideRecord): string {
+  return join(directory, `${directoryPrefix}${at.replaceAll(/\W/g, '')}`);
+}
+
 async function moveFilesAside(directory: string): Promise<void> {
   const mark = join(directory, markName);
   const text = await readOptional(mark);
   if (text === undefined) return;
   const record = parseRecord(text);
   if (record === undefined) throw new UsageError(`${mark} cannot be parsed: remove it`);
-  const dir = join(directory, `${directoryPrefix}${record.at.replaceAll(/\W/g, '')}`);
+  const dir = targetOf(directory, record);
   const disk = new NodeDisk();
   await createDirectory(dir, 0o700);
   await keepOwner(dir);

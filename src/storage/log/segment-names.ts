@@ -32,3 +32,9 @@ export function openSegments(names: readonly string[]): OpenSegment[] {
     })
     .sort((a, b) => a.counter - b.counter);
 }
+
+/** Returns the number in an open segment's name. */
+export function counterOf(name: string): number {
+  const file = parseFileName(name);
+  return file.kind === 'open' ? file.counter : 0;
+}

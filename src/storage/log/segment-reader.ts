@@ -13,6 +13,7 @@ import {
   mayStartBatch,
   segmentFormat,
   segmentHeaderBytes,
+  stampIn,
 } from './segment.ts';
 
 /** A batch whose checksums have been verified. */
@@ -119,18 +120,29 @@ export async function listRuns(file: ReadableFile): Promise<BatchRun[]> {
 async function listRun(window: Window, start: BatchLocation): Promise<BatchRun> {
   const batches: BatchLocation[] = [];
   let at = start;
-  while (at.offset + batchHeaderBytes <= window.sizeBytes) {
-    const { offset } = at;
-    const count = batchCount(await window.at(offset, batchHeaderBytes), window.sizeBytes - offset);
-    if (count === undefined) break;
-    const headerBytes = batchHeaderBytes + count * entryHeaderBytes;
-    const header = await window.at(offset, headerBytes);
-    if (!headerMatches(header)) break;
+  for (;;) {
+    const header = await readHeader(window, at.offset);
+    if (header === undefined) return { batches, end: at };
     batches.push(at);
-    const next = offset + headerBytes + batchDataBytes(header);
+    const count = (header.length - batchHeaderBytes) / entryHeaderBytes;
+    const next = at.offset + header.length + batchDataBytes(header);
     at = { offset: next, first: (at.first + count) as Index };
   }
-  return { batches, end: at };
+}
+
+/** Returns the batch header at `offset`, if it is intact. */
+async function readHeader(window: Window, offset: number): Promise<Buffer | undefined> {
+  if (offset + batchHeaderBytes > window.sizeBytes) return undefined;
+  const count = batchCount(await window.at(offset, batchHeaderBytes), window.sizeBytes - offset);
+  if (count === undefined) return undefined;
+  const header = await window.at(offset, batchHeaderBytes + count * entryHeaderBytes);
+  return headerMatches(header) ? header : undefined;
+}
+
+/** Returns an open segment's index stamp, if it has an intact one. */
+export async function readStamp(file: ReadableFile): Promise<number | undefined> {
+  const header = await readHeader(new Window(file, crc, headerWindowBytes), segmentHeaderBytes);
+  return header && stampIn(header);
 }
 
 /** Reads one batch, or returns undefined if it is corrupt. */

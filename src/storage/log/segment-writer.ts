@@ -157,9 +157,10 @@ export class SegmentWriter {
     this.#filled = dataStart;
     for (const { data } of entries) this.#filled += data.copy(this.#buffer, this.#filled);
     const dataCrc = this.#crc(this.#buffer.subarray(dataStart, this.#filled), 0);
-    encodeBatchHeader(entries, dataCrc, this.#buffer.subarray(start));
     const { usedBytes, zeroedBytes } = current;
-    const prefersSpare = usedBytes > segmentHeaderBytes && usedBytes + size > zeroedBytes;
+    const isFirst = usedBytes === segmentHeaderBytes;
+    encodeBatchHeader(entries, dataCrc, this.#buffer.subarray(start), isFirst);
+    const prefersSpare = !isFirst && usedBytes + size > zeroedBytes;
     try {
       await this.#writeFilled(current, floorToBlock(usedBytes), !prefersSpare);
     } catch (error) {
@@ -174,7 +175,13 @@ export class SegmentWriter {
   /** Writes a batch that exceeds the buffer, which only happens for a single large entry. */
   async #appendInChunks(entries: readonly Entry[], current: Current, size: number): Promise<void> {
     const dataCrc = entries.reduce((sum, { data }) => this.#crc(data, sum), 0);
-    this.#filled += encodeBatchHeader(entries, dataCrc, this.#buffer.subarray(this.#filled));
+    const isFirst = current.usedBytes === segmentHeaderBytes;
+    this.#filled += encodeBatchHeader(
+      entries,
+      dataCrc,
+      this.#buffer.subarray(this.#filled),
+      isFirst,
+    );
     let fileOffset = floorToBlock(current.usedBytes);
     for (const { data } of entries) {
       for (let from = 0; from < data.length; ) {

@@ -1,6 +1,7 @@
 import type { Index, Term } from '../../base/ids.ts';
 import type { Entry } from '../../raft/types.ts';
 import { crc } from '../disk/crc.ts';
+import { stampOf } from './index-stamp.ts';
 
 /**
  * A segment is a file of consecutive log entries, grouped into batches. Integers are little-endian:
@@ -10,11 +11,12 @@ import { crc } from '../disk/crc.ts';
  *     u32 crc      of the count and the entry headers
  *     u32 crc      of the data
  *     u64 count
- *     count x { u64 term, u8 type, 3 zero bytes, u32 data length }
+ *     count x { u64 term, u8 type, u24 stamp, u32 data length }
  *     data         of all entries, concatenated
  *
  * Every length is a multiple of 8. In an open segment, the batches are followed by zeros. A closed
- * segment ends with its last batch, and its name gives its index range.
+ * segment ends with its last batch, and its name gives its index range. Only the stamp of an open
+ * segment's first entry has a meaning: see `index-stamp.ts`.
  *
  * Each batch is durable before the next is written. So if an intact batch follows a corrupt one,
  * the corrupt batch was once durable and cannot be a torn write.
@@ -32,6 +34,9 @@ export const batchHeaderBytes = 16;
 
 /** The length that each entry adds to its batch's header. */
 export const entryHeaderBytes = 16;
+
+const stampAt = batchHeaderBytes + 9;
+const stampBytes = 3;
 
 /** A batch header that claims to have more entries than this is considered corrupt. */
 const batchEntriesLimit = 1 << 20;
@@ -68,6 +73,7 @@ export function encodeBatchHeader(
   entries: readonly Entry[],
   dataCrc: number,
   target: Buffer,
+  opensSegment = false,
 ): number {
   let at = 8;
   target.writeUInt32LE(entries.length, at);
@@ -80,6 +86,8 @@ export function encodeBatchHeader(
     target.writeUInt32LE(entry.data.length, at + 12);
     at += entryHeaderBytes;
   }
+  if (opensSegment && entries[0])
+    target.writeUIntLE(stampOf(entries[0].index), stampAt, stampBytes);
   target.writeUInt32LE(crc(target.subarray(8, at)), 0);
   target.writeUInt32LE(dataCrc, 4);
   return at;
@@ -119,7 +127,7 @@ export function mayStartBatch(bytes: Buffer, at: number, remainingBytes: number)
   const count = bytes.readUInt32LE(at + 8);
   if (count === 0 || count > batchEntriesLimit || bytes.readUInt32LE(at + 12) !== 0) return false;
   if (batchHeaderBytes + count * entryHeaderBytes > remainingBytes) return false;
-  const type = bytes.readUInt32LE(at + batchHeaderBytes + 8);
+  const type = bytes.readUInt8(at + batchHeaderBytes + 8);
   const length = bytes.readUInt32LE(at + batchHeaderBytes + 12);
   return type >= 1 && type < entryTypes.length && length % 8 === 0 && length < remainingBytes;
 }
@@ -127,6 +135,11 @@ export function mayStartBatch(bytes: Buffer, at: number, remainingBytes: number)
 /** Returns whether a batch header's checksum is valid. */
 export function headerMatches(header: Buffer): boolean {
   return crc(header.subarray(8)) === header.readUInt32LE(0);
+}
+
+/** Returns the stamp in the header of a segment's first batch, if it has one. */
+export function stampIn(header: Buffer): number | undefined {
+  return header.readUIntLE(stampAt, stampBytes) || undefined;
 }
 
 /** Returns the length of a batch's data, given its header. Verify the header first. */

@@ -24,7 +24,7 @@ export interface Finding {
    * cannot help.
    */
   readonly remedy?: readonly Repair[];
-  /** Set for a warning that a crash can explain, and that therefore says nothing about the disk. */
+  /** Set for a warning that a crash or a copy can explain, and that says nothing about the disk. */
   readonly mayBeCrash?: true;
 }
 

@@ -12,6 +12,7 @@ import type { Finding } from './findings.ts';
 import { errorIn, firstIndex, scan } from './scan.ts';
 import type { SnapshotReport } from './scan-snapshots.ts';
 import type { SegmentReport } from './segment-scan.ts';
+import { findStaleSegments } from './stale-segments.ts';
 import { newestConfiguration, reachVerdict, type Verdict } from './verdict.ts';
 
 /** A truncated checkpoint can have millions of damaged pages. */
@@ -76,7 +77,8 @@ export async function inspectDirectory(
   // Read the notes first, so that those of a running server are not ahead of the scan.
   const notes = await readLogNotes(disk, directory, { archivedEnd, isAlone: !hasOtherVoters });
   const names = await disk.list(directory);
-  const options = { disk, directory, trailingEntries: undefined, allSnapshots: true };
+  const stale = await findStaleSegments({ disk, directory, names, notes });
+  const options = { disk, directory, trailingEntries: undefined, allSnapshots: true, stale };
   const whole = await scan(options);
   const { damagedPages, damages, generation } = await checkCheckpoint(disk, directory);
   const checkpoint = generation?.meta;

@@ -3,6 +3,8 @@ import type { EntryName } from '../../protocol/log.ts';
 import { parseFileName } from '../directory/file-names.ts';
 import type { LogNotes } from '../directory/log-notes.ts';
 import type { Positions } from '../directory/positions.ts';
+import { stampOf } from '../log/index-stamp.ts';
+import { counterOf } from '../log/segment-names.ts';
 import type { Scan } from './scan.ts';
 import type { SegmentReport } from './segment-scan.ts';
 
@@ -42,11 +44,16 @@ export function notedIndex({ appended, committed }: LogNotes): number {
 }
 
 /**
- * Returns an open segment that may not follow the segments before it. It does not record its first
- * index, so its entries would be replayed in place of the lost ones.
+ * Returns an open segment that may not follow the segments before it, so that its entries would be
+ * replayed in place of the lost ones. Without stamps, the notes decide.
  */
 export function findMisplaced({ log }: Scan, notes: LogNotes): SegmentReport | undefined {
   const written = writtenIn(log.segments);
+  if (log.stamps.size > 0) {
+    return written.find(
+      ({ entries, name }) => log.stamps.get(name) !== stampOf(entries?.first ?? 0),
+    );
+  }
   const recorded = notes.positions?.segments ?? [];
   const newest = recorded.at(-1);
   const [oldest] = written;
@@ -79,9 +86,4 @@ export function hasOpenSegments({ log }: Scan, positions: Positions | undefined)
 
 function writtenIn(segments: readonly SegmentReport[]): SegmentReport[] {
   return segments.filter(({ entries, kind }) => kind === 'open' && entries !== undefined);
-}
-
-function counterOf(name: string): number {
-  const file = parseFileName(name);
-  return file.kind === 'open' ? file.counter : 0;
 }

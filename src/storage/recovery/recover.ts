@@ -1,4 +1,4 @@
-import { basename } from 'node:path';
+import { basename, join } from 'node:path';
 import type { Snapshot, SnapshotMeta } from '../../raft/types.ts';
 import { checkCheckpoint } from '../checkpoint/check-checkpoint.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
@@ -6,6 +6,7 @@ import { checkpointName, snapshotName } from '../directory/file-names.ts';
 import { readLogNotes, removeLogNotes } from '../directory/log-notes.ts';
 import { recordLoss } from '../directory/losses.ts';
 import { syncMetadata } from '../directory/metadata.ts';
+import { positionsName } from '../directory/positions.ts';
 import { isUnadmitted, markUnadmitted } from '../directory/unadmitted.ts';
 import { blockBytes } from '../disk/disk.ts';
 import { DiskFullError, StorageError } from '../errors.ts';
@@ -18,7 +19,8 @@ import type { FileRemover } from './file-remover.ts';
 import { keepFiles, logFinding, type Repair } from './findings.ts';
 import { bytesBefore, maxBytesBefore } from './needed-segments.ts';
 import { applyRepairs } from './repair.ts';
-import { errorIn, type Scan, scan } from './scan.ts';
+import { errorIn, type Scan, type ScanOptions, scan } from './scan.ts';
+import { findStaleSegments } from './stale-segments.ts';
 import { type Evidence, reachVerdict, type Verdict } from './verdict.ts';
 
 /** The state of a data directory after its repairs. */
@@ -72,6 +74,10 @@ export async function recover(
   const repairs = found.repairs
     .filter(({ path }) => !spares.some(({ name }) => name === basename(path)))
     .map((repair) => (missingEnd ? keepingCutEnd(found, repair) : repair));
+  // This process will use the same names for other segments.
+  if (names.includes(positionsName) && !missingEnd) {
+    repairs.push({ kind: 'remove', path: join(directory, positionsName) });
+  }
   await applyRepairs(store, remover, repairs);
   if (evidence.damagedPages.length > 0) remover.markDamaged(checkpointName);
   const damaged = found.findings.filter((one) => one.severity === 'warning' && !one.mayBeCrash);
@@ -98,11 +104,13 @@ async function gatherEvidence(
 ): Promise<Evidence> {
   const { directory, disk, hasOtherVoters = false } = store;
   const notes = await readLogNotes(disk, directory, { isAlone: !hasOtherVoters });
+  const stale = await findStaleSegments({ disk, directory, names, notes });
   const verifiesAll = store.verifiesAll === true || notes.isLiveCopy;
+  const scope = { allSnapshots: verifiesAll, stale };
   // Scan the log after the checkpoint while the checkpoint's tables are being loaded.
   let begun: Promise<Scan> | undefined;
   await keeper.open(names, (meta) => {
-    begun = meta && scanFor(store, meta, verifiesAll);
+    begun = meta && scanFor(store, meta, scope);
     // Avoid an unhandled rejection. The error is thrown when the scan is awaited.
     begun?.catch(() => {});
   });
@@ -115,12 +123,12 @@ async function gatherEvidence(
   const data = onSnapshot && checkpoint && damagedPages.length === 0 && keeper.read(checkpoint);
   if (checkpoint && data) onSnapshot?.({ meta: checkpoint, data });
   async function scanFrom(from: SnapshotMeta | undefined): Promise<Scan> {
-    const scanning = (from && begun) ?? scanFor(store, from, verifiesAll);
+    const scanning = (from && begun) ?? scanFor(store, from, scope);
     begun = undefined;
     const scanned = await scanning;
     if (from === undefined || !errorIn(scanned)) return scanned;
     // The entries before the checkpoint only serve lagging followers, so do without them.
-    return scanFor({ ...store, trailingBytes: 0 }, from, verifiesAll);
+    return scanFor({ ...store, trailingBytes: 0 }, from, scope);
   }
   return { directory, names, notes, hasOtherVoters, checkpoint, damagedPages, scanFrom };
 }
@@ -205,12 +213,12 @@ async function makeVisibleDurable(store: DiskRaftStoreOptions): Promise<readonly
 function scanFor(
   store: DiskRaftStoreOptions,
   checkpoint: SnapshotMeta | undefined,
-  allSnapshots: boolean,
+  scope: Pick<ScanOptions, 'allSnapshots' | 'stale'>,
 ): Promise<Scan> {
   const { disk, directory, trailingEntries, logMemoryBytes: memoryBytes, pagesStay } = store;
   const trailingBytes = checkpoint
     ? bytesBefore(checkpoint, store.trailingBytes)
     : Math.min(store.trailingBytes ?? maxBytesBefore, maxBytesBefore);
   const kept = { trailingEntries, trailingBytes, memoryBytes, pagesStay };
-  return scan({ disk, directory, checkpoint, allSnapshots, ...kept });
+  return scan({ disk, directory, checkpoint, ...scope, ...kept });
 }

@@ -13,6 +13,7 @@ import {
 } from '../log/segment-names.ts';
 import {
   type Batch,
+  readStamp,
   type SegmentEnd,
   type SegmentScan,
   scanSegment,
@@ -36,6 +37,7 @@ export async function scanSegments(options: LogScanOptions): Promise<LogScanResu
 
 class LogScan implements LogScanResult {
   readonly segments: SegmentReport[] = [];
+  readonly stamps = new Map<string, number>();
   readonly findings: Finding[] = [];
   readonly repairs: Repair[] = [];
   closed: ClosedSegment[] = [];
@@ -352,6 +354,8 @@ class LogScan implements LogScanResult {
         segment.path = this.#path(closedSegmentName(entries.first, entries.last));
       const report = { name, kind, entries, batches, usedBytes, end: end.kind };
       this.segments.push({ ...report, fileBytes: file.sizeBytes });
+      const stamp = kind === 'open' && known ? await readStamp(file) : undefined;
+      if (stamp !== undefined) this.stamps.set(name, stamp);
       return scan;
     } finally {
       await file.close();
@@ -391,7 +395,7 @@ class LogScan implements LogScanResult {
       severity: 'note',
       path,
       offset: undefined,
-      what: 'the snapshot covers its entries: a crash interrupted its removal',
+      what: 'the snapshot covers its entries: a crash or an earlier copy has left it behind',
       nextStep: 'The next start removes it',
     });
     this.repairs.push({ kind: 'removeCovered', path, last });

@@ -13,6 +13,7 @@ import { findLostSnapshot, spareLostSnapshot } from './lost-snapshot.ts';
 import { scanSegments } from './scan-segments.ts';
 import { type SnapshotScan, type SnapshotsToCheck, scanSnapshots } from './scan-snapshots.ts';
 import type { LogScanResult } from './segment-scan.ts';
+import { type StaleSegment, withoutStale } from './stale-segments.ts';
 
 /** A data directory's contents, its problems, and the repairs that the next startup will make. */
 export interface Scan {
@@ -61,6 +62,8 @@ export interface ScanOptions extends KeptData {
   readonly checkpoint?: SnapshotMeta | undefined;
   /** The maximum amount of log before the checkpoint or snapshot to read. Unlimited by default. */
   readonly trailingBytes?: number | undefined;
+  /** The segments to leave out of the log, and to move aside. */
+  readonly stale?: readonly StaleSegment[];
 }
 
 /**
@@ -68,14 +71,16 @@ export interface ScanOptions extends KeptData {
  * docs/reference/storage-format.md.
  */
 export async function scan(options: ScanOptions): Promise<Scan> {
-  const { directory, trailingEntries, checkpoint } = options;
+  const { directory, trailingEntries, checkpoint, stale = [] } = options;
   const unreadable = new Map<string, number>();
   const disk = garblingUnreadable(options.disk, (path, offset) => {
     if (!unreadable.has(path)) unreadable.set(path, offset);
   });
-  const names = [...(await disk.list(directory))].sort();
-  const findings: Finding[] = [];
-  const repairs: Repair[] = removeTemporary(directory, names);
+  const names = withoutStale(await disk.list(directory), stale).sort();
+  const findings = stale.map(({ name }) => staleFinding(join(directory, name)));
+  // Stale segments go first, while the files that expose them are unchanged.
+  const repairs = findings.map(({ path }): Repair => ({ kind: 'moveAside', path }));
+  repairs.push(...removeTemporary(directory, names));
   const metadata = await metadataOrFinding(disk, directory, names, findings);
   const scanned = await scanSnapshots(disk, directory, names, checked(options));
   const { chosen } = scanned;
@@ -107,6 +112,17 @@ export async function scan(options: ScanOptions): Promise<Scan> {
   const snapshot = fromCheckpoint ? checkpoint : chosen?.meta;
   const { snapshots } = found;
   return { metadata, snapshots, snapshot, fromCheckpoint, lostSnapshot, log, findings, repairs };
+}
+
+function staleFinding(path: string): Finding {
+  return {
+    severity: 'warning',
+    path,
+    offset: undefined,
+    what: 'the segment is left from an earlier state of this directory, and later files replace it',
+    nextStep: 'It is moved aside',
+    mayBeCrash: true,
+  };
 }
 
 /** In an open segment, an unreadable block must not pass for a torn write, which is cut off. */

@@ -23,6 +23,8 @@ export interface SegmentReport {
 }
 
 export interface LogScanResult {
+  /** The index stamps of the open segments that have one, by name. */
+  readonly stamps: ReadonlyMap<string, number>;
   readonly segments: readonly SegmentReport[];
   /**
    * The segments that will make up the log after the repairs, oldest first. The repairs close any

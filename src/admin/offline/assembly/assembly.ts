@@ -32,8 +32,9 @@ export async function findRemains(
   const notes = await readLogNotes(disk, directory, context);
   const names = await disk.list(directory);
   const bases = await findBases(disk, directory);
-  const snapshots = names.map(parseFileName).map((file) => ('id' in file ? file.id.index : 0));
-  const log = await SurvivingLog.open(disk, directory, notes, Math.max(0, ...snapshots));
+  const snapshots = names.map(parseFileName).flatMap((file) => ('id' in file ? [file.id] : []));
+  const listed = { disk, directory, names, notes };
+  const log = await SurvivingLog.open(listed, snapshots.sort((a, b) => a.index - b.index).at(-1));
   const reached = Math.max(log.lastIndex, reachedIndex(log.notes, names, bases.at(-1)?.meta));
   return { bases, log, reached: reached as Index };
 }

@@ -1,17 +1,25 @@
 import { basename, join } from 'node:path';
 import type { Index, Term } from '../../../base/ids.ts';
-import type { Entry } from '../../../protocol/log.ts';
+import type { Entry, EntryName } from '../../../protocol/log.ts';
 import type { LogNotes } from '../../../storage/directory/log-notes.ts';
 import { blockBytes, type Disk, type ReadableFile } from '../../../storage/disk/disk.ts';
 import { garblingUnreadable } from '../../../storage/disk/read-errors.ts';
+import { indexOfStamp } from '../../../storage/log/index-stamp.ts';
 import { closedSegments, openSegments } from '../../../storage/log/segment-names.ts';
 import {
   type BatchLocation,
   type BatchRun,
   listRuns,
   readBatchAt,
+  readStamp,
 } from '../../../storage/log/segment-reader.ts';
 import { currentNotes, notedIndex } from '../../../storage/recovery/missing-end.ts';
+import {
+  findStaleSegments,
+  type ListedLog,
+  stampLimit,
+  withoutStale,
+} from '../../../storage/recovery/stale-segments.ts';
 
 /** A log that may have gaps. */
 export interface EntrySource {
@@ -38,20 +46,19 @@ export class SurvivingLog implements EntrySource {
   readonly #disk: Disk;
   readonly #directory: string;
   /** Newest first. */
-  readonly #segments: Placed[];
+  readonly #segments: Placed[] = [];
   /** The offset of the first unreadable block in each file that has one. */
   readonly #unreadableFrom = new Map<string, number>();
 
-  /** @param snapshotIndex the last entry of the newest snapshot, intact or not */
-  static async open(
-    disk: Disk,
-    directory: string,
-    notes: LogNotes,
-    snapshotIndex: number,
-  ): Promise<SurvivingLog> {
-    const names = await disk.list(directory);
+  /** @param snapshot the last entry of the newest snapshot, intact or not */
+  static async open(listed: ListedLog, snapshot: EntryName | undefined): Promise<SurvivingLog> {
+    const { directory, disk, notes } = listed;
+    const stale = await findStaleSegments(listed);
+    const names = withoutStale(listed.names, stale);
     const log = new SurvivingLog(disk, directory, names, notes);
-    await log.#placeOpenSegments(names, snapshotIndex);
+    await log.#placeOpenSegments(names, snapshot);
+    // An earlier copy of a segment may have entries that are damaged in the segment itself.
+    for (const { closedAs, name } of stale) if (closedAs) log.#segments.push({ ...closedAs, name });
     return log;
   }
 
@@ -61,7 +68,11 @@ export class SurvivingLog implements EntrySource {
       this.#unreadableFrom.set(name, Math.min(offset, this.#unreadableFrom.get(name) ?? offset));
     });
     this.#directory = directory;
-    this.#segments = closedSegments(names).sort((a, b) => b.last - a.last || a.first - b.first);
+    for (const one of closedSegments(names).sort((a, b) => b.last - a.last || a.first - b.first)) {
+      // As at a start, a segment that overlaps a newer one is left from a truncation.
+      if (one.last < (this.#segments.at(-1)?.first ?? Number.POSITIVE_INFINITY))
+        this.#segments.push(one);
+    }
     this.notes = notes;
   }
 
@@ -98,21 +109,35 @@ export class SurvivingLog implements EntrySource {
     return entries;
   }
 
-  async #placeOpenSegments(names: readonly string[], snapshotIndex: number): Promise<void> {
-    const closedEnd = this.#segments[0]?.last;
+  async #placeOpenSegments(
+    names: readonly string[],
+    snapshot: EntryName | undefined,
+  ): Promise<void> {
+    const [closed] = this.#segments;
+    const closedEnd = closed?.last;
     const open = await Promise.all(openSegments(names).map(({ name }) => this.#measure(name)));
-    this.notes = currentNotes(this.notes, open.findLast(({ term }) => term)?.term);
+    const latest =
+      open.findLast(({ term }) => term) ??
+      (closed && closed.last > (snapshot?.index ?? 0)
+        ? await this.#measure(closed.name)
+        : snapshot);
+    this.notes = currentNotes(this.notes, latest?.term);
     const { isLiveCopy, positions } = this.notes;
     const newest = positions?.segments.at(-1);
-    const recorded = newest && newest.first > (closedEnd ?? 0) ? positions?.segments : undefined;
-    let end = Math.max(closedEnd ?? 0, snapshotIndex);
-    // Without a record, an open segment follows the closed ones, unless the notes show a gap.
+    let end = Math.max(closedEnd ?? 0, snapshot?.index ?? 0);
+    const isCurrent =
+      newest && newest.first > (names.includes(newest.name) ? (closedEnd ?? 0) : end);
+    const recorded = isCurrent ? positions?.segments : undefined;
+    // Without a stamp or a record, an open segment follows the closed ones, unless the notes show a gap.
     const total = open.reduce((sum, { count, hidden }) => sum + count + hidden, 0);
     const hasGap = (closedEnd ?? end) < end || notedIndex(this.notes) > end + total;
     let follows = recorded === undefined && !hasGap;
     let isPastNewest = false;
-    for (const { batches, count, hidden, isCutShort, name } of open) {
-      const known = recorded?.find((one) => one.name === name)?.first;
+    for (const { batches, count, hidden, isCutShort, name, stamp } of open) {
+      const known =
+        stamp === undefined
+          ? recorded?.find((one) => one.name === name)?.first
+          : indexOfStamp(stamp, stampLimit(end, this.notes));
       const first = known ?? (follows ? end + 1 : undefined);
       if (isCutShort && (count > 0 || !isPastNewest)) this.isEndKnown = false;
       if (count + hidden === 0) continue;
@@ -145,6 +170,7 @@ export class SurvivingLog implements EntrySource {
       const isCutShort = !entries || unreadableFrom > end.offset - blockBytes;
       return {
         name,
+        stamp: await readStamp(file),
         batches,
         count,
         hidden,
@@ -162,6 +188,7 @@ export class SurvivingLog implements EntrySource {
 
 interface Measured {
   readonly name: string;
+  readonly stamp: number | undefined;
   readonly batches: readonly BatchLocation[];
   readonly count: number;
   readonly hidden: number;

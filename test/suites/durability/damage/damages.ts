@@ -50,7 +50,7 @@ const harms = {
 
 export interface Damage {
   readonly file: string;
-  readonly harm: keyof typeof harms;
+  readonly harm: keyof typeof harms | 'comes back';
 }
 
 export function singles(files: readonly string[]): Damage[][] {
@@ -60,6 +60,23 @@ export function singles(files: readonly string[]): Damage[][] {
 export function pairs(files: readonly string[]): Damage[][] {
   const all = singles(files).flat();
   return all.flatMap((one, at) => all.slice(at + 1).map((other) => [one, other]));
+}
+
+/** Each kind of renamed or deleted file comes back, as when a directory is copied over an earlier copy. */
+export function comebacks({ former }: Prepared): Damage[][] {
+  return Object.keys(former).map((file) => [{ file, harm: 'comes back' }]);
+}
+
+/** Pairs each comeback with each other one, and with each damage to these files. */
+export function comebackPairs(prepared: Prepared, files: readonly string[]): Damage[][] {
+  const all = comebacks(prepared);
+  return all.flatMap(([one], at) =>
+    [...all.slice(at + 1), ...singles(files)].map(([other]) => [one, other]),
+  );
+}
+
+export function isComeback({ harm }: Damage): boolean {
+  return harm === 'comes back';
 }
 
 export function describe(damages: readonly Damage[]): string {
@@ -74,11 +91,12 @@ export interface Target {
 
 /** Applies damages at random places within the used part of their files. */
 export function applyDamages(
-  damages: readonly Damage[],
-  { files }: Prepared,
+  all: readonly Damage[],
+  { files, former }: Prepared,
   { archivePath, directory, makeUnreadable }: Target,
   random: Random,
 ): void {
+  const damages = all.filter((one) => !isComeback(one));
   const located = damages.map(({ file }) => {
     if (file === archivedLog) return newestPiece(archivePath);
     const { name, older } = files[file];
@@ -87,6 +105,9 @@ export function applyDamages(
       older,
     };
   });
+  for (const [name, bytes] of all.filter(isComeback).flatMap(({ file }) => [...former[file]])) {
+    if (!existsSync(join(directory, name))) writeFileSync(join(directory, name), bytes);
+  }
   for (const [i, { older, path }] of located.entries()) {
     if (!existsSync(path)) continue;
     const bytes = readFileSync(path);

@@ -1,6 +1,6 @@
 // Plan: long 15s, nightly 3x270s, covers src/storage src/cluster/scrub src/admin src/server
 
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../../../src/base/random.ts';
@@ -11,6 +11,7 @@ import { sqlite } from '../../../support/native-sqlite.ts';
 import { freePort, lastingPort, launchServer } from '../../../support/server-process.ts';
 import { isInThisPart, numberSetting } from '../../../support/settings.ts';
 import { SqlConnection } from '../../../support/sql-connection.ts';
+import { copyAtRest, copyFiles, busyFlags as flags, Writer } from './copying.ts';
 import { Tally } from './damages.ts';
 import { scratchDirectory } from './history.ts';
 import { LocalDisk } from './local-disk.ts';
@@ -22,9 +23,6 @@ const random = seededRandom(numberSetting('LIVE_COPIES_SEED', 1));
 const programPeriod = numberSetting('LIVE_COPIES_PERIOD', { short: 5, full: 5, nightly: 1 });
 t.setTimeout(4 * 3_600_000);
 
-// Checkpoints, snapshots and new segments all come every few dozen commits.
-const flags = ['--memory', '2MiB', '--snapshot-threshold', '24', '--snapshot-trailing', '24'];
-
 t.test(
   'a copy of a running server has every earlier commit, or doctor and start refuse it',
   async (t) => {
@@ -33,37 +31,19 @@ t.test(
     const port = await lastingPort();
     const server = await startDaemon({ directory: original, port, flags });
     t.teardown(() => server.kill());
-    const writer = await SqlConnection.open(port, 'app');
-    await writer.exec('CREATE TABLE t (id INTEGER PRIMARY KEY); CREATE TABLE filler (v)');
-    await writer.exec('INSERT INTO filler SELECT randomblob(3000) FROM generate_series(1, 200)');
-    let committed = 0;
-    async function commit(): Promise<void> {
-      const from = random.int(1, 190);
-      await writer.exec(
-        `BEGIN; INSERT INTO t VALUES (${++committed}); UPDATE filler SET v = randomblob(3000) WHERE rowid BETWEEN ${from} AND ${from + 3}; COMMIT`,
-      );
-    }
+    const writer = new Writer(random);
+    await writer.connect(port);
 
     const tally = new Tally();
+    let served = 0;
     for (let number = 1; number <= copies; number++) {
-      await commit();
+      await writer.commit();
       if (!isInThisPart(number)) continue;
-      const before = committed;
-      const pace = [1, 3, 12][number % 3];
-      mkdirSync(copy);
-      const names = readdirSync(original).filter(
-        (name) => name !== 'control.sock' && name !== 'changes',
-      );
-      while (names.length > 0) {
-        const [name] = names.splice(random.int(0, names.length - 1), 1);
-        try {
-          // `copyFileSync` never returns if the file shrinks, as a segment does when it is closed.
-          writeFileSync(join(copy, name), readFileSync(join(original, name)));
-        } catch (error) {
-          if (error.code !== 'ENOENT') throw error;
-        }
-        for (let left = random.int(0, pace); left > 0; left--) await commit();
-      }
+      const before = writer.committed;
+      // Without commits, the files come to rest, and then there is no excuse for a refusal.
+      const pace = [12, 0, 1, 3][number % 4];
+      if (pace === 0) await copyAtRest(original, copy, random);
+      else await copyFiles(original, copy, random, () => writer.commit(random.int(0, pace)));
 
       const doctor = await dqlited(['doctor', copy]);
       const query = `SELECT count(*) || ' ' || (SELECT * FROM pragma_integrity_check) FROM t WHERE id <= ${before}`;
@@ -75,7 +55,8 @@ t.test(
       t.equal(doctor.code === 0, result !== undefined, `copy ${number}: doctor and start agree`, {
         doctor,
       });
-      if (result !== undefined)
+      if (result !== undefined) served++;
+      if (result !== undefined || pace === 0)
         t.equal(result, `${before} ok`, `copy ${number} is complete`, { doctor });
       const remark = readLosses(copy).length > 0 ? ' with later commits reported lost' : '';
       tally.add(result === undefined ? 'refused' : `complete${remark}`);
@@ -83,6 +64,7 @@ t.test(
     }
     writer.close();
     t.comment(`${tally}`);
+    t.ok(served > 0, 'some copies are served');
   },
 );
 

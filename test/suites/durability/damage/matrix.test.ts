@@ -16,9 +16,12 @@ import { isInThisPart, numberSetting, textSetting } from '../../../support/setti
 import {
   applyDamages,
   archivedLog,
+  comebackPairs,
+  comebacks,
   type Damage,
   describe,
   identityFiles,
+  isComeback,
   pairs,
   singles,
   storeFiles,
@@ -58,12 +61,17 @@ const modes = {
   'running, alone': { prepared: alone, hasArchive: true, isRunning: true },
   'stopped, one of three': { prepared: member },
   'running, one of three': { prepared: member, isRunning: true },
+  'stopped cleanly, alone': { prepared: alone, hasArchive: true, isClean: true },
+  'stopped cleanly, alone, without an archive': { prepared: alone, isClean: true },
+  'stopped cleanly, one of three': { prepared: member, isClean: true },
 };
 
 interface Mode {
   readonly prepared: Prepared;
   readonly hasArchive?: boolean;
   readonly isRunning?: boolean;
+  /** A clean stop leaves no record of the open segments, which matters only if files come back. */
+  readonly isClean?: boolean;
 }
 
 const results = [];
@@ -82,7 +90,12 @@ async function runAll(title: string, mode: Mode) {
   const files = [...storeFiles, ...identityFiles].filter(
     (file) => mode.hasArchive || file !== archivedLog,
   );
-  const chosen = [...singles(files), ...pairs(files)]
+  const present = files.filter((file) => !mode.isClean || file !== 'open segment');
+  const chosen = [
+    ...(mode.isClean ? [] : [...singles(files), ...pairs(files)]),
+    ...comebacks(mode.prepared),
+    ...comebackPairs(mode.prepared, present),
+  ]
     .map((damages, number) => ({ damages, number }))
     .filter(({ damages }) => damages.length === 1 || random.int(0, 99) < share)
     .filter((_, at) => isInThisPart(at))
@@ -117,7 +130,7 @@ async function loadIntact(): Promise<Intact> {
 }
 
 async function run(mode: Mode, damages: readonly Damage[], root: string, seed: number) {
-  const { hasArchive, isRunning, prepared } = mode;
+  const { hasArchive, isClean, isRunning, prepared } = mode;
   const disk = new LocalDisk();
   const directory = join(root, 'data');
   const harmsArchive = damages.some(({ file }) => file === archivedLog);
@@ -145,7 +158,8 @@ async function run(mode: Mode, damages: readonly Damage[], root: string, seed: n
     const fail = () => Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }));
     store.get = (name) => (name.endsWith(basename(path)) ? fail() : get(name));
   }
-  writeImage(isRunning ? prepared.beforeOpen : prepared.image, directory);
+  const stopped = isClean ? prepared.stopped : prepared.image;
+  writeImage(isRunning ? prepared.beforeOpen : stopped, directory);
   try {
     const running = isRunning && (await LocalServer.start(place));
     for (const entry of running ? prepared.openEntries : []) await running.write(entry);
@@ -154,10 +168,19 @@ async function run(mode: Mode, damages: readonly Damage[], root: string, seed: n
     if (hasArchive) place.archive = history.archive(store, { founding });
     const before = imageOf(directory);
     const isDue = running ? await keepRunning(running) : false;
+    const harmful = damages.filter((one) => !isComeback(one));
+    if (harmful.length === 0) {
+      const salvaged = await checkSalvage(place, join(root, 'whole'));
+      assert.deepEqual(
+        [...salvaged.values()],
+        databases.map(() => history.lastIndex),
+      );
+    }
     const outcome = await startAndJudge(place, root, isDue, !running);
+    if (harmful.length === 0) assert.doesNotMatch(outcome, /rebuild|fetch/, 'the files are intact');
     await checkNothingDestroyed(before, place, root, outcome, isRunning);
-    const needsArchive = damages.some(({ file }) => /after the|open/.test(file));
-    const isRedundant = damages.length === 1 && !needsArchive;
+    const needsArchive = harmful.some(({ file }) => /after the|open/.test(file));
+    const isRedundant = harmful.length <= 1 && !needsArchive;
     const hasOtherCopy = place.dial !== undefined || (hasArchive && !harmsArchive);
     const harmsIdentity = damages.some(({ file }) => identityFiles.includes(file));
     if (!harmsIdentity && (isRedundant || hasOtherCopy)) {

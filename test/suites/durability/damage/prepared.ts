@@ -48,6 +48,10 @@ export interface Prepared {
   readonly openEntries;
   /** The name of the file of each kind, and its contents at an earlier time. */
   readonly files: Record<string, { readonly name: string; readonly older: Buffer }>;
+  /** The directory after a clean stop instead. */
+  readonly stopped: Image;
+  /** Files that the server has renamed or deleted, by kind. */
+  readonly former: Record<string, Image>;
 }
 
 export async function prepare(history: History, addresses: readonly string[]): Promise<Prepared> {
@@ -119,7 +123,37 @@ export async function prepare(history: History, addresses: readonly string[]): P
     'cluster.yaml': same('cluster.yaml', early),
     'founding.json': same('founding.json', early),
   };
+  const ofKind = (then: Image, ...kinds: string[]) =>
+    new Map([...then].filter(([name]) => kinds.includes(parseFileName(name).kind)));
+  const everything = new Map(images.flatMap((then) => [...then]));
+  const [lastName, lastBytes] = openIn(images[at.closed + 3]);
+  const empty = Buffer.alloc(0);
+  const former = {
+    'compacted open segment': new Map([openIn(images[at.firstSnapshot - 2])]),
+    'open segment before the checkpoint': new Map([openIn(images[at.snapshot + 5])]),
+    'open segment after the checkpoint': new Map([openIn(images[at.checkpoint + 3])]),
+    'last open segment': new Map([[lastName, lastBytes]]),
+    'torn open segment': new Map([[lastName, Buffer.from(lastBytes).fill(0x55, 40, 60)]]),
+    'open segment of an earlier process': new Map([
+      ['open-99', openIn(images[at.snapshot + 2])[1]],
+    ]),
+    'closed segments': ofKind(everything, 'closed'),
+    snapshot: ofKind(first, 'snapshot', 'snapshotMeta'),
+    'snapshot data': ofKind(first, 'snapshot'),
+    'snapshot metadata': ofKind(first, 'snapshotMeta'),
+    positions: new Map([['positions', images[at.checkpoint + 3].get('positions')]]),
+    'unfinished files': new Map(
+      ['tmp-snapshot-99', 'arriving', 'arrived'].map((name) => [name, half]),
+    ),
+    markers: new Map(
+      (servers.length > 1 ? ['join', 'unadmitted'] : ['join']).map((name) => [name, empty]),
+    ),
+    'files of one moment': images[at.snapshot - 3],
+    'files of all moments': everything,
+  };
   return {
+    stopped: imageOf(directory),
+    former,
     image,
     beforeOpen: images[at.closed],
     openEntries: history.entries.slice(at.closed),

@@ -16,6 +16,7 @@ import { until } from '../../../support/until.ts';
 import {
   applyDamages,
   archivedLog,
+  comebacks,
   type Damage,
   describe,
   identityFiles,
@@ -232,6 +233,7 @@ for (const [title, { isRunning, prepared }] of Object.entries(modes)) {
     const chosen = [
       ...singles(files).filter((one) => isPossible(one) && random.int(0, 99) < singleShare),
       ...Array.from({ length: pairCount }, () => allPairs[random.int(0, allPairs.length - 1)]),
+      ...comebacks(prepared).filter(() => random.int(0, 99) < singleShare),
     ].filter((damages, at) => isInThisPart(at) && only.test(`${title}: ${describe(damages)}`));
     const tally = new Tally();
     const failures: string[] = [];
