@@ -52,6 +52,7 @@ const gateway = new Gateway({
   cluster: {
     findLeader: async () => undefined,
     memberLogs: async () => [],
+    flushArchive: async () => undefined,
     backupSnapshot: async () => ({ state: 'refused' }),
     archiveHeartbeat: async () => true,
     feedPiece: () => Promise.reject(new Error('this server has no feeds')),

@@ -62,6 +62,7 @@ const settingsSchema = extensionSchema + 2;
 const statisticsSchema = extensionSchema + 16;
 const changesSchema = extensionSchema + 4;
 const backupSchema = extensionSchema + 5;
+const flushSchema = extensionSchema + 17;
 
 /**
  * The fields that dqlited appends to CONNECT. Older versions send only the cluster name, or the
@@ -378,8 +379,14 @@ export const requestTable = {
   archiveName: {
     type: 18,
     schemas: [backupSchema + 2],
-    doc: "Asks for the name of the cluster's archive, which is the text of the `report` response. The format is 0, as in INQUIRE.",
+    doc: "Asks for the name of the cluster's archive. The `report` response is a `Lineage` as JSON (`src/protocol/cluster-lineage.ts`). The format is 0, as in INQUIRE.",
     fields: { format: uint64 },
+  },
+  flushArchive: {
+    type: 18,
+    schemas: [flushSchema],
+    doc: 'Has the committed log archived now, if the client may write the database. The `report` response is the last archived index, or empty without an archive. `forwarded` is 1 between servers.',
+    fields: { format: uint64, filename: nameText, forwarded: uint64 },
   },
   weight: {
     type: 19,

@@ -29,6 +29,7 @@ import { guardMemory } from './guard-memory.ts';
 import { PageDeltas } from './page-deltas.ts';
 import { repairFiles, withSalvageAdvice } from './repair-files.ts';
 import { createReplication, type Replication, stopReplication } from './replication.ts';
+import { requestFlush } from './request-flush.ts';
 import { closePorts, openResources, type Resources } from './resources.ts';
 import { ServerOperations } from './server-operations.ts';
 import { startArchive } from './start-archive.ts';
@@ -129,6 +130,12 @@ export class Daemon {
       backupSnapshot: (request) => this.#operations.backupSnapshot(request),
       // A server without an archive never competes for its lease.
       archiveHeartbeat: async (text) => this.#archive?.hear(text) ?? config.backupTo === undefined,
+      flushArchive: async (isForwarded) => {
+        const members = isForwarded ? [] : raft.consensus.latest.configuration.servers;
+        return config.backupTo === undefined
+          ? undefined
+          : requestFlush(this.#archive, members, dial);
+      },
       feedPiece: (request) => replication.feeds.piece(request),
       report: async (proposal) =>
         this.#operations.addTo(

@@ -34,8 +34,6 @@ const cacheBytes = 8 * 1024 ** 2;
 /** How long a listing waits for the latest writes. Covers the default --backup-interval. */
 const catchUpMs = 1500;
 const pollMs = 250;
-/** An undo may hold the write lock while it waits for the archive. */
-const followPollMs = 50;
 /** A healthy writer records how complete the archive is more often than this. */
 const maxLagMs = 2 * renewalMs;
 
@@ -54,10 +52,17 @@ export interface RangeEffect extends Versions {
   readonly shared: Commit | undefined;
   readonly file: RowFile;
   /**
-   * Passes the later commits to the visitor, which invalidates the range's `Versions`. Returns false
-   * if the timeline does not reach this index of the live cluster's log within `waitMs`.
+   * Passes the later commits to the visitor, up to this index of the live cluster's log, which
+   * invalidates the range's `Versions`. Returns undefined if the timeline will never get there.
    */
-  follow(index: Index | undefined, waitMs: number): Promise<boolean>;
+  follow(index: Index | undefined): Promise<Followed | undefined>;
+}
+
+/** How far the archive reaches for now. */
+export interface Followed {
+  readonly index: Index;
+  /** If the archive is behind, its `Holder.renewal`, which changes as long as it has a writer. */
+  readonly renewal?: number | undefined;
 }
 
 /** Called with each commit from the start of a range. The versions are valid during the call. */
@@ -202,9 +207,9 @@ export class ArchivedCommits {
       if (first === undefined) throw missing(range.first);
       if (lastIndex !== range.last) throw missing(range.last);
       const replay = new Replay(databases, plan, { index: lastIndex, timeMs: 0, chain: undefined });
-      const follow: RangeEffect['follow'] = (index, waitMs) => {
+      const follow: RangeEffect['follow'] = (index) => {
         journal('range').pause();
-        return this.#follow(plan, replay, index, performance.now() + waitMs);
+        return this.#follow(plan, replay, index);
       };
       const commits = {
         first,
@@ -224,18 +229,16 @@ export class ArchivedCommits {
     plan: RestorePlan,
     replay: Replay,
     index: Index | undefined,
-    deadline: number,
-  ): Promise<boolean> {
+  ): Promise<Followed | undefined> {
     const isLive =
       index !== undefined && (await this.#archive.newestTimeline()).name === plan.timeline.name;
     try {
-      for (; ; await pause(followPollMs)) {
-        const isLastTry = !isLive || performance.now() >= deadline;
-        if (await replayUpTo(isLive ? index : plan.epoch.last, plan, replay, [])) return true;
-        if (isLastTry) return false;
-      }
+      const hasAll = await replayUpTo(isLive ? index : plan.epoch.last, plan, replay, []);
+      if (!isLive) return undefined;
+      const holder = hasAll ? undefined : await holderOf(this.#archive);
+      return { index: replay.index, renewal: holder?.renewal };
     } catch (error) {
-      if (error instanceof GapError || (await plan.timeline.isDamage(error))) return false;
+      if (error instanceof GapError || (await plan.timeline.isDamage(error))) return undefined;
       throw error;
     }
   }

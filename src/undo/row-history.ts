@@ -153,8 +153,9 @@ export class RowHistory {
       () => (this.#schema ??= schemaOf(versions.after, this.#deps.queries)),
     );
     for (const [name, rows] of this.#recreated) {
-      const kind = rows.onlyReplaces ? 'update' : 'delete';
-      if (!this.#kinds.includes(kind)) this.#current.get(name)?.keepRecreated(rows);
+      const kinds: ChangeKind[] = rows.onlyReplaces ? ['update'] : ['delete', 'insert'];
+      if (kinds.every((kind) => this.#kinds.includes(kind))) continue;
+      this.#current.get(name)?.keepRecreated(rows);
     }
   }
 

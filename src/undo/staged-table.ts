@@ -8,6 +8,10 @@ import type { Upload } from './upload.ts';
 
 type Column = TableShape['columns'][number];
 
+/** A row that has lost its rowid to VACUUM is named by the start of its values. */
+const shownColumns = 4;
+const shownLength = 120;
+
 /**
  * The temporary table in which the checks record their findings. A row with an `id` is a conflict.
  * A row without one proves that a check has run.
@@ -115,10 +119,31 @@ export class StagedTable {
     return counts.insert > 0 || this.#isUpdated(column) || (counts.update > 0 && identifies);
   }
 
-  /** Finds the rows that have changed since the commit, and works out the rows to insert. */
+  /** Finds the rows that have changed since the commit. */
   compare(schemaCookie: number, hasMath: boolean): string[] {
-    const { columns, hiddenRowid, isKeyless, locator } = this.reversal.shape;
-    const { zeros } = this.reversal;
+    const checks = this.#changed(schemaCookie, hasMath).map(({ reason, source }) =>
+      finding(reason, phase.beforeWrite, source),
+    );
+    return [...this.#assignRowids(), ...checks, ...this.#findOtherHalves()];
+  }
+
+  /** The queries for the `id` and `reason` of the conflicts that show without any write. */
+  preview(schemaCookie: number, hasMath: boolean, findsReused: boolean): string[] {
+    const { counts } = this.reversal;
+    const checks = this.#changed(schemaCookie, hasMath);
+    // Removing an inserted row may free an id.
+    if (findsReused && counts.delete > 0 && counts.insert === 0) {
+      const source = `${this.#changes} s CROSS JOIN ${this.#main} t ON ${this.#isSameRow} WHERE s.op = 'delete' AND ${isUndisputed}`;
+      checks.push({ reason: `'${reasons.reused}'`, source });
+    }
+    const known = `SELECT f.id, f.reason FROM ${findings} f CROSS JOIN ${this.#changes} s ON s.id = f.id`;
+    return [known, ...checks.map(({ reason, source }) => `SELECT s.id, ${reason} FROM ${source}`)];
+  }
+
+  #changed(schemaCookie: number, hasMath: boolean): { reason: string; source: string }[] {
+    const { columns, isKeyless, locator } = this.reversal.shape;
+    const { counts, zeros } = this.reversal;
+    if (counts.insert + counts.update === 0) return [];
     // VACUUM may have given the rowid to another row, which only the other columns can reveal.
     const mayBeRenumbered = `(SELECT schema_version FROM pragma_schema_version) <> ${schemaCookie}`;
     const differences = columns.flatMap((column, at) => {
@@ -128,26 +153,22 @@ export class StagedTable {
       return `(${isKeyless ? `(${matters} OR ${mayBeRenumbered})` : matters} AND NOT ${same})`;
     });
     const isGone = `t.${quotedName(locator[0]?.name ?? '')} IS NULL`;
+    const source = `${this.#changes} s LEFT JOIN ${this.#main} t ON ${this.#isSameRow}
+  WHERE s.op <> 'delete' AND ${isUndisputed} AND (${isGone} OR 1 IN (\n    ${differences.join(',\n    ')}))`;
+    return [{ reason: `iif(${isGone}, '${reasons.deleted}', '${reasons.changed}')`, source }];
+  }
+
+  /** Works out the rows to insert. It must follow `compare`. */
+  prepare(): string[] {
+    if (!this.#reinserts) return [];
+    const { columns, hiddenRowid, locator } = this.reversal.shape;
     const restored = columns.map((column, at) => `${restoredValue(column, at)} AS o${at}`);
     // An updated row keeps the rowid that it has now.
     const rowid = hiddenRowid === undefined ? 'NULL' : `coalesce(t.${hiddenRowid}, s.r)`;
-    const joined = `${this.#changes} s LEFT JOIN ${this.#main} t`;
-    const checks = [
-      ...this.#assignRowids(),
-      finding(
-        `iif(${isGone}, '${reasons.deleted}', '${reasons.changed}')`,
-        phase.beforeWrite,
-        `${joined} ON ${this.#isSameRow}
-  WHERE s.op <> 'delete' AND ${isUndisputed} AND (${isGone} OR 1 IN (\n    ${differences.join(',\n    ')}))`,
-      ),
-      ...this.#findOtherHalves(),
-    ];
-    if (!this.#reinserts) return checks;
     return [
-      ...checks,
       `CREATE TABLE ${this.#ready} AS
   SELECT s.id, s.op, s.mask, ${rowid} AS r, ${locator.map((_, at) => `s.k${at}`).join(', ')},\n    ${restored.join(',\n    ')}
-  FROM ${joined} ON s.op = 'update' AND ${this.#isSameRow} WHERE ${isUndisputed}`,
+  FROM ${this.#changes} s LEFT JOIN ${this.#main} t ON s.op = 'update' AND ${this.#isSameRow} WHERE ${isUndisputed}`,
     ];
   }
 
@@ -201,17 +222,23 @@ export class StagedTable {
           ]
         : [],
     );
-    return [
-      ...this.#updateInPlace(),
+    const removal = [
       `DELETE FROM ${main} WHERE (${located.join(', ')}) IN (SELECT ${this.#keys.join(', ')} FROM ${ready} s WHERE s.op <> 'delete'${this.#unlessInPlace()})`,
       // If the DELETE had nothing to do, only the count of an earlier statement shows that it failed.
       `${recordFinding} (complete) SELECT changes() <= ${removedCount}`,
+    ];
+    const insertion = [
       finding(
         `iif(s.op = 'delete', '${reasons.reused}', 'the row cannot be removed')`,
         `iif(s.op = 'delete', ${phase.beforeWrite}, ${phase.constraint})`,
         `${ready} s WHERE ${isTaken}${this.#unlessInPlace()}`,
       ),
       ...this.#inserts(isTaken),
+    ];
+    return [
+      ...this.#updateInPlace(),
+      ...(removedCount > 0 ? removal : []),
+      ...(removedCount + counts.delete > 0 ? insertion : []),
       finding(
         "'a UNIQUE or CHECK constraint would fail'",
         phase.constraint,
@@ -268,21 +295,29 @@ export class StagedTable {
     const restored = `${this.#ready} s CROSS JOIN ${this.#main} t ON ${this.#isSameRow}
   WHERE s.op <> 'insert' AND ${this.#changesAny(key.from)} AND ${isUndisputed}
     AND ${values.map((value) => `${value} NOT NULL`).join(' AND ')}`;
-    const check = (problem: string, condition: string): string =>
-      finding(
-        quotedText(`its parent row in ${key.parent} ${problem}`),
-        phase.foreignKey,
-        `${restored} AND ${condition}`,
-      );
-    const missing = isEnforced ? [check('is missing', `NOT ${hasParent(key, values)}`)] : [];
+    const reasonOf = (problem: string): string =>
+      quotedText(`its parent row in ${key.parent} ${problem}`);
+    const check = (reason: string, condition: string): string =>
+      finding(reason, phase.foreignKey, `${restored} AND ${condition}`);
+    const missing = isEnforced
+      ? [check(reasonOf('is missing'), `NOT ${hasParent(key, values)}`)]
+      : [];
     const { to = [] } = key;
     const skipped = parent === undefined ? undefined : parent.#skippedKeys(to);
-    if (skipped === undefined) return missing;
+    if (parent === undefined || skipped === undefined) return missing;
     // A later row that has taken the parent's key satisfies the constraint, but is not the parent.
     const isUsurper = `(${to.map((name) => `p.${quotedName(name)}`).join(', ')}) IN (${skipped})`;
     const hasConflicts = `EXISTS (SELECT 1 FROM ${findings} WHERE id NOT NULL)`;
     const isLost = `(${values.join(', ')}) IN (${skipped}) OR ${hasParent(key, values, isUsurper)}`;
-    return [...missing, check('was not restored', `${hasConflicts} AND (${isLost})`)];
+    const reason = `iif((${values.join(', ')}) IN (${parent.#restoredKeys(to)}),
+    ${reasonOf('is in doubt, because a row that was not restored had the same id')}, ${reasonOf('was not restored')})`;
+    return [...missing, check(reason, `${hasConflicts} AND (${isLost})`)];
+  }
+
+  /** The query for the keys of the deleted rows that are restored. */
+  #restoredKeys(names: readonly string[]): string {
+    const values = names.map((name) => `s.o${this.#positionOf(name)}`);
+    return `SELECT ${values.join(', ')} FROM ${this.#changes} s WHERE s.op = 'delete' AND ${isUndisputed}`;
   }
 
   /** The query for the keys that skipped changes have taken from their rows. */
@@ -327,17 +362,23 @@ export class StagedTable {
   }
 
   /** The query that describes this table's conflicts, one per row. */
-  get conflicts(): string {
-    const { columns, hiddenRowid, isLocatedByKey, name } = this.reversal.shape;
+  conflictsIn(found: string): string {
+    const { columns, hiddenRowid, isKeyless, isLocatedByKey, name } = this.reversal.shape;
     const declared = columns.flatMap((column, at) =>
       column.isKey ? [[column.name, `iif(s.op = 'delete', s.o${at}, s.n${at})`]] : [],
     );
     const hidden = hiddenRowid === undefined || isLocatedByKey ? [] : [[hiddenRowid, 's.r']];
-    const key = [...declared, ...hidden]
-      .map(([column, value]) => `${quotedText(`${column} = `)} || quote(${value})`)
-      .join(" || ', ' || ");
+    const listOf = (pairs: readonly string[][]): string =>
+      pairs
+        .map(([column, value]) => `${quotedText(`${column} = `)} || quote(${value})`)
+        .join(" || ', ' || ");
+    const values = columns.slice(0, shownColumns).map((column, at) => [column.name, `s.o${at}`]);
+    const id = listOf([...declared, ...hidden]);
+    const key = isKeyless
+      ? `iif(s.r IS NULL, substr(${listOf(values)}, 1, ${shownLength}), ${id})`
+      : id;
     return `SELECT ${quotedText(`${name} (`)} || ${key} || '): ' || f.reason AS conflict
-  FROM ${findings} f CROSS JOIN ${this.#changes} s ON s.id = f.id ORDER BY f.id`;
+  FROM ${found} f CROSS JOIN ${this.#changes} s ON s.id = f.id ORDER BY f.id`;
   }
 
   /** Returns the staged values. Those that are not needed are NULL. */

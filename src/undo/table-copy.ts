@@ -12,13 +12,20 @@ import { fullTextOf } from './table-shape.ts';
 import { begin } from './undo-script.ts';
 import { upload, type Write } from './upload.ts';
 import { type Row, rowidOf, rowsOf, tableIn } from './version-diff.ts';
+import { computed, createComputed } from './virtual-columns.ts';
+
+export interface CopiedColumn {
+  readonly name: string;
+  readonly type: string;
+  readonly collation?: string | undefined;
+  /** The expression of a virtual generated column, in parentheses. */
+  readonly expression?: string | undefined;
+}
 
 /** What the archive stores of a table. */
 export interface StoredTable {
-  readonly columns: readonly { readonly name: string; readonly type: string }[];
-  /** The virtual generated columns, which only the application may be able to compute. */
-  readonly omitted: readonly string[];
-  /** Yields the rows, each preceded by its rowid. */
+  readonly columns: readonly CopiedColumn[];
+  /** Yields the values of each row's stored columns, preceded by its rowid. */
   rows(pages: Pages, file: RowFile): Iterable<Row>;
 }
 
@@ -40,7 +47,7 @@ export function storedTableOf(
   function* rows(pages: Pages): Generator<Row> {
     for (const row of rowsOf(pages, content)) yield row.new?.slice(0, columns.length + 1) ?? [];
   }
-  return { columns, omitted: [], rows };
+  return { columns, rows };
 }
 
 /**
@@ -54,11 +61,12 @@ export async function writeCopy(
   { columns, rows }: Pick<StoredTable, 'columns'> & { rows(): Iterable<Row> },
   onRows: (done: number) => void,
 ): Promise<number> {
-  const values = columns.map((_, at) => `c${at}`);
-  const targets = columns.map((column) => quotedName(column.name));
-  const definitions = columns.map(({ type }, at) => `${targets[at]} ${type}`.trimEnd());
+  const stored = columns.filter(({ expression }) => expression === undefined);
+  const values = stored.map((_, at) => `c${at}`);
+  const definitions = columns.map((one) => `${quotedName(one.name)} ${one.type}`.trimEnd());
   let count = 0;
-  for (const table of [staged, verdict]) await write(`DROP TABLE IF EXISTS ${table}`);
+  const drops = [staged, computed, verdict].map((table) => `DROP TABLE IF EXISTS ${table}`);
+  for (const drop of drops) await write(drop);
   await write(`CREATE TABLE ${verdict} (ok CONSTRAINT "a step of the copy has failed" CHECK (ok))`);
   await upload(write, [{ table: staged, columns: values, rows }], (added) => {
     count += added;
@@ -66,18 +74,27 @@ export async function writeCopy(
   });
   const taken = columns.map((column) => foldedName(column.name));
   const rowid = ['rowid', '_rowid_', 'oid'].find((one) => !taken.includes(one));
-  if (rowid !== undefined && !columns.some(({ type }) => type === rowidType)) {
-    targets.push(rowid);
-    values.push('id');
+  const hidden =
+    rowid === undefined || columns.some(({ type }) => type === rowidType) ? [] : [rowid];
+  const listOf = (some: typeof columns): string =>
+    [...some.map((one) => quotedName(one.name)), ...hidden].join(', ');
+  let source = `SELECT ${[...values, ...hidden.map(() => 'id')].join(', ')} FROM ${staged}`;
+  if (stored.length < columns.length) {
+    await write(createComputed(columns));
+    await write('SAVEPOINT dqlited_upload');
+    await write(`INSERT INTO ${computed} (${listOf(stored)}) ${source}`);
+    await write('RELEASE dqlited_upload');
+    source = `SELECT ${listOf(columns)} FROM ${computed}`;
   }
   const copy = `main.${quotedName(name)}`;
   for (const sql of [
     begin,
     'SAVEPOINT dqlited_undo',
     `CREATE TABLE ${copy} (${definitions.join(', ')})`,
-    `INSERT INTO ${copy} (${targets.join(', ')}) SELECT ${values.join(', ')} FROM ${staged}`,
+    `INSERT INTO ${copy} (${listOf(columns)}) ${source}`,
     // A shell may carry on after an error.
     `INSERT OR ROLLBACK INTO ${verdict} SELECT count(*) = ${count} AND changes() = ${count} FROM ${copy}`,
+    ...drops,
   ]) {
     await write(sql);
   }
@@ -86,14 +103,19 @@ export async function writeCopy(
 
 function ordinaryTable(table: SchemaEntry): StoredTable {
   const { definition, sql } = table;
-  const declared = new TableText(sql).columns.map(({ tokens }) => declaredColumn(tokens));
-  const columns = definition.columns.map((column) => {
-    const { affinity, name } = column;
-    const tokens = declared.find((one) => one.name === name)?.type ?? [];
-    const type = sql.slice(tokens[0]?.start ?? 0, tokens.at(-1)?.end ?? 0);
-    if (column === definition.rowidColumn) return { name, type: rowidType };
-    // Outside a STRICT table, the type ANY would convert text to numbers.
-    return { name, type: affinity === 'blob' && !/blob/i.test(type) ? '' : type };
+  const text = new TableText(sql);
+  const columns = text.columns.map(({ tokens }): CopiedColumn => {
+    const { constraints, name, type: words } = declaredColumn(tokens);
+    if (name === definition.rowidColumn?.name) return { name, type: rowidType };
+    const type = sql.slice(words[0]?.start ?? 0, words.at(-1)?.end ?? 0);
+    const [group] = definition.columnNames.includes(name) ? [] : tokensAfter(constraints, 'AS');
+    return {
+      name,
+      // Outside a STRICT table, the type ANY would convert text to numbers.
+      type: text.isStrict && /any/i.test(type) ? '' : type,
+      collation: tokensAfter(constraints, 'COLLATE')[0]?.text,
+      expression: group && sql.slice(group.start, group.end),
+    };
   });
   function* rows(pages: Pages): Generator<Row> {
     let number = 0n;
@@ -101,8 +123,7 @@ function ordinaryTable(table: SchemaEntry): StoredTable {
       yield [definition.order === undefined ? rowidOf(row) : ++number, ...(row.new ?? [])];
     }
   }
-  const names = declared.map(({ name }) => name);
-  return { columns, omitted: names.filter((name) => !definition.columnNames.includes(name)), rows };
+  return { columns, rows };
 }
 
 /** An R*Tree keeps its coordinates in the nodes of its tree, and its other columns by rowid. */
@@ -146,5 +167,5 @@ function spatialTable(
       ];
     }
   }
-  return { columns, omitted: [], rows };
+  return { columns, rows };
 }

@@ -8,7 +8,7 @@ import { checkLinks, findings, links, phase, recordFinding, StagedTable } from '
 import type { Conflict } from './table-history.ts';
 import { foreignKeysOf, fullTextOf, isWellFormed } from './table-shape.ts';
 import { upload, type Write } from './upload.ts';
-import { has, type Row } from './version-diff.ts';
+import { has, type Row, tableIn } from './version-diff.ts';
 
 export interface ScriptOptions {
   readonly skipsConflicts: boolean;
@@ -32,7 +32,12 @@ const assertions = {
  */
 export const begin = 'BEGIN EXCLUSIVE';
 
+/** Precedes `begin`, because it has no effect within a transaction. */
+export const foreignKeysOff = 'PRAGMA foreign_keys = OFF';
+
 const skippedPerStatement = 1000;
+/** Writing this many rows holds the lock only briefly. */
+const fewRows = 100;
 
 /**
  * The SQL of an undo, which the command either runs or prints.
@@ -44,7 +49,7 @@ const skippedPerStatement = 1000;
  * it has run, and the last statement before COMMIT rolls back unless all of them have.
  */
 export class UndoScript {
-  /** The statements from BEGIN up to the last check. */
+  /** The statements after BEGIN, up to the last check. */
   readonly transaction: readonly string[];
   /** The query that describes the conflicts of each table. */
   readonly conflicts: ReadonlyMap<string, string>;
@@ -64,7 +69,9 @@ export class UndoScript {
     this.#renumberings = reversal.history.renumberings;
     this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
     this.transaction = this.#transaction();
-    this.conflicts = new Map(this.#tables.map((one) => [one.reversal.shape.name, one.conflicts]));
+    this.conflicts = new Map(
+      this.#tables.map((one) => [one.reversal.shape.name, one.conflictsIn(findings)]),
+    );
     this.rowCount = this.#tables.reduce((sum, { count }) => sum + count, 0);
   }
 
@@ -140,11 +147,33 @@ export class UndoScript {
   SELECT total(id IS NULL) = ${checks} AND total(${isFatal}) = 0 FROM ${findings}`;
     const restore = this.#options.checksForeignKeys ? ['PRAGMA foreign_keys = ON'] : [];
     const ending = [...this.conflicts.values(), verdict, 'COMMIT', ...restore, ...this.cleanUp()];
-    for (const sql of [...this.transaction, ...ending]) {
-      await write(sql);
-      // This opens a transaction even if BEGIN has failed.
-      if (sql === begin) await write('SAVEPOINT dqlited_undo');
+    // The savepoint opens a transaction even if BEGIN has failed.
+    const opening = [foreignKeysOff, begin, 'SAVEPOINT dqlited_undo'];
+    for (const sql of [...opening, ...this.transaction, ...ending]) await write(sql);
+  }
+
+  /**
+   * Like `conflicts`, but for those that a reader can see before the transaction. They are valid if
+   * the query `isValid` yields true. A small undo leaves reused ids to its transaction, which also
+   * lists their children and the constraints that would fail.
+   */
+  preview(): { isValid: string; conflicts: Map<string, string> } {
+    const { history, needsLaterCommits, toCreate } = this.#reversal;
+    const conflicts = new Map<string, string>();
+    for (const table of this.#tables) {
+      const { name } = table.reversal.shape;
+      if (tableIn(toCreate, name)) continue;
+      const found = table.preview(
+        history.schemaCookie,
+        this.#options.hasMath,
+        this.rowCount > fewRows,
+      );
+      conflicts.set(name, table.conflictsIn(`(${found.join(' UNION ALL ')})`));
     }
+    // A VACUUM that the history has yet to reach can cause false conflicts.
+    const hasCookie = `(SELECT schema_version FROM pragma_schema_version) = ${history.schemaCookie}`;
+    const isValid = `SELECT ${needsLaterCommits ? hasCookie : 1} AND ${this.#hasSchema([...conflicts.keys()])}`;
+    return { isValid, conflicts };
   }
 
   *#links(): Generator<Row> {
@@ -178,8 +207,6 @@ export class UndoScript {
       ]);
     const isRecreated = (name: string): boolean => newTables.some((table) => table.name === name);
     return [
-      'PRAGMA foreign_keys = OFF',
-      begin,
       assertion('unchanged', this.#hasSchema([...written, ...toRebuild, ...keys.tables])),
       assertion('complete', 'NOT foreign_keys FROM pragma_foreign_keys'),
       ...tables.map(({ isStaged }) => assertion('complete', isStaged)),
@@ -211,7 +238,10 @@ export class UndoScript {
   #compare(schemaCookie: number, isIncluded: (table: string) => boolean): string[] {
     return this.#tables
       .filter(({ reversal }) => isIncluded(reversal.shape.name))
-      .flatMap((table) => table.compare(schemaCookie, this.#options.hasMath));
+      .flatMap((table) => [
+        ...table.compare(schemaCookie, this.#options.hasMath),
+        ...table.prepare(),
+      ]);
   }
 
   /**

@@ -11,7 +11,9 @@ import type { Index } from '../base/ids.ts';
 import type { SqlValue } from '../changes/diff/change.ts';
 import { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
-import { archiveNameOf, readReport } from '../protocol/report.ts';
+import { type Lineage, lineageOfCluster } from '../protocol/cluster-lineage.ts';
+import { nameOfText } from '../protocol/kinds.ts';
+import { readReport } from '../protocol/report.ts';
 import { begin, type ScriptOptions } from './undo-script.ts';
 import type { Write } from './upload.ts';
 import { undoCookieStep } from './version-diff.ts';
@@ -45,8 +47,8 @@ export class UndoSession {
     this.#database = database;
   }
 
-  /** Returns the name of the cluster's own archive, or undefined if the leader does not tell. */
-  async archiveName(): Promise<string | undefined> {
+  /** Returns undefined if the leader does not tell. */
+  async lineage(): Promise<Lineage | undefined> {
     const leader = this.#leader;
     const ask = (request: Parameters<Connection['ask']>[0]): Promise<string | undefined> =>
       leader.withRetries(() =>
@@ -56,11 +58,11 @@ export class UndoSession {
             .then(({ report }) => report, unlessAnswered),
         ),
       );
-    const name = await ask({ kind: 'archiveName', format: 0n });
-    if (name !== undefined) return name;
+    const lineage = await ask({ kind: 'archiveName', format: 0n });
+    if (lineage !== undefined) return JSON.parse(lineage);
     // Releases before 0.6.0 tell only administrators.
     const report = await ask({ kind: 'inquire', format: 0n, proposal: '' });
-    return report && archiveNameOf(readReport(report).founding);
+    return report === undefined ? undefined : lineageOfCluster(readReport(report).founding);
   }
 
   /** Reads the schema and settings. It needs no write permission. */
@@ -82,7 +84,7 @@ export class UndoSession {
     return leader.withRetries(() =>
       leader.withConnection(async (connection) => {
         const database = await DatabaseConnection.open(connection, this.#database, leader.signal);
-        const sql = new LeaderSql(leader, database);
+        const sql = new LeaderSql(leader, database, this.#database);
         await sql.exec(`PRAGMA busy_timeout = ${lockWaitMs}`);
         return work(sql);
       }),
@@ -101,6 +103,8 @@ export class UndoSession {
       return await this.run(async (sql) => {
         if (doubt !== undefined && (await wasCommitted(sql, doubt))) return doubt.result;
         doubt = undefined;
+        // COMMIT copies the temporary database under the lock, so dropped tables must free their pages.
+        await sql.exec('PRAGMA temp.auto_vacuum = FULL');
         const result = await work(sql);
         if (result.commits) {
           const cookie = await sql.number('PRAGMA schema_version');
@@ -126,8 +130,10 @@ export class LeaderSql {
   cookieAtBegin = 0;
   readonly #leader: LeaderAccess;
   readonly #connection: DatabaseConnection;
+  readonly #database: string;
 
-  constructor(leader: LeaderAccess, connection: DatabaseConnection) {
+  constructor(leader: LeaderAccess, connection: DatabaseConnection, database: string) {
+    this.#database = database;
     this.#leader = leader;
     this.#connection = connection;
   }
@@ -157,6 +163,20 @@ export class LeaderSql {
       connection
         .ask({ kind: 'newestEntry', after: 0 }, 'entry', leader.signal)
         .then(({ index }) => index as Index, unlessAnswered),
+    );
+  }
+
+  /**
+   * Has the log archived now. Returns the last index that is archived already, or undefined if the
+   * cluster has no archive or does not tell.
+   */
+  flushArchive(): Promise<Index | undefined> {
+    const leader = this.#leader;
+    const filename = nameOfText(this.#database);
+    return leader.withConnection((connection) =>
+      connection
+        .ask({ kind: 'flushArchive', format: 0n, filename, forwarded: 0n }, 'report', leader.signal)
+        .then(({ report }) => (report ? (Number(report) as Index) : undefined), unlessAnswered),
     );
   }
 }

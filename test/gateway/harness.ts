@@ -170,6 +170,7 @@ export class Harness {
       cluster: {
         findLeader: async () => this.leaderOfVoters,
         memberLogs: async () => this.memberLogs,
+        flushArchive: async () => undefined,
         backupSnapshot: async () => ({ state: 'refused' }),
         archiveHeartbeat: async () => true,
         feedPiece: async () => noPiece('lacking'),

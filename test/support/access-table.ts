@@ -127,6 +127,10 @@ export const rows: Readonly<Record<string, Row>> = {
     allowed: operators,
   },
   archiveName: { send: frame(18, uint64(0), 135), allowed: accepted },
+  flushArchive: {
+    send: frame(18, Buffer.concat([uint64(0), text('a'), uint64(0)]), 145),
+    allowed: accepted,
+  },
   archiveHeartbeat: {
     send: frame(18, Buffer.concat([uint64(0), text('')]), 134),
     allowed: ['server'],

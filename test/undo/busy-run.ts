@@ -24,6 +24,7 @@ export class BusyRun {
   /** The acknowledged changes. */
   events = [];
   mistakes = [];
+  recreatedCount = 0;
   #nextId = 1000;
 
   constructor(seed) {
@@ -73,7 +74,7 @@ export class BusyRun {
     const isInRange = ({ commit, kind, table }) =>
       table === 'a' && kind === this.kind && commit >= first && commit <= last;
     const selected = isNarrowed
-      ? this.events.filter((one) => isInRange(one) && !this.#isMerged(one))
+      ? this.events.filter((one) => isInRange(one) && !one.isUnlisted && !this.#isMerged(one))
       : this.mistakes;
     if (this.skips) flags.push('--skip-conflicts');
     const { code, err } = await this.#beside(() => command(`${first}..${last}`, flags), 300);
@@ -167,7 +168,7 @@ export class BusyRun {
     // Each row has one client that may recreate it or change its plan. The mistake hits even ids.
     const own = this.clients.indexOf(client) + 1 + clientCount * this.int(0, 5);
     const isFair = this.isContended && own > 4;
-    const choice = this.int(0, isFair ? 11 : 9);
+    const choice = this.int(0, isFair ? 14 : 9);
     if (choice < 6)
       return run(
         `UPDATE ${table} SET credit = credit + 1 WHERE id = ${this.int(1, rowCount / 2)}`,
@@ -176,7 +177,7 @@ export class BusyRun {
     if (choice < 8) return run(`INSERT INTO ${table} VALUES (${this.#nextId++}, 'new', 0)`);
     if (choice < 10) return run(`DELETE FROM ${table} WHERE id = ${isFair ? own : own | 1}`);
     // These leave a row as the mistake has left it, so that only its history shows them.
-    if (choice === 10 || this.shape === keyless) {
+    if (choice === 10 || (choice === 11 && this.shape === keyless)) {
       for (const plan of ['gold', 'free']) {
         await run(
           `UPDATE ${table} SET plan = '${plan}' WHERE id = ${own} AND plan <> '${plan}'`,
@@ -185,11 +186,32 @@ export class BusyRun {
       }
       return undefined;
     }
+    if (choice > 11) return this.#recreate(client, table, own, choice === 14);
     const [deleted] = await run(`DELETE FROM ${table} WHERE id = ${own}`);
     const { credit = 0, plan = 'new' } = deleted?.row ?? {};
     return run(
       `INSERT INTO ${table} SELECT ${own}, '${plan}', ${credit} WHERE ${own} NOT IN (SELECT id FROM ${table})`,
     );
+  }
+
+  /** Deletes a row and creates it again in one transaction, with the same rowid and plan. */
+  async #recreate(client, table, id, changesCredit) {
+    const rowid = this.shape.includes('WITHOUT') ? 'id' : 'rowid';
+    await client.exec('BEGIN EXCLUSIVE');
+    const [row] = await client.query(`SELECT ${rowid} AS r, * FROM ${table} WHERE id = ${id}`);
+    if (row !== undefined) {
+      const values = `${row.r}, ${id}, '${row.plan}', ${changesCredit ? 500 + row.credit : row.credit}`;
+      const [deleted] = await this.#record(client, table, `DELETE FROM ${table} WHERE id = ${id}`);
+      const [created] = await this.#record(
+        client,
+        table,
+        `INSERT INTO ${table} (${rowid}, id, plan, credit) VALUES (${values})`,
+      );
+      // The history lists neither half if the values are the same, so no range selects them.
+      deleted.isUnlisted = created.isUnlisted = !changesCredit;
+      this.recreatedCount++;
+    }
+    await client.exec('COMMIT');
   }
 
   async #record(client, table, sql, column) {

@@ -26,6 +26,7 @@ const totals = {
   refused: 0,
   wrong: 0,
   writes: 0,
+  'rows recreated in one transaction': 0,
   'shared commits': 0,
 };
 const wrong = [];
@@ -70,6 +71,7 @@ async function runBatch({ addresses }, runs) {
       command('undo', run.name, range, '--from', archive, ...servers, '--yes', ...flags),
     );
     totals[problems.length > 0 ? 'wrong' : verdict]++;
+    totals['rows recreated in one transaction'] += run.recreatedCount;
     totals.writes += run.events.length;
     totals['shared commits'] += commits.filter(({ transactions }) => transactions > 1).length;
     if (problems.length > 0) wrong.push({ seed: run.seed, err, problem: problems[0] });

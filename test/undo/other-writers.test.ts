@@ -79,8 +79,8 @@ t.test('VACUUM changes no row of a table without a key', async (t) => {
   t.match(result, { code: 0, hasActed: true });
   t.equal(await rowsOf('vacuumed'), '1| 1| 4|4 5|5 6|6');
   t.match(
-    await undo('vacuumed', id, '--yes'),
-    { code: 1, err: /conflict with 3 rows/ },
+    await undo('vacuumed', id, '--yes', '--skip-conflicts'),
+    { err: /t \(at = 1, v = NULL\): an identical row.*nothing was changed.* left 3 rows/s },
     'not twice',
   );
 });
@@ -358,3 +358,38 @@ t.test(
     ]);
   },
 );
+
+t.test('a refusal that a reader can foresee needs no write lock', async (t) => {
+  const setup = `${accounts}; INSERT INTO t SELECT value, 1 FROM generate_series(3, 5000)`;
+  const cases = [
+    ['UPDATE t SET v = 0', 'DELETE FROM t WHERE id = 1', /deleted since/],
+    ['DELETE FROM t', 'INSERT INTO t VALUES (1, 0)', /id has been reused/],
+  ];
+  for (const [at, [mistake, later, err]] of cases.entries()) {
+    const database = `foreseen${at}`;
+    const id = await mistaken(database, setup, mistake, later);
+    const other = await connect({ servers: [site.daemon.address], database, connections: 1 });
+    t.teardown(() => other.close());
+    const hold = () => other.exec('BEGIN EXCLUSIVE');
+    t.match(await undoAround('dqlited_preview', hold, database, id), {
+      code: 1,
+      err,
+      hasActed: true,
+    });
+    await t.resolves(other.exec('COMMIT'));
+  }
+});
+
+t.test('a child is skipped with a true reason if two deleted parents had its key', async (t) => {
+  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON DELETE CASCADE)`;
+  const remove = 'DELETE FROM t WHERE id = 2';
+  const range = await mistaken(
+    'twice',
+    setup,
+    `${remove}; INSERT INTO t VALUES (2, 99); INSERT INTO c VALUES (7, 2); ${remove}`,
+  );
+  t.match(await undo('twice', range, '--yes', '--kind', 'delete', '--skip-conflicts'), {
+    code: 0,
+    err: /c \(id = 7\): its parent row in t is in doubt/,
+  });
+});

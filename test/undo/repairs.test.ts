@@ -1,6 +1,7 @@
 // Plan: long 20s, covers docs/operations/undo.md src/cli/undo-advice.ts
 
 import { spawnSync } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { blocksOf } from '../suites/docs/page.ts';
@@ -65,6 +66,7 @@ t.test('a copy has the exact values of any kind of table, and changes nothing el
     text: "CREATE VIRTUAL TABLE text USING fts5 (title, body); INSERT INTO text (rowid, title) VALUES (4, 'a')",
     boxes:
       "CREATE VIRTUAL TABLE boxes USING rtree (id, x, y, +note); INSERT INTO boxes SELECT value, value / 3.0, value, 'n' || value FROM generate_series(1, 200)",
+    virtual: `CREATE TABLE virtual (c TEXT AS ("b" + 1), a COLLATE NOCASE, b AS (a = 'X')); INSERT INTO virtual (rowid, a) VALUES (5, 'x')`,
     empty: 'CREATE TABLE empty (a)',
   };
   await sql('kinds', ...Object.values(tables));
@@ -116,14 +118,27 @@ t.test("a copy needs none of the application's functions or collations", async (
   // Only the sqlite3 shell has `uint` and `sha3`.
   sqlite(
     file,
-    "CREATE TABLE t (k TEXT COLLATE uint PRIMARY KEY, v CHECK (sha3(v) NOT NULL), h AS (sha3(v))); INSERT INTO t VALUES ('a10', 1), ('a9', 2)",
+    "CREATE TABLE t (k TEXT COLLATE uint PRIMARY KEY, v CHECK (sha3(v) NOT NULL), h AS (sha3(v)), d AS (2 * v), e AS (k < 'a10')); INSERT INTO t VALUES ('a10', 1), ('a9', 2)",
   );
   await load();
   sqlite(file, 'DELETE FROM t');
   const [{ id }] = await site.history('own', ...(await site.period(load)));
   const [suggested] = (await undo('own', id, '--yes')).err.match(/dqlited undo .*/);
-  t.match(await dqlited(argumentsOf(suggested)), { code: 0, err: /the copy lacks h\n/ });
-  t.equal(await sql('own', 'SELECT * FROM t_before'), 'a10|1\na9|2');
+  t.match(await dqlited(argumentsOf(suggested)), { code: 0, err: /the copy lacks h, e\n/ });
+  t.equal(await sql('own', 'SELECT * FROM t_before'), 'a10|1|2\na9|2|4');
+});
+
+t.test('a copy does without a virtual column that fails for an old row', async (t) => {
+  await sql(
+    'json',
+    "CREATE TABLE t (a); INSERT INTO t VALUES ('{'); ALTER TABLE t ADD b AS (a ->> 'b')",
+  );
+  const [{ id }] = await commits('json', 'DROP TABLE t');
+  t.match(await undo('json', id, '--yes', '--table', 't', '--copy-to', 'u'), {
+    code: 0,
+    err: /lacks b\n/,
+  });
+  t.equal(await sql('json', 'SELECT * FROM u'), '{');
 });
 
 t.test('an archive serves its own cluster and those restored from it, but no other', async (t) => {
@@ -143,5 +158,12 @@ t.test('an archive serves its own cluster and those restored from it, but no oth
   });
   const restored = await startDaemon({ directory, port, id: 'generated' });
   t.match(await undoOn(restored), { code: 0, err: /compared by value only\nundid/ });
+  await dqlited(['sql', '--servers', restored.address, 'app', mistake]);
   await restored.kill();
+
+  // Releases before 0.6.0 gave a restored cluster a random name.
+  await writeFile(join(directory, 'founding.json'), '{"cluster":"5c1f0e97a3b2d841","founders":[]}');
+  const older = await startDaemon({ directory, port, id: 'generated' });
+  t.match(await undoOn(older), { code: 0, err: /only if they were restored from it\n.*undid/s });
+  await older.kill();
 });

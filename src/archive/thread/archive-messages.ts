@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Instant } from '../../base/ids.ts';
+import type { Index, Instant } from '../../base/ids.ts';
 import type { ArchiveContents } from '../../observe/status.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import { service } from '../../runtime/rpc/remote.ts';
@@ -55,6 +55,7 @@ interface MainThreadService extends MainThreadQueries {
 interface ArchiveService {
   hear(heartbeat: Heartbeat): boolean;
   snapshot(request: SnapshotRequest): SnapshotProgress | undefined;
+  flush(): Index | undefined;
   contents(): Promise<ArchiveContents>;
   stop(): Promise<void>;
 }

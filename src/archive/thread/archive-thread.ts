@@ -1,5 +1,6 @@
 import { Worker } from 'node:worker_threads';
 import type { Clock, Timer } from '../../base/clock.ts';
+import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import { lossConditions } from '../../observe/archive-conditions.ts';
 import type { ArchiveContents, ArchiveStatus } from '../../observe/status.ts';
@@ -122,6 +123,14 @@ export class ArchiveThread {
     if (this.#listing !== undefined && Number.isFinite(this.#listing.staleAt))
       this.#listing = undefined;
     return this.#channel.remote(services.archive).call('snapshot', request);
+  }
+
+  /** See `ArchiveWriter.flush`. */
+  flush(): Promise<Index | undefined> {
+    return this.#channel
+      .remote(services.archive)
+      .call('flush')
+      .catch(() => undefined);
   }
 
   /** Lists the archive, or returns a recent listing. */

@@ -55,6 +55,7 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
       main.tell('progress', writer.progress);
       return progress;
     },
+    flush: () => writer.flush(),
     contents: async () => ({
       ranges: await restorableRanges(archive),
       sizeBytes: await store.sizeOf(archive.cluster),

@@ -100,6 +100,7 @@ export class ArchiveWriter {
   #knownCreatedMs: number | undefined;
   /** Set when this server lacks the next entries, and should let one that has them take over. */
   #mustYield = false;
+  #mustFlush = false;
   /** The renewal that is under way. */
   #renewal: Promise<void> | undefined;
 
@@ -197,6 +198,17 @@ export class ArchiveWriter {
       ...timelineWriter?.upload,
       problem: this.progress.problem,
     };
+  }
+
+  /**
+   * Starts uploading the committed log without waiting for the interval to end. Returns the last
+   * index that is archived already, or undefined if this server has no timeline to write.
+   */
+  flush(): Index | undefined {
+    if (!this.#lease.held) return undefined;
+    this.#mustFlush = true;
+    this.#collecting.runSoon();
+    return this.#timelineWriter()?.restorableIndex;
   }
 
   /** Flushes the rest of the log to the archive and releases the lease. */
@@ -329,7 +341,9 @@ export class ArchiveWriter {
       this.#renewing.runSoon();
     }
     if (this.#timelineWriter() === undefined && !this.#mustYield) await this.#beginWriting();
-    await this.#timelineWriter()?.collect(this.#requests.isWaitingForLog);
+    const isUrgent = this.#mustFlush || this.#requests.isWaitingForLog;
+    this.#mustFlush = false;
+    await this.#timelineWriter()?.collect(isUrgent);
     this.#storing.runSoon();
     // Restores rely on an idle lease, so withdraw it even if the new entries are not yet due for upload.
     const { end, idleUntilMs } = this.#lease.holder ?? {};

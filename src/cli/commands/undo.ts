@@ -11,14 +11,16 @@ import { areRelated } from '../../protocol/cluster-lineage.ts';
 import { choice } from '../../settings/setting-kinds.ts';
 import type { CommitVisitor, RangeEffect } from '../../undo/archived-commits.ts';
 import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts';
+import { LaterCommits } from '../../undo/later-commits.ts';
 import { planReversal, Refusal, type Reversal } from '../../undo/reversal.ts';
 import { type ChangeKind, changeKinds, RowHistory } from '../../undo/row-history.ts';
-import { storedTableOf, writeCopy } from '../../undo/table-copy.ts';
+import { type CopiedColumn, storedTableOf, writeCopy } from '../../undo/table-copy.ts';
 import { isNameInUse, TableNames } from '../../undo/table-names.ts';
 import { type Outcome, UndoRun } from '../../undo/undo-run.ts';
 import { UndoSession } from '../../undo/undo-session.ts';
 import type { Write } from '../../undo/upload.ts';
-import { schemaOf, tableIn } from '../../undo/version-diff.ts';
+import { type Row, schemaOf, tableIn } from '../../undo/version-diff.ts';
+import { computableColumns, unlessRefused } from '../../undo/virtual-columns.ts';
 import { withArchiveOrAdvice } from '../archive-options.ts';
 import {
   type CommitOptions,
@@ -125,11 +127,12 @@ function sessionOf(undo: Undo): UndoSession {
  */
 async function checkArchive(undo: Undo): Promise<boolean> {
   const { cluster } = undo.commits;
-  const own = (await sessionOf(undo).archiveName()) ?? cluster;
+  const { archive: own = cluster, isKnown } = (await sessionOf(undo).lineage()) ?? {};
   if (areRelated(own, cluster)) return own === cluster;
-  throw new UsageError(
-    `the archive belongs to another cluster (${cluster}) than the servers do (${own}): check --from, --cluster and --servers`,
-  );
+  const problem = `the archive belongs to another cluster (${cluster}) than the servers do (${own})`;
+  if (isKnown) throw new UsageError(`${problem}: check --from, --cluster and --servers`);
+  say(undo.terminal, `warning: ${problem}, which is right only if they were restored from it`);
+  return false;
 }
 
 function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
@@ -152,7 +155,11 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
     names.check(options.table, 'undo');
     checkTransactions(undo, effect);
     // What another cluster went on to write says nothing about this one.
-    await reverse(undo, isOwnArchive ? effect : { ...effect, follow: async () => false }, history);
+    await reverse(
+      undo,
+      isOwnArchive ? effect : { ...effect, follow: async () => undefined },
+      history,
+    );
   };
   return commits.withRange(range, use, visit);
 }
@@ -179,29 +186,30 @@ async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Pr
     if (live.length === 0) await checkExists(new Databases(leaderOf(undo)), database);
     steps.end();
     say(terminal, summaryOf(undo, effect, stepsOf(reversal)));
+    const later = new LaterCommits(effect.follow, options.sql === true);
     const run = new UndoRun({
       reversal,
       options: { ...abilities, skipsConflicts: options.skipConflicts === true },
-      follow: effect.follow,
+      later: reversal.needsLaterCommits ? later : undefined,
       onProgress: (step) => steps.show(step),
     });
-    if (options.sql) return await printReversal(undo, run);
+    if (options.sql) return await printReversal(undo, run, later);
     await confirmChange(undo);
     const outcome = await sessionOf(undo).transact((sql) => run.attempt(sql));
-    endRun(undo, run);
+    endRun(undo, later);
     report(undo, outcome, advice);
   } catch (error) {
     throw error instanceof Refusal ? advice.explain(error) : error;
   }
 }
 
-async function printReversal(undo: Undo, run: UndoRun): Promise<void> {
+async function printReversal(undo: Undo, run: UndoRun, later: LaterCommits): Promise<void> {
   const { options, range, terminal } = undo;
   // A script cannot start over, so a trial run finds the rows that violate constraints.
   await sessionOf(undo).run((sql) =>
     options.skipConflicts ? run.attempt(sql).then(() => sql.exec('ROLLBACK')) : run.plan(sql),
   );
-  endRun(undo, run);
+  endRun(undo, later);
   await print(
     terminal,
     `-- Reverses ${textOfRange(range)} in one transaction, which commits only if all its checks pass.
@@ -210,9 +218,9 @@ async function printReversal(undo: Undo, run: UndoRun): Promise<void> {
   await run.script.print(printerOf(terminal));
 }
 
-function endRun({ steps, terminal }: Undo, { hasFollowedAll }: UndoRun): void {
+function endRun({ steps, terminal }: Undo, { isComplete }: LaterCommits): void {
   steps.end();
-  if (hasFollowedAll) return;
+  if (isComplete) return;
   say(
     terminal,
     'warning: the archive lacks some of the later writes, so those were compared by value only',
@@ -237,26 +245,44 @@ async function copy(undo: Undo, effect: RangeEffect, name: string): Promise<void
     );
   }
   const what = escaped(`${table.name}, as it was before commit ${id}, to ${name}`);
-  if (stored.omitted.length > 0) {
-    say(
-      terminal,
-      escaped(
-        `virtual generated columns are not stored, so the copy lacks ${stored.omitted.join(', ')}`,
-      ),
-    );
-  }
-  const source = { ...stored, rows: () => stored.rows(effect.before, effect.file) };
+  const rows = (): Iterable<Row> => stored.rows(effect.before, effect.file);
+  const columns = await sessionOf(undo).run((sql) => computableColumns(sql, stored.columns));
+  reportOmitted(undo, stored.columns, columns);
   if (options.sql) {
-    await writeCopy(printerOf(terminal), name, source, () => {});
+    await writeCopy(printerOf(terminal), name, { columns, rows }, () => {});
     return printerOf(terminal)('COMMIT');
   }
   await confirmChange(undo, `This copies ${what} in`);
-  const { count } = await sessionOf(undo).transact(async ({ exec }) => ({
-    count: await writeCopy(exec, name, source, (done) => steps.show(`copying rows: ${done}`)),
-    commits: true,
-  }));
+  const onRows = (done: number): void => steps.show(`copying rows: ${done}`);
+  const copyWith = (some: readonly CopiedColumn[]): Promise<{ count: number }> =>
+    sessionOf(undo).transact(async ({ exec }) => ({
+      count: await writeCopy(exec, name, { columns: some, rows }, onRows),
+      commits: true,
+    }));
+  const { count } = await copyWith(columns).catch((error: unknown) => {
+    // An expression can fail for a row that is older than its column.
+    const plain = columns.filter(({ expression }) => expression === undefined);
+    if (plain.length === columns.length) throw error;
+    unlessRefused(error);
+    reportOmitted(undo, columns, plain);
+    return copyWith(plain);
+  });
   steps.end();
   say(terminal, `copied ${counted(count, 'row')} of ${what}`);
+}
+
+function reportOmitted(
+  { steps, terminal }: Undo,
+  all: readonly CopiedColumn[],
+  kept: readonly CopiedColumn[],
+): void {
+  const names = all.filter((column) => !kept.includes(column)).map(({ name }) => escaped(name));
+  if (names.length === 0) return;
+  steps.end();
+  say(
+    terminal,
+    `the server cannot compute some virtual columns, so the copy lacks ${names.join(', ')}`,
+  );
 }
 
 function confirmChange(

@@ -21,7 +21,10 @@ import { NewestEntryQueries } from './newest-entry.ts';
 const reportTimeoutMs = 2000;
 
 export interface ClusterViewDependencies
-  extends Pick<ClusterView, 'archiveHeartbeat' | 'backupSnapshot' | 'feedPiece' | 'report'> {
+  extends Pick<
+    ClusterView,
+    'archiveHeartbeat' | 'backupSnapshot' | 'feedPiece' | 'flushArchive' | 'report'
+  > {
   readonly config: Config;
   readonly self: ServerId;
   /** This server's address. */
@@ -55,6 +58,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
     currentAt: () => age.currentAt,
     backupSnapshot: deps.backupSnapshot,
     archiveHeartbeat: deps.archiveHeartbeat,
+    flushArchive: deps.flushArchive,
     feedPiece: deps.feedPiece,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {

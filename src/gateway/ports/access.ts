@@ -158,6 +158,7 @@ const needs: {
   leader: 'entry',
   newestEntry: 'entry',
   archiveName: 'entry',
+  flushArchive: 'entry',
   client: 'entry',
   cluster: 'entry',
   logs: 'entry',

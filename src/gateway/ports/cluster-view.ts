@@ -75,6 +75,8 @@ export interface ClusterView {
   report(proposal: Founding | undefined): Promise<Report>;
   /** Passes a request for a snapshot to the server that writes the archive. */
   backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress>;
+  /** Has the log archived now. Resolves to the last archived index, or undefined without an archive. */
+  flushArchive(isForwarded: boolean): Promise<number | undefined>;
   /** Receives a heartbeat from the archive's writer. Resolves to true if this server accepts it. */
   archiveHeartbeat(heartbeat: string): Promise<boolean>;
   /** Returns the change feed records that another server has requested. */

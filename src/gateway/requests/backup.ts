@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import { maxSnapshotIdLength } from '../../protocol/backup.ts';
-import { archiveNameOf } from '../../protocol/report.ts';
+import { lineageOfCluster } from '../../protocol/cluster-lineage.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -39,8 +39,23 @@ export function* archiveName(session: Session, { format }: RequestOf<'archiveNam
   if (format !== 0n) throw DqliteError.of('badFormatVersion');
   let report = '';
   const response = session.shared.cluster.report(undefined).then(({ founding }) => {
-    report = archiveNameOf(founding);
+    report = JSON.stringify(lineageOfCluster(founding));
   });
   yield* session.task.pause((task) => waitForPromise(response, task), undefined);
+  session.reply({ kind: 'report', format: 1n, report });
+}
+
+/** Has the log archived ahead of schedule, so that an undo need not hold the write lock until then. */
+export function* flushArchive(session: Session, request: RequestOf<'flushArchive'>): Steps {
+  if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
+  const { rights } = session.identity;
+  let report = '';
+  // Each upload has a price, which a client that only reads must not be able to run up.
+  if (rights === undefined || rights.speaksRaft || rights.rightTo(request.filename) === 'write') {
+    const response = session.shared.cluster.flushArchive(request.forwarded !== 0n).then((index) => {
+      report = String(index ?? '');
+    });
+    yield* session.task.pause((task) => waitForPromise(response, task), undefined);
+  }
   session.reply({ kind: 'report', format: 1n, report });
 }

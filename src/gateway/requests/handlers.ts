@@ -2,7 +2,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
-import { archiveHeartbeat, archiveName, backupSnapshot } from './backup.ts';
+import { archiveHeartbeat, archiveName, backupSnapshot, flushArchive } from './backup.ts';
 import {
   add,
   assign,
@@ -101,6 +101,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   backupSnapshot,
   archiveHeartbeat,
   archiveName,
+  flushArchive,
   weight,
   relay,
   relayFor,

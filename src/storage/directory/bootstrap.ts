@@ -2,6 +2,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
+import { originalName } from '../../protocol/cluster-lineage.ts';
 import { encodeConfiguration } from '../../protocol/configuration.ts';
 import type { Configuration } from '../../protocol/log.ts';
 import { type Disk, writeWhole } from '../disk/disk.ts';
@@ -72,7 +73,7 @@ export function generatedServerId(address: string, nanoseconds: bigint): ServerI
 
 /** Generates a unique name for a new cluster. */
 export function newClusterName(): string {
-  return randomBytes(8).toString('hex');
+  return originalName(randomBytes(8).toString('hex'));
 }
 
 /** Returns whether these file names include a log segment or a snapshot. */

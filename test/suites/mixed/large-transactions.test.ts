@@ -26,6 +26,8 @@ t.test(
     await cluster.exec('one', fill(1));
     await cluster.add('C');
     await cluster.exec('one', fill(1 + rows));
+    // A reuse note precedes this transaction in the log.
+    await cluster.exec('one', 'REPLACE INTO t VALUES (1, 1)');
     const addresses = cluster.members.map(({ address }) => address);
     const expected = `${2 * rows}|${2 * rows}`;
     const query = 'SELECT count(*), max(id) FROM t';

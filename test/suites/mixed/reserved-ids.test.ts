@@ -52,6 +52,8 @@ t.test('reserved ids in a cluster with a member of 0.2.0', async (t) => {
   t.equal(await overHttp(old, 'http'), 4);
   for (const stream of streams.toReversed()) t.notOk((await stream.execute('COMMIT')).code);
   await wire.exec('COMMIT');
+  // The old member must also get past the reuse note that precedes this transaction.
+  await wire.exec("REPLACE INTO t VALUES (1, 'wire')");
 
   t.equal((await wire.exec(`BEGIN CONCURRENT; ${insert('lost')}`)).lastInsertId, 5n);
   await lead(old);

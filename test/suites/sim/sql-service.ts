@@ -112,6 +112,7 @@ export class SqlService implements Service {
       cluster: {
         findLeader: async () => undefined,
         memberLogs: async () => [],
+        flushArchive: async () => undefined,
         backupSnapshot: async () => ({ state: 'refused' }),
         archiveHeartbeat: async () => true,
         feedPiece: () => Promise.reject(new Error('this server has no feeds')),
