@@ -1,4 +1,6 @@
 import { UsageError } from '../../base/errors.ts';
+import { codeOf } from '../store/error-code.ts';
+import type { ObjectStore } from '../store/object-store.ts';
 import { Archive } from './archive.ts';
 import { type ArchiveLocation, openLocation, readKey } from './archive-location.ts';
 
@@ -12,9 +14,24 @@ export async function findArchives(location: ArchiveLocation): Promise<Archive[]
   const key = readKey(location.keyFile);
   const found: Archive[] = [];
   for await (const directory of store.list('')) {
-    if (directory.endsWith('/')) found.push(new Archive(store, directory.slice(0, -1), key));
+    if (!directory.endsWith('/') || !(await isArchive(store, directory))) continue;
+    found.push(new Archive(store, directory.slice(0, -1), key));
   }
   return found;
+}
+
+/** Tells an archive from other directories, such as the `lost+found` of a file system. */
+async function isArchive(store: ObjectStore, directory: string): Promise<boolean> {
+  // A directory with a cluster's name always counts, so that an unreadable archive is an error.
+  if (/^([0-9a-f]{16}|unnamed)\/$/.test(directory)) return true;
+  try {
+    for await (const name of store.list(directory)) {
+      if (['writer', 'log/', 'snapshots/', 'timelines/'].includes(name)) return true;
+    }
+  } catch (error) {
+    if (codeOf(error) !== 'EACCES') throw error;
+  }
+  return false;
 }
 
 /**
