@@ -119,6 +119,7 @@ spec:
           # A server with a large log can take a long time to start.
           startupProbe:
             httpGet: { path: /livez, port: dqlited, scheme: HTTPS }
+            timeoutSeconds: 5
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:

@@ -171,7 +171,8 @@ export function condaPrograms(...names: readonly string[]): Tool {
 }
 
 function installFromConda(names: readonly string[]): Tool {
-  const directory = join(toolCache, `conda-${names.join('-')}`);
+  // `env` would take a program whose path has the = of a pinned version for a variable.
+  const directory = join(toolCache, `conda-${names.join('-').replaceAll('=', '-')}`);
   const tool = { command: join(directory, 'bin'), args: [] };
   const stamp = join(directory, 'installed.txt');
   if (existsSync(stamp)) return tool;

@@ -4,6 +4,7 @@ import { copyFile, cp, mkdir, readdir, realpath, rename, rm, writeFile } from 'n
 import { dirname, join } from 'node:path';
 import { lock } from '../../../scripts/lock.mjs';
 import { shippedNodeVersion } from '../../../scripts/node-releases.mjs';
+import { textSetting } from '../../support/settings.ts';
 import { toolCache } from '../../support/tool-cache.ts';
 import { shippedNode } from '../interop/tools.ts';
 import { debianTree } from './debian.ts';
@@ -35,15 +36,16 @@ export function present<T extends { readonly missing?: string | true | undefined
   return tool as Exclude<T, { readonly missing: string | true }>;
 }
 
-/** Returns an archive with the image `dqlited:latest`, built from this checkout. */
-export function currentImage(): Promise<string> {
-  return archived('dqlited:latest', (tag) => buildDockerfile(tag, root));
+/** Returns an archive with the image `dqlited:latest`, from TEST_IMAGE or else this checkout. */
+export async function currentImage(): Promise<string> {
+  return (
+    textSetting('TEST_IMAGE', '') || archived('dqlited:latest', (tag) => buildDockerfile(tag, root))
+  );
 }
 
 /** Returns an archive with the image `dqlited:VERSION`, built from that release's Dockerfile. */
 export function releasedImage(version: string, commit: string): Promise<string> {
-  return archived(`dqlited:${version}`, async (tag) => {
-    if (await hasImage(tag)) return;
+  return archivedOnce(`dqlited:${version}`, async (tag) => {
     const [sources, checkout] = [join(scratch, 'sources.tar'), join(scratch, 'checkout')];
     await command('git', '-C', root, 'archive', '--prefix=checkout/', '--output', sources, commit);
     await command('tar', '--extract', '--file', sources, '--directory', scratch);
@@ -53,8 +55,7 @@ export function releasedImage(version: string, commit: string): Promise<string> 
 
 /** Returns an archive with the image `pause:latest`, which holds a pod's namespaces open. */
 export function pauseImage(): Promise<string> {
-  return archived('pause:latest', async (tag) => {
-    if (await hasImage(tag)) return;
+  return archivedOnce('pause:latest', async (tag) => {
     await copyFile('/bin/busybox', join(scratch, 'sleep'));
     const steps = 'FROM scratch\nCOPY sleep /\nENTRYPOINT ["/sleep", "365d"]\n';
     await writeFile(join(scratch, 'Dockerfile'), steps);
@@ -84,10 +85,21 @@ network_config_dir = "${directory}/networks"
   ];
 }
 
+/** Like `archived`, for an image whose sources never change. */
+async function archivedOnce(name: string, make: (tag: string) => Promise<void>): Promise<string> {
+  const files = await readdir(archivesOf(name)).catch(() => []);
+  const file = files.find((one) => one.endsWith('.tar'));
+  return file === undefined ? archived(name, make) : join(archivesOf(name), file);
+}
+
+function archivesOf(name: string): string {
+  return join(cache, 'archives', name.replace(':', '-'));
+}
+
 /** Builds an image under the cache's lock, and saves it unless its archive is current. */
 async function archived(name: string, make: (tag: string) => Promise<void>): Promise<string> {
   const tag = `docker.io/library/${name}`;
-  const directory = join(cache, 'archives', name.replace(':', '-'));
+  const directory = archivesOf(name);
   await mkdir(directory, { recursive: true });
   const { release } = lock(`${cache}.lock`);
   try {

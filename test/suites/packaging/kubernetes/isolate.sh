@@ -23,6 +23,8 @@ if [ "$1" != --inside ]; then
       for file in cpuset.cpus cpuset.mems; do
         if [ -e $group/../$file ]; then cat $group/../$file >$group/$file; fi
       done
+      # Otherwise the whole node would compete for the CPUs like a single thread.
+      if [ -e $group/cpu.shares ]; then echo 10240 >$group/cpu.shares; fi
       echo 0 >$group/cgroup.procs
     done
     exec unshare --cgroup "$@"' "${groups[*]}" "$0" --inside "$@"

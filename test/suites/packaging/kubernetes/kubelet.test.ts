@@ -13,7 +13,7 @@ import { KubernetesNode } from './node.ts';
 import { Operator } from './operator.ts';
 
 t.setTimeout(3_600_000);
-const options = { timeout: 1_800_000 };
+const timeout = 1_800_000;
 
 const page = 'docs/operations/kubernetes.md';
 const [certificates, install] = blocksOf(page, 'Install');
@@ -34,7 +34,7 @@ await node.run(
   `ctr --namespace k8s.io images tag docker.io/library/dqlited:latest ${values.image}`,
 );
 
-t.test('the manifest applies over a running cluster of 0.5.0', options, async (t) => {
+t.test('the manifest applies over a running cluster of 0.5.0', { timeout }, async (t) => {
   const operator = new Operator(node, 'plain');
   await operator.enter();
   t.teardown(() => operator.type('kubectl delete statefulset,pods --all'));
@@ -80,7 +80,7 @@ t.test('the manifest applies over a running cluster of 0.5.0', options, async (t
   );
 });
 
-t.test('the chart does what the manual says', options, async (t) => {
+t.test('the chart does what the manual says', { timeout }, async (t) => {
   const operator = new Operator(node, 'production');
   await operator.enter();
   const scaleTo = (replicas) => {

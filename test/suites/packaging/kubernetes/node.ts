@@ -29,10 +29,10 @@ export class KubernetesNode {
   /** Holds the configuration, the logs and the volumes. */
   readonly directory = mkdtempSync(join(tmpdir(), 'dqlited-node-'));
   readonly #path = [
-    dirname(process.execPath),
     dirname(program),
     helmDirectory(),
     kubernetesDirectory(),
+    dirname(process.execPath),
   ];
   /** Process 1 of the node, which ends when its input closes, and so also if this process dies. */
   readonly #init = spawn(
@@ -74,7 +74,7 @@ export class KubernetesNode {
       `HOME=${this.directory}`,
       'AWS_EC2_METADATA_DISABLED=true',
     ];
-    const bash = ['bash', '-euo', 'pipefail', '-c', script];
+    const bash = ['bash', '--norc', '-euo', 'pipefail', '-c', script];
     const env = ['env', '--ignore-environment', `--chdir=${directory}`, ...variables];
     return ['nsenter', ['--all', `--target=${this.#initId}`, ...env, ...bash]];
   }
