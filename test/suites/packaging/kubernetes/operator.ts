@@ -67,6 +67,8 @@ export class Operator {
       image,
       command: ['node', '--input-type=module', '--eval', code],
       args: ['/opt/dqlited/dist/js/client.js', url, String(writerCount)],
+      // A pod without a request gets almost no CPU time while a server starts.
+      resources: { requests: { cpu: '500m' } },
       volumeMounts: [{ name: 'tls', mountPath: '/tls' }],
       securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } },
     };
