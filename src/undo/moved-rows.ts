@@ -18,7 +18,7 @@ export interface Link {
 interface Match {
   readonly source: TableReversal;
   readonly target: TableReversal;
-  /** These return undefined for a change that does not take part. */
+  /** Both functions return undefined for a change that does not take part. */
   readonly oldValues: (change: NetChange) => Row | undefined;
   readonly newValues: (change: NetChange) => Row | undefined;
 }

@@ -19,7 +19,7 @@ export class ParentHistory {
   readonly parent: string;
   readonly #positions: readonly number[];
   readonly #childPositions: readonly number[];
-  /** The last deleted row with each key, preceded by the number of its commit. */
+  /** The last deleted row with each key, preceded by the entry that it had in `#reused`. */
   readonly #deleted: RowMap;
   /** The number of the commit in which each key passed to its current row. */
   readonly #reused = new Map<string, number>();
@@ -40,7 +40,7 @@ export class ParentHistory {
 
   /**
    * @param isLaterWrite false if the change is to be reversed, or is itself part of an undo
-   * @param isSplit true if the change is known not to be half of a REPLACE. See `RecreatedRows.split`
+   * @param isSplit true if a selected change is known not to be half of a REPLACE. See `RecreatedRows.split`
    */
   add(change: RowChange, commit: number, isLaterWrite: boolean, isSplit: boolean): void {
     if (change.table === this.parent) this.#addParent(change, commit, isLaterWrite, isSplit);
@@ -75,13 +75,14 @@ export class ParentHistory {
     const key = old && now ? undefined : textOf(old ?? now, this.#positions);
     if (key === undefined) return;
     if (old !== undefined) {
+      const reusedIn = this.#reused.get(key) ?? 0;
       this.#reused.delete(key);
-      if (isLaterWrite) this.#deleted.put(key, [commit, ...old], this.#deleted.find(key));
+      if (isLaterWrite) this.#deleted.put(key, [reusedIn, ...old], this.#deleted.find(key));
     } else if (isLaterWrite) {
-      // A REPLACE, and a row that is put back as it was, continue the same parent.
-      const [deletedIn = commit, ...row] = this.#deleted.get(key) ?? [];
-      if ((deletedIn === commit && !isSplit) || isSameRow(row, now?.slice(0, row.length))) return;
-      this.#reused.set(key, commit);
+      const [reusedIn, ...row] = this.#deleted.get(key) ?? [];
+      if (reusedIn === undefined) return;
+      // A row that is put back as it was continues the same parent.
+      this.#reused.set(key, isSameRow(row, now?.slice(0, row.length)) ? Number(reusedIn) : commit);
       this.#isChecked = false;
     } else this.#inserted.put(key, [isSplit ? 0 : commit]);
   }

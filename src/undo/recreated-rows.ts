@@ -59,9 +59,12 @@ export class RecreatedRows {
     return false;
   }
 
-  /** Turns what looks like an update into a delete and an insert, if the new row is a different one. */
-  split(change: RowChange): RowChange[] {
-    if (this.onlyReplaces || change.op !== 'update') return [change];
+  /**
+   * Turns what looks like an update into a delete and an insert, if the row was recreated.
+   * @param splitsReplace if false, a REPLACE counts as an update
+   */
+  split(change: RowChange, splitsReplace = false): RowChange[] {
+    if ((this.onlyReplaces && !splitsReplace) || change.op !== 'update') return [change];
     if (!this.has(notedIdOf(this.#table, change.new ?? [], rowidOf(change)))) return [change];
     return [
       { ...change, op: 'delete', new: undefined },

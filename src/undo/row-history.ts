@@ -208,7 +208,9 @@ export class RowHistory {
   }
 
   #addRow(change: RowChange, isUndo: boolean): void {
-    const parts = this.#recreated.get(change.table)?.split(change) ?? [change];
+    // A REPLACE is reversed as an update, but as a later write it may have made a different row.
+    const isKept = this.#kinds.length === 0 || !this.#current.has(change.table);
+    const parts = this.#recreated.get(change.table)?.split(change, isKept) ?? [change];
     for (const part of parts) this.#addChange(part, part.op, isUndo, parts.length > 1);
   }
 

@@ -248,7 +248,7 @@ export class StagedTable {
     ];
   }
 
-  /** This leaves the indexes on the other columns alone, which would take most of the time. */
+  /** An UPDATE leaves the indexes on the other columns alone, which would take most of the time. */
   #updateInPlace(): string[] {
     const { shape, updatesInPlace } = this.reversal;
     if (!updatesInPlace) return [];

@@ -129,7 +129,7 @@ t.test(
     const id = await mistaken(
       'script',
       setup,
-      'BEGIN; DELETE FROM users WHERE id = 1; UPDATE users SET score = 5; DROP TABLE odd; COMMIT',
+      'BEGIN; DELETE FROM users WHERE id = 1; UPDATE users SET score = 5; INSERT INTO log DEFAULT VALUES; DROP TABLE odd; COMMIT',
     );
     const { out: script } = await undo('script', id, '--sql');
     const shell = async (later, input = script) => {

@@ -33,6 +33,9 @@ PARENTS = [("child", 1, "parent"), ("pairs", 2, "parent"), ("tree", 1, "tree"), 
 class State(dict):
     """Maps each table to its rows by key, and "schema" to its objects. `rowids` is not compared."""
 
+    # The rows that the last step inserted, and the tables in which it may have freed an id without REPLACE.
+    inserted = vacated = frozenset()
+
 
 class Text(bytes):
     pass
@@ -94,10 +97,27 @@ def succeeds(db, step):
         return False
 
 
-def run(db, steps, before, images):
+def watch(db):
+    """Returns the sets in which the steps collect `inserted` and `vacated`, which only a server records."""
+    inserted, vacated = set(), set()
+    db.create_function("inserted", -1, lambda table, *key: inserted.add((table, tuple(one.encode() if isinstance(one, str) else one for one in key))))
+    db.create_function("vacated", 1, vacated.add)
+    for table in [*CONSTRAINED, "loose", "docs"]:
+        key = ", ".join(f"new.{name}" for name in KEYS.get(table, "rowid").split(", "))
+        note = f"SELECT inserted('{table}', {key})"
+        db.execute(f"CREATE TEMP TRIGGER {table}_added AFTER INSERT ON {table} BEGIN {note}; END")
+        if table != "pairs":
+            db.execute(f"CREATE TEMP TRIGGER {table}_moved AFTER UPDATE ON {table} WHEN old.rowid <> new.rowid BEGIN {note}, vacated('{table}'); END")
+    db.set_authorizer(lambda action, table, *_: action == sqlite3.SQLITE_DELETE and vacated.add(table) or sqlite3.SQLITE_OK)
+    return inserted, vacated
+
+
+def run(db, steps, before, images, watched=()):
     """Returns the effect of each step, apart from the ids of `audit`, and the states around the commits."""
     effects, states = [], [before]
     for step in steps:
+        for one in watched:
+            one.clear()
         if not succeeds(db, step):
             effects.append(None)
             continue
@@ -105,6 +125,8 @@ def run(db, steps, before, images):
         audited = sorted(row[1][1] for key, row in after["audit"].items() if key not in before["audit"])
         effects.append((effect({**before, "audit": {}}, {**after, "audit": {}}), audited))
         after.is_vacuum = step == "VACUUM"
+        if watched:
+            after.inserted, after.vacated = map(set, watched)
         states.append(after)
         images.append(db.serialize())
         before = after
@@ -112,8 +134,11 @@ def run(db, steps, before, images):
 
 
 def changes_of(before, after):
-    """Like `effect`, but a new rowid replaces a row too."""
+    """Like `effect`, but a new rowid replaces a row too, as does a delete followed by an insert."""
     changes = effect(before, after)
+    for table, key in after.inserted:
+        if table in after.vacated and isinstance(changes.get((table, key)), list):
+            changes[table, key] = (before[table][key], after[table][key], "replaced")
     for table, key in before.rowids.keys() & after.rowids.keys():
         if before.rowids[table, key] != after.rowids[table, key]:
             changes[table, key] = (before[table][key], after[table][key], "replaced")
@@ -132,12 +157,13 @@ def followed(changes, before, after, states):
             changes = {(table, moved(key) if table == "loose" else key): one for (table, key), one in changes.items()}
             before, after = ({**one, "loose": {moved(key): row for key, row in one["loose"].items()}} for one in (before, after))
             continue
+        has_conflict |= any((table, key) in changes and key in after[table] for table, key in new.inserted)
         for (table, key), change in changes_of(old, new).items():
             left, was, now = (found[table].get(key) for found in (after, old, new))
-            if was and not isinstance(change, list):
+            is_update = isinstance(change, list) and (table, key) not in new.inserted
+            if was and not is_update:
                 deleted[table, key] = was
-                reused.discard((table, key))
-            elif not was and deleted.get((table, key), now) != now:
+            if now and not is_update and deleted.get((table, key), now) != now:
                 reused.add((table, key))
             if (table, key) in changes and left and now:
                 written = changes[table, key] if isinstance(changes[table, key], list) else left
@@ -260,7 +286,8 @@ def verdict(case):
     assert [succeeds(db, step) for step in case["earlier"]][0], "the setup failed"
     db.backup(other)
     before, images = state(db), [db.serialize()]
-    _, states = run(db, case["mistake"], before, images)
+    watched = watch(db) if "files" in case else ()
+    _, states = run(db, case["mistake"], before, images, watched)
     after, count = states[-1], len(states) - 1
     changes = changes_of(before, after)
     for old, new in zip(states, states[1:]):
@@ -271,7 +298,7 @@ def verdict(case):
         assert not case.get("isUndone"), "there was nothing to undo"
         return ["empty"]
     is_vacuumed = "VACUUM" in case["later"]
-    effects, states = run(db, case["later"], after, images)
+    effects, states = run(db, case["later"], after, images, watched)
     other_effects, (*_, without) = run(other, case["later"], before, [])
     live = states[-1]
     is_independent = effects == other_effects

@@ -1,4 +1,4 @@
-// Plan: long 25s, covers src/replica/outgoing.ts src/gateway/writes src/sql/engines/row-watcher.ts
+// Plan: long 25s, covers src/replica/outgoing.ts src/gateway/writes src/sql/engines/row-watcher.ts src/sql/watched-write.ts
 
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
@@ -346,7 +346,8 @@ t.test(
       ['', 'UPDATE t SET id = id - 1', child, { code: 1, err: /later rows of c/ }],
       [child, 'DELETE FROM c', swap, { code: 1, err: /parent row in t has been reused/ }],
       ['', replace, child, { code: 0 }],
-      [child, 'DELETE FROM c', replace, { code: 0 }],
+      [child, 'DELETE FROM c', replace, { code: 1, err: /parent row in t has been reused/ }],
+      [child, 'DELETE FROM c', 'REPLACE INTO t VALUES (1, 10)', { code: 0 }],
     ];
     for (const [at, [earlier, mistake, later, result]] of cases.entries()) {
       const id = await mistaken(`passed${at}`, `${setup}; ${earlier}`, mistake, later);

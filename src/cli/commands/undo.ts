@@ -112,7 +112,7 @@ Examples:
   );
 }
 
-/** Each has a timeout of its own, so that the time that the user takes to confirm does not count. */
+/** Each access has its own timeout, so that the time that the user takes to confirm does not count. */
 function leaderOf({ options }: Undo): LeaderAccess {
   return new LeaderAccess(options.servers, options.dial, signalOf({ timeoutMs: options.timeout }));
 }
