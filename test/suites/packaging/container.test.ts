@@ -40,6 +40,18 @@ t.test('the Compose file builds the image once, and outwaits a slow stop', async
   );
 });
 
+t.test('Compose builds a missing image before it creates the servers', async (t) => {
+  // The real Dockerfile needs a registry, so Compose gets one that starts from its result.
+  const context = await temporaryDirectory(t);
+  await podman('tag', 'dqlited', 'localhost/prebuilt');
+  await podman('rmi', 'docker.io/library/dqlited');
+  await writeFile(join(context, 'Dockerfile'), 'FROM localhost/prebuilt\nLABEL built=compose\n');
+  const override = join(context, 'build.yaml');
+  await writeFile(override, `services: { certificates: { build: ${context} } }\n`);
+  await project(t, '--file', override).compose('up', '--no-start');
+  t.equal(await podman('ps', '--all', '--format={{.Labels.built}}'), 'compose\n'.repeat(4));
+});
+
 t.test('the Compose file starts a cluster, whose servers have only their own keys', async (t) => {
   const { compose, inServer, up } = project(t);
   await up();
@@ -94,7 +106,8 @@ t.test('the image has the notices of what it bundles', async (t) => {
 
 /** Returns commands for the Compose project, which is removed when the test ends. */
 function project(t: Test, ...options: string[]) {
-  const program = [`DOCKER_HOST=${engine}`, composeProgram, '--file', composeFile, ...options];
+  const variables = [`DOCKER_HOST=${engine}`, 'DOCKER_BUILDKIT=0'];
+  const program = [...variables, composeProgram, '--file', composeFile, ...options];
   const compose = (...args: string[]) => command('env', ...program, ...args);
   const inServer = (at: number, script: string) =>
     compose('exec', '-T', `dqlited-${at}`, 'sh', '-c', script);
