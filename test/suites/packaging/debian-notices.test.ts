@@ -1,0 +1,24 @@
+// Plan: long 20s, covers scripts/deb.mjs scripts/packages native-aio
+
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { temporaryDirectory } from '../../support/daemon.ts';
+import { root } from '../docs/page.ts';
+import { command } from './machine.ts';
+
+t.setTimeout(300_000);
+
+t.test('the Debian package has the notices of the Rust crates and of Node.js', async (t) => {
+  const directory = await temporaryDirectory(t);
+  // Compressing a real Node.js would take most of the time.
+  const node = join(directory, 'bin/node');
+  cpSync('/bin/true', node);
+  writeFileSync(join(directory, 'LICENSE'), 'the license of Node.js');
+  const built = await command(join(root, 'scripts/deb.mjs'), '--out', directory, '--node', node);
+  await command('dpkg-deb', '--extract', built.trim(), directory);
+  const notices = readFileSync(join(directory, 'usr/share/doc/dqlited/copyright'), 'utf8');
+  for (const name of ['io-uring', 'libloading', 'napi-sys', 'the license of Node.js']) {
+    t.ok(notices.includes(name), name);
+  }
+});
