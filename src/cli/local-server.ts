@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { openSocket } from '../../packages/client/src/internal.ts';
+import { cloneNotice } from '../admin/offline/clone-notice.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import {
   askControl,
@@ -60,7 +61,10 @@ export async function askLocalServer<Q extends OperationName>(
       if (!(error instanceof NotRunningError)) throw error;
     }
   }
-  throw new NotRunningError(directories);
+  const remote = environment.DQLITED_SERVERS
+    ? 'start one, name its --data-dir, or pass --servers "$DQLITED_SERVERS"'
+    : undefined;
+  throw new NotRunningError(directories, (await cloneNotice(directories)) ?? remote);
 }
 
 /**

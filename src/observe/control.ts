@@ -123,9 +123,9 @@ function serveConnection(socket: Socket, operations: Handlers, logger: Logger): 
 
 /** Thrown when no server is running on any of the given data directories. */
 export class NotRunningError extends Failure {
-  constructor(directories: readonly string[]) {
+  constructor(directories: readonly string[], advice = 'start one, or name its --data-dir') {
     const paths = directories.map((path) => resolve(path));
-    super(`no server is running on ${paths.join(' or ')}: start one, or name its --data-dir`);
+    super(`no server is running on ${paths.join(' or ')}: ${advice}`);
   }
 }
 

@@ -102,7 +102,7 @@ export class CloneGuard {
     if (formerAddress(inquiry) !== undefined) return this.#adopt(await this.#check());
     const look = (address: string) => this.#look(address, startTimeoutMs);
     const verdicts = await Promise.all([
-      this.#askMembers(AbortSignal.timeout(startTimeoutMs)),
+      this.#askMembers(startTimeoutMs),
       config.listen === undefined
         ? undefined
         : cloneVerdict({ ...inquiry, recorded: [], listed: [], look }),
@@ -132,14 +132,14 @@ export class CloneGuard {
       configuration.servers.some(({ id, role }) => id === identity.id && role !== 'spare');
     if (this.state !== undefined) return;
     // The first check did not wait for slow members.
-    await this.#stopIfClone(this.#askMembers(signal), signal);
+    await this.#stopIfClone(this.#askMembers(lookupTimeoutMs, signal), signal);
     for (;;) {
       await raftState.until(isLeftOut);
       await pause(leaderlessMs, undefined, { ref: false });
       if (signal.aborted) return;
       if (!isLeftOut(raft.consensus.latest)) continue;
       await this.#stopIfClone(this.#check(), signal);
-      await this.#stopIfClone(this.#askMembers(signal), signal);
+      await this.#stopIfClone(this.#askMembers(lookupTimeoutMs, signal), signal);
     }
   }
 
@@ -152,7 +152,7 @@ export class CloneGuard {
   }
 
   /** Checks whether this server's host name means another machine to the other members. */
-  async #askMembers(signal: AbortSignal): Promise<CloneVerdict> {
+  async #askMembers(connectTimeoutMs: number, stopping?: AbortSignal): Promise<CloneVerdict> {
     const { dial, identity } = this.#deps;
     const host = hostOf(identity.address);
     if (host === undefined || isIP(host) !== 0) return { kind: 'genuine' };
@@ -160,10 +160,13 @@ export class CloneGuard {
     // The list may lead to clones, so only a server that has recorded no members relies on it.
     const members =
       recorded.length > 0 ? recorded.map(({ address }) => address) : await this.#listed();
-    const inTime = anySignal([signal, AbortSignal.timeout(lookupTimeoutMs)]);
-    const isClone = await hasNamesake(self, members, (member) =>
-      memberReportVia(member, identity.id, inTime, dial),
-    );
+    const within = (ms: number) => anySignal([AbortSignal.timeout(ms), stopping ?? []].flat());
+    const isClone = await hasNamesake(self, members, async (member) => {
+      // A member that accepts connections gets more time, because it has to dial too.
+      if (!(await isListening(member, within(connectTimeoutMs))))
+        throw new Error(`${member} is down`);
+      return memberReportVia(member, identity.id, within(connectTimeoutMs + askTimeoutMs), dial);
+    });
     return isClone ? { kind: 'clone', original: identity.address } : { kind: 'genuine' };
   }
 

@@ -1,4 +1,4 @@
-// Plan: long 45s, covers src/cluster/members src/cluster/peers src/frontends/forwarding
+// Plan: long 60s, covers src/cluster/members src/cluster/peers src/frontends/forwarding
 
 import { cp, readdir, rm } from 'node:fs/promises';
 import t from 'tap';
@@ -40,15 +40,21 @@ async function leaderForDrivers(address) {
 }
 
 async function checkStaysOut(t, address, cause) {
-  const [http, command, leader, members, ready] = await Promise.all([
+  const [http, pipeline, command, leader, members, ready] = await Promise.all([
     post(address, 'DELETE FROM orders'),
+    fetch(`http://${address}/app/v2/pipeline`, {
+      method: 'POST',
+      body: JSON.stringify({
+        requests: [{ type: 'execute', stmt: { sql: 'DELETE FROM orders' } }],
+      }),
+    }),
     dqlited(['sql', '--servers', address, '--timeout', '1000', 'app', 'DELETE FROM orders']),
     leaderForDrivers(address),
     membersKnownBy(address),
     fetch(`http://${address}/readyz`),
   ]);
   t.same([http.status, ready.status, leader, members], [503, 503, '', []]);
-  t.match([command.err, await http.text()], [cause, cause]);
+  t.match([command.err, await http.text(), await pipeline.text()], [cause, cause, cause]);
 }
 
 t.test('a clone of three servers cannot touch its original', async (t) => {
@@ -133,6 +139,9 @@ t.test(
     t.same([await orders(listen), await orders(original.address)], [1, 4]);
     t.equal(await clone.server.stop(), 0);
     t.same(await readdir(archive), []);
+    t.match((await dqlited(['status', '--data-dir', cloned])).err, /holds a clone of/);
+    const remote = { DQLITED_DATA_DIR: archive, DQLITED_SERVERS: original.address };
+    t.match((await dqlited(['status'], remote)).err, /or pass --servers/);
     t.match((await dqlited(['recover', cloned])).err, /give it its own address/);
   },
 );
