@@ -97,7 +97,7 @@ export class KubernetesNode {
     writeFileSync(path, text, { mode: 0o600 });
   }
 
-  /** Describes a volume that looks like a fresh file system: it belongs to root, and has lost+found. */
+  /** Describes a volume that belongs to root and has lost+found, like a fresh file system. */
   volume(name: string, accessMode = 'ReadWriteOnce', directory = name): object {
     const path = join(this.directory, directory);
     mkdirSync(join(path, 'lost+found'), { recursive: true });
@@ -130,7 +130,7 @@ export class KubernetesNode {
 function configuration(directory: string): Record<string, string | object> {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const cluster = { server: `https://${nodeIp}:6443`, 'insecure-skip-tls-verify': true };
-  const ipam = { type: 'host-local', subnet: `${nodeIp.replace(/1$/, '0')}/24` };
+  const ipam = { type: 'host-local', subnet: '10.244.0.0/24' };
   return {
     'accounts.key': privateKey.export({ type: 'sec1', format: 'pem' }),
     'tokens.csv': 'token,admin,1,system:masters\n',
