@@ -73,6 +73,7 @@ default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
 runtime = "runc"
 cgroup_manager = "cgroupfs"
 events_logger = "file"
+exit_command_delay = 20
 [network]
 network_backend = "netavark"
 network_config_dir = "${directory}/networks"
