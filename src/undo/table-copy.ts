@@ -12,15 +12,7 @@ import { fullTextOf } from './table-shape.ts';
 import { begin } from './undo-script.ts';
 import { upload, type Write } from './upload.ts';
 import { type Row, rowidOf, rowsOf, tableIn } from './version-diff.ts';
-import { computed, createComputed } from './virtual-columns.ts';
-
-export interface CopiedColumn {
-  readonly name: string;
-  readonly type: string;
-  readonly collation?: string | undefined;
-  /** The expression of a virtual generated column, in parentheses. */
-  readonly expression?: string | undefined;
-}
+import { type CopiedColumn, computed, createComputed } from './virtual-columns.ts';
 
 /** What the archive stores of a table. */
 export interface StoredTable {

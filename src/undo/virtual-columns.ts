@@ -2,8 +2,16 @@ import { ClientError } from '../../packages/client/src/internal.ts';
 import { tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
 import { quotedName } from '../formats/sql-names.ts';
-import type { CopiedColumn } from './table-copy.ts';
 import type { LeaderSql } from './undo-session.ts';
+
+/** A column of the table that `--copy-to` copies. */
+export interface CopiedColumn {
+  readonly name: string;
+  readonly type: string;
+  readonly collation?: string | undefined;
+  /** The expression of a virtual generated column, in parentheses. */
+  readonly expression?: string | undefined;
+}
 
 /** The temporary table in which the server computes the virtual generated columns of a copy. */
 export const computed = 'temp.dqlited_undo_computed';

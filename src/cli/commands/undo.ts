@@ -14,13 +14,13 @@ import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts
 import { LaterCommits } from '../../undo/later-commits.ts';
 import { planReversal, Refusal, type Reversal } from '../../undo/reversal.ts';
 import { type ChangeKind, changeKinds, RowHistory } from '../../undo/row-history.ts';
-import { type CopiedColumn, storedTableOf, writeCopy } from '../../undo/table-copy.ts';
+import { storedTableOf, writeCopy } from '../../undo/table-copy.ts';
 import { isNameInUse, TableNames } from '../../undo/table-names.ts';
 import { type Outcome, UndoRun } from '../../undo/undo-run.ts';
 import { UndoSession } from '../../undo/undo-session.ts';
 import type { Write } from '../../undo/upload.ts';
 import { type Row, schemaOf, tableIn } from '../../undo/version-diff.ts';
-import { computableColumns, unlessRefused } from '../../undo/virtual-columns.ts';
+import { type CopiedColumn, computableColumns, unlessRefused } from '../../undo/virtual-columns.ts';
 import { withArchiveOrAdvice } from '../archive-options.ts';
 import {
   type CommitOptions,
