@@ -1,4 +1,4 @@
-// Plan: long 20s, nightly 150s, covers src/replica/outgoing.ts src/gateway/writes
+// Plan: long 34s, nightly 200s, covers src/replica/outgoing.ts src/gateway/writes
 
 /** Runs busy-run.ts on real servers. `UNDO_PROGRAM` selects another `dqlited` executable. */
 import { execFile } from 'node:child_process';

@@ -1,4 +1,4 @@
-// Plan: nightly 30s, downloads
+// Plan: nightly 20s, downloads
 
 import { appendFileSync, cpSync } from 'node:fs';
 import { join } from 'node:path';
