@@ -1,4 +1,4 @@
-// Plan: long 130s, covers packages/client/src/dialing src/cluster/forming src/admin/listed-servers.ts
+// Plan: long 80s, covers packages/client/src/dialing src/cluster/forming src/admin/listed-servers.ts
 
 import t from 'tap';
 import { program } from '../../support/daemon.ts';
