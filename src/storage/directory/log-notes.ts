@@ -44,6 +44,11 @@ export async function readLogNotes(
   return { committed, appended, positions, isLiveCopy };
 }
 
+/** Returns the highest index that `appended` or the commit note names, or 0. */
+export function notedIndex({ appended, committed }: LogNotes): number {
+  return Math.max(appended?.index ?? 0, committed?.index ?? 0);
+}
+
 /** Declares the log complete as it is, whatever it once held. */
 export async function removeLogNotes(disk: Disk, directory: string): Promise<void> {
   for (const name of logNoteNames) await removeIfPresent(disk, join(directory, name));

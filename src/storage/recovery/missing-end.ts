@@ -1,7 +1,7 @@
 import type { Index, Term } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import { parseFileName } from '../directory/file-names.ts';
-import type { LogNotes } from '../directory/log-notes.ts';
+import { type LogNotes, notedIndex } from '../directory/log-notes.ts';
 import type { Positions } from '../directory/positions.ts';
 import { stampOf } from '../log/index-stamp.ts';
 import { counterOf } from '../log/segment-names.ts';
@@ -36,11 +36,6 @@ export function reachedIndex(
   const indexes = [checkpoint, ...snapshots].map((one) => one?.index ?? 0);
   const newestFirst = notes.positions?.segments.at(-1)?.first ?? 0;
   return Math.max(notedIndex(notes), newestFirst, ...indexes) as Index;
-}
-
-/** Returns the highest index that `appended` or the commit note names, or 0. */
-export function notedIndex({ appended, committed }: LogNotes): number {
-  return Math.max(appended?.index ?? 0, committed?.index ?? 0);
 }
 
 /**

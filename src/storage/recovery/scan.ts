@@ -120,7 +120,7 @@ function staleFinding(path: string): Finding {
     path,
     offset: undefined,
     what: 'the segment is left from an earlier state of this directory, and later files replace it',
-    nextStep: 'It is moved aside',
+    nextStep: 'A starting server moves it aside',
     mayBeCrash: true,
   };
 }

@@ -1,7 +1,7 @@
 import { timeAt, timeOf } from '../../protocol/commands.ts';
 import type { Entry } from '../../protocol/log.ts';
 import { compareSnapshots, parseFileName } from '../directory/file-names.ts';
-import type { LogNotes } from '../directory/log-notes.ts';
+import { type LogNotes, notedIndex } from '../directory/log-notes.ts';
 import type { Disk } from '../disk/disk.ts';
 import { indexOfStamp } from '../log/index-stamp.ts';
 import {
@@ -11,7 +11,6 @@ import {
   type OpenSegment,
   openSegments,
 } from '../log/segment-names.ts';
-import { notedIndex } from './missing-end.ts';
 import { type Outline, SegmentProbe } from './segment-probe.ts';
 
 /*
@@ -92,7 +91,7 @@ class StaleSearch {
   }
 
   /** The last entry of the closed segments or, if that is later, of the snapshot. */
-  get #end(): number {
+  #end(): number {
     return Math.max(this.#closed[0]?.last ?? 0, this.#snapshot.last);
   }
 
@@ -103,10 +102,10 @@ class StaleSearch {
     this.#closed = this.#closed.filter(({ name }) => !overwritten.has(name));
     const closedEnd = this.#closed[0]?.last ?? 0;
     const successor = written.find(
-      ({ first, name }) => first === this.#end + 1 && !overwritten.has(name),
+      ({ first, name }) => first === this.#end() + 1 && !overwritten.has(name),
     );
     // These segments would suggest a gap, although the log is known to continue at the snapshot.
-    if (successor && closedEnd < this.#end) closed.push(...this.#closed);
+    if (successor && closedEnd < this.#end()) closed.push(...this.#closed);
     const open: StaleSegment[] = [];
     for (const segment of written) {
       const { first, last, name, stamp } = segment;
@@ -114,7 +113,7 @@ class StaleSearch {
       const isClosed =
         stamp === undefined
           ? this.#isClosedWithoutStamp(segment, closedAs)
-          : first <= closedEnd || last <= this.#end;
+          : first <= closedEnd || last <= this.#end();
       if (isClosed || overwritten.has(name)) open.push({ name, closedAs });
     }
     return [...open, ...closed];
@@ -123,7 +122,7 @@ class StaleSearch {
   async #findWritten(): Promise<Written[]> {
     const { names, notes } = this.#log;
     const written: Written[] = [];
-    let limit = stampLimit(this.#end, notes);
+    let limit = stampLimit(this.#end(), notes);
     for (const segment of openSegments(names)) {
       // Only a copy can catch a segment's later blocks without its first.
       if (!notes.isLiveCopy && (await this.#probe.startsWithZeros(segment.name))) continue;
@@ -139,8 +138,8 @@ class StaleSearch {
 
   async #findOverwritten(written: readonly Written[]): Promise<Set<string>> {
     // Reading a term is slow. The segments before the commit note matter only if two end together.
-    const noted = this.#log.notes.committed?.index ?? this.#end;
-    const from = Math.min(noted, this.#end, written.at(-1)?.first ?? noted);
+    const noted = this.#log.notes.committed?.index ?? this.#end();
+    const from = Math.min(noted, this.#end(), written.at(-1)?.first ?? noted);
     const rivals = this.#closed.filter(
       ({ last }, at, all) =>
         last >= from || all[at - 1]?.last === last || all[at + 1]?.last === last,
@@ -177,14 +176,14 @@ class StaleSearch {
     const { committed, isLiveCopy, positions } = this.#log.notes;
     const newest = positions?.segments.at(-1);
     if (positions === undefined || newest === undefined) return false;
-    const successor = positions.segments.find(({ first }) => first === this.#end + 1);
-    if (newest.first > this.#end)
+    const successor = positions.segments.find(({ first }) => first === this.#end() + 1);
+    if (newest.first > this.#end())
       return successor !== undefined && counter < counterOf(successor.name);
     // C dqlite keeps no notes, so check that they were kept up to the last closed segment.
-    const lastStart = this.#closed.find(({ last }) => last === this.#end)?.first ?? this.#end;
+    const lastStart = this.#closed.find(({ last }) => last === this.#end())?.first ?? this.#end();
     if (committed === undefined || committed.index < lastStart || (term ?? 0) > committed.term)
       return false;
-    if (notedIndex(this.#log.notes) > this.#end) return false;
+    if (notedIndex(this.#log.notes) > this.#end()) return false;
     // A second pass leaves the first one's `positions` in place only after a clean stop.
     if (isLiveCopy && newest.first < lastStart) return true;
     const recorded = positions.segments.find((one) => one.name === name)?.first;

@@ -1,7 +1,7 @@
 import { basename, join } from 'node:path';
 import type { Index, Term } from '../../../base/ids.ts';
 import type { Entry, EntryName } from '../../../protocol/log.ts';
-import type { LogNotes } from '../../../storage/directory/log-notes.ts';
+import { type LogNotes, notedIndex } from '../../../storage/directory/log-notes.ts';
 import { blockBytes, type Disk, type ReadableFile } from '../../../storage/disk/disk.ts';
 import { garblingUnreadable } from '../../../storage/disk/read-errors.ts';
 import { indexOfStamp } from '../../../storage/log/index-stamp.ts';
@@ -13,7 +13,7 @@ import {
   readBatchAt,
   readStamp,
 } from '../../../storage/log/segment-reader.ts';
-import { currentNotes, notedIndex } from '../../../storage/recovery/missing-end.ts';
+import { currentNotes } from '../../../storage/recovery/missing-end.ts';
 import {
   findStaleSegments,
   type ListedLog,
