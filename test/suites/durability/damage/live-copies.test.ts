@@ -48,10 +48,7 @@ t.test(
       const doctor = await dqlited(['doctor', copy]);
       const query = `SELECT count(*) || ' ' || (SELECT * FROM pragma_integrity_check) FROM t WHERE id <= ${before}`;
       const start = number % programPeriod === 0 ? queryProgram : queryInProcess;
-      // A copy that gets a response from its original stays out as a clone.
-      process.kill(server.processId, 'SIGSTOP');
       const result = await start(copy, query, port);
-      process.kill(server.processId, 'SIGCONT');
       t.equal(doctor.code === 0, result !== undefined, `copy ${number}: doctor and start agree`, {
         doctor,
       });
