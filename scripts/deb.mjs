@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 /**
- * Builds the Debian package dqlited_VERSION_ARCH.deb for this machine's architecture, and prints
- * its path. Requires dpkg-deb. The package bundles Node.js, because the versions in Debian and
- * Ubuntu are too old or no longer receive fixes.
+ * Builds the Debian package dqlited_VERSION_ARCH.deb and prints its path. Requires dpkg-deb and, for
+ * another architecture, cargo and micromamba. The package bundles Node.js, because the versions in
+ * Debian and Ubuntu are too old or no longer receive fixes.
  *
- * Usage: scripts/deb.mjs [--out DIR] [--node FILE] [--version VERSION]
+ * Usage: scripts/deb.mjs [--arch x64|arm64] [--out DIR] [--node FILE] [--version VERSION]
  */
 import {
   chmodSync,
@@ -24,10 +24,22 @@ import { setUpOrExit } from './setup.mjs';
 await setUpOrExit();
 // Imported dynamically, because the compiler is not installed until setup has run.
 const { tsImport } = await import('tsx/esm/api');
-const { addProgram, copy, licenses, neededGlibc, root, run, shippedNode, write } = await tsImport(
-  './packages/program-files.ts',
+const {
+  addProgram,
+  checkArchitecture,
+  copy,
+  licenses,
+  neededGlibc,
+  root,
+  run,
+  shippedNode,
+  write,
+} = await tsImport('./packages/program-files.ts', import.meta.url);
+const { architectures, parseArchitecture } = await tsImport(
+  './packages/architectures.ts',
   import.meta.url,
 );
+const { Toolchain } = await tsImport('./packages/toolchain.ts', import.meta.url);
 
 const { version: ownVersion } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
@@ -38,12 +50,19 @@ const docs = 'usr/share/doc/dqlited';
  * Builds the package in the directory `out`, and returns its path. `node` is the Node.js executable
  * to bundle.
  */
-function buildPackage({ node, out, version }) {
-  const architecture = run('dpkg', '--print-architecture').trim();
+function buildPackage({ arch, node, out, version }) {
+  const isCross = arch !== process.arch;
+  const architecture = isCross
+    ? architectures[arch].debian
+    : run('dpkg', '--print-architecture').trim();
   const tree = mkdtempSync(join(tmpdir(), 'dqlited-deb-'));
   try {
     chmodSync(tree, 0o755);
-    addProgram(join(tree, home), { version, node, execNode: `exec /${home}/node` });
+    addProgram(join(tree, home), { arch, version, node, execNode: `exec /${home}/node` });
+    if (isCross) {
+      new Toolchain(arch).replaceNativeParts(join(tree, home));
+      checkArchitecture(join(tree, home), arch);
+    }
     mkdirSync(join(tree, 'usr/bin'));
     symlinkSync('../lib/dqlited/bin/dqlited', join(tree, 'usr/bin/dqlited'));
     addShellHelp(tree, version);
@@ -119,14 +138,16 @@ function zipped(content) {
 
 const { values } = parseArgs({
   options: {
+    arch: { type: 'string' },
     out: { type: 'string', default: '.' },
     node: { type: 'string' },
     version: { type: 'string', default: ownVersion },
   },
 });
 try {
-  const { out, node = await shippedNode(), version } = values;
-  process.stdout.write(`${buildPackage({ out, node: resolve(node), version })}\n`);
+  const arch = values.arch === undefined ? process.arch : parseArchitecture(values.arch);
+  const { out, node = await shippedNode(arch), version } = values;
+  process.stdout.write(`${buildPackage({ arch, out, node: resolve(node), version })}\n`);
 } catch (error) {
   // A failed command has already written its error to stderr.
   const reason = error.code === 'ENOENT' ? `cannot run ${error.path}: install it` : error.message;

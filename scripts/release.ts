@@ -1,14 +1,16 @@
 /**
- * `npm run package [-- --out DIRECTORY] [--node PROGRAM]` builds all release artifacts, and writes
- * their checksums to SHA256SUMS. `--node` names the Node.js executable to bundle. `npm run release`
- * does the same, but only for a commit that has passed every test, and with `--complete`, which
- * fails instead of leaving out an artifact whose tools are missing.
+ * `npm run package [-- --arch x64|arm64]... [--out DIRECTORY] [--node PROGRAM]` builds the release
+ * artifacts, by default for this machine's architecture, and writes their checksums to SHA256SUMS.
+ * `--node` names the Node.js executable to bundle. `npm run release` does the same, but only for a
+ * commit that has passed every test, and with `--complete`, which covers all architectures and fails
+ * instead of leaving out an artifact whose tools are missing.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { architectures, parseArchitecture } from './packages/architectures.ts';
 import { buildLinuxArchive } from './packages/linux-archive.ts';
 import { root, shippedNode } from './packages/program-files.ts';
 
@@ -40,32 +42,43 @@ function canBuild(artifact: string, tools: string[], isRequired: boolean): boole
   return false;
 }
 
+interface Options {
+  readonly arch?: string[] | undefined;
+  readonly node?: string | undefined;
+  readonly complete?: boolean | undefined;
+}
+
 /** Builds the artifacts, and returns their names. */
-async function buildAll(
-  out: string,
-  given: string | undefined,
-  isComplete: boolean,
-): Promise<string[]> {
-  const hasDebian = canBuild('Debian package', ['dpkg-deb'], isComplete);
-  const hasArchive = canBuild('Linux archive', ['cargo', 'micromamba'], isComplete);
-  const node = async (): Promise<string> => (given === undefined ? shippedNode() : resolve(given));
+async function buildAll(out: string, { arch, complete = false, node }: Options): Promise<string[]> {
+  // One Node.js executable cannot serve several architectures.
+  const named = arch ?? (complete && node === undefined ? Object.keys(architectures) : undefined);
+  const targets = named?.map((name) => parseArchitecture(name));
+  const isRequired = complete || targets !== undefined;
+  const hasDebian = canBuild('Debian package', ['dpkg-deb'], complete);
+  const hasArchive = canBuild('Linux archive', ['cargo', 'micromamba'], isRequired);
   const names = npmPackages(out);
-  if (hasDebian) {
-    names.push(make(process.execPath, 'scripts/deb.mjs', '--out', out, '--node', await node()));
-  }
-  if (hasArchive) {
-    names.push(buildLinuxArchive(out, await node()));
+  if (!hasDebian && !hasArchive) return names;
+  for (const target of new Set(targets ?? [undefined])) {
+    const bundled = node === undefined ? await shippedNode(target) : resolve(node);
+    const flags = ['--out', out, '--node', bundled, ...(target ? ['--arch', target] : [])];
+    if (hasDebian) names.push(make(process.execPath, 'scripts/deb.mjs', ...flags));
+    if (hasArchive) names.push(buildLinuxArchive(out, bundled, target));
   }
   return names;
 }
 
 try {
   const { values } = parseArgs({
-    options: { out: { type: 'string' }, node: { type: 'string' }, complete: { type: 'boolean' } },
+    options: {
+      arch: { type: 'string', multiple: true },
+      complete: { type: 'boolean' },
+      node: { type: 'string' },
+      out: { type: 'string' },
+    },
   });
   const out = resolve(values.out ?? join(root, 'release'));
   mkdirSync(out, { recursive: true });
-  const names = await buildAll(out, values.node, values.complete === true);
+  const names = await buildAll(out, values);
   const sums = names.map((name) => {
     const content = readFileSync(join(out, name));
     return `${createHash('sha256').update(content).digest('hex')}  ${name}\n`;

@@ -2,8 +2,18 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageVersion } from '../../src/runtime/process/package-version.ts';
+import { type Architecture, parseArchitecture } from './architectures.ts';
 import { makePortable, runtimeLicenses } from './portable-binaries.ts';
-import { addProgram, copy, licenses, root, run, write } from './program-files.ts';
+import {
+  addProgram,
+  checkArchitecture,
+  copy,
+  licenses,
+  root,
+  run,
+  write,
+} from './program-files.ts';
+import { Toolchain } from './toolchain.ts';
 
 /** Starts the Node.js of the archive, wherever it is unpacked and whatever links to it. */
 const execNode = `dqlited_self=$0
@@ -16,19 +26,25 @@ exec "\${dqlited_self%/*}/../node"`;
  * Builds `dqlited-VERSION-linux-ARCH.tar.gz` in the directory `out`, and returns its name. The
  * archive needs only glibc and a POSIX shell. `node` is the Node.js executable to bundle.
  */
-export function buildLinuxArchive(out: string, node: string): string {
+export function buildLinuxArchive(
+  out: string,
+  node: string,
+  arch: Architecture = parseArchitecture(),
+): string {
+  const toolchain = new Toolchain(arch);
   const version = packageVersion();
-  const name = `dqlited-${version}-linux-${process.arch}`;
+  const name = `dqlited-${version}-linux-${arch}`;
   const parent = mkdtempSync(join(tmpdir(), 'dqlited-archive-'));
   const home = join(parent, name);
   try {
-    addProgram(home, { version, node, execNode });
-    makePortable(home);
+    addProgram(home, { arch, version, node, execNode });
+    makePortable(home, toolchain);
+    checkArchitecture(home, arch);
     for (const file of ['packaging/dqlited.service', 'packaging/dqlited.yaml', 'CHANGELOG.md']) {
       copy(join(root, file), join(home, file));
     }
     copy(join(root, 'docs'), join(home, 'docs'));
-    write(join(home, 'LICENSE'), licenses(node, runtimeLicenses()));
+    write(join(home, 'LICENSE'), licenses(node, runtimeLicenses(toolchain)));
     const owner = ['--owner=0', '--group=0', '--mode=u+w,go-w,a+rX'];
     run('tar', '-czf', join(out, `${name}.tar.gz`), ...owner, '-C', parent, name);
     return `${name}.tar.gz`;

@@ -10,6 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { type Architecture, architectures } from './architectures.ts';
 
 /** The checkout. */
 export const root = join(import.meta.dirname, '../..');
@@ -18,6 +19,8 @@ export const root = join(import.meta.dirname, '../..');
 const unused = /\/(test|src|scripts)$|\.d\.m?ts$|-(async|jspi|dynamic-main)\.\w+$/;
 
 export interface Program {
+  /** The architecture's name in Node.js. */
+  readonly arch: string;
   readonly version: string;
   /** The Node.js executable to bundle. */
   readonly node: string;
@@ -26,7 +29,7 @@ export interface Program {
 }
 
 /** Fills the directory `home` with the npm package's program, its dependencies, and Node.js. */
-export function addProgram(home: string, { version, node, execNode }: Program): void {
+export function addProgram(home: string, { arch, version, node, execNode }: Program): void {
   const report = run('npm', 'pack', '--json', '--dry-run', '--ignore-scripts');
   const [{ files }] = JSON.parse(report.slice(report.indexOf('[')));
   const program = /^(bin|dist|native-aio|packages)\//;
@@ -36,7 +39,11 @@ export function addProgram(home: string, { version, node, execNode }: Program): 
   const installed = run('npm', 'ls', '--omit=dev', '--all', '--parseable').trim().split('\n');
   for (const directory of installed) {
     if (!directory.includes('node_modules') || directory.includes('/@dqlited/')) continue;
-    copy(directory, join(home, relative(root, directory)), (path) => !unused.test(path));
+    // A package with a prebuilt addon has a sibling for each platform.
+    const own = relative(root, directory);
+    const wanted = own.replace(`-linux-${process.arch}-`, `-linux-${arch}-`);
+    const source = wanted === own ? directory : downloadLocked(wanted);
+    copy(source, join(home, wanted), (path) => !unused.test(path));
   }
   write(join(home, 'package.json'), JSON.stringify({ name: 'dqlited', version, type: 'module' }));
   copy(node, join(home, 'node'));
@@ -90,14 +97,39 @@ export function neededGlibc(home: string): string {
   return `2.${Math.max(...minors)}`;
 }
 
+/** Throws unless every binary under `home` is for this architecture. */
+export function checkArchitecture(home: string, arch: Architecture): void {
+  const elfMachineAt = 18;
+  for (const path of binaries(home)) {
+    if (readFileSync(path).readUInt16LE(elfMachineAt) === architectures[arch].elf) continue;
+    throw new Error(`${relative(home, path)} is not built for ${arch}`);
+  }
+}
+
 /** Installs the release of Node.js that we ship into a cache, and returns the executable's path. */
-export async function shippedNode(): Promise<string> {
+export async function shippedNode(arch: string = process.arch): Promise<string> {
   const { shippedNodeVersion } = await import(join(root, 'scripts/node-releases.mjs'));
-  const name = `node-linux-${process.arch}`;
-  const directory = join(root, 'node_modules/.cache/dqlited-deb', shippedNodeVersion);
-  const flags = ['--prefix', directory, '--no-save', '--prefer-offline'];
-  run('npm', 'install', ...flags, `${name}@${shippedNodeVersion}`);
-  return join(directory, 'node_modules', name, 'bin/node');
+  return join(download(`node-linux-${arch}`, shippedNodeVersion), 'bin/node');
+}
+
+/** Downloads the package that has this path in package-lock.json. */
+function downloadLocked(path: string): string {
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
+  return download(path.replace(/.*node_modules\//, ''), packages[path].version);
+}
+
+/** Installs an npm package for any platform into a cache, and returns its directory. */
+function download(name: string, version: string): string {
+  const prefix = join(root, 'node_modules/.cache/dqlited-downloads', `${name}-${version}`);
+  const flags = [
+    '--no-save',
+    '--prefer-offline',
+    '--ignore-scripts',
+    '--force',
+    '--loglevel=error',
+  ];
+  run('npm', 'install', '--prefix', prefix, ...flags, `${name}@${version}`);
+  return join(prefix, 'node_modules', name);
 }
 
 /** Copies a file or a directory, and creates the parents of `to`. */

@@ -56,8 +56,8 @@ t.test('the archive needs only glibc and a shell', { skip, timeout: 1_200_000 },
   const root = directoryUntilExit();
   const build = `
     const { buildLinuxArchive } = await import('${scripts}/linux-archive.ts');
-    const { oldestGlibcDirectory } = await import('${scripts}/portable-binaries.ts');
-    console.log(JSON.stringify([buildLinuxArchive(...process.argv.slice(1)), oldestGlibcDirectory]));`;
+    const { Toolchain } = await import('${scripts}/toolchain.ts');
+    console.log(JSON.stringify([buildLinuxArchive(...process.argv.slice(1)), new Toolchain(process.arch).sysroot + '/lib64']));`;
   const flags = ['--import=tsx', '--input-type=module', '--eval', build, root, node.command];
   const [name, glibc] = JSON.parse(await command(process.execPath, ...flags));
   t.equal(name, `dqlited-${packageVersion()}-linux-${process.arch}.tar.gz`);
