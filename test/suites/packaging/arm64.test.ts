@@ -1,28 +1,30 @@
-// Plan: nightly 400s, downloads
+// Plan: nightly 400s, no-turns, alone, real-clock, downloads
 
 /**
  * Builds the arm64 packages on an x64 machine, and runs them under QEMU beside two x64 servers.
  * QEMU has neither io_uring nor arm64's memory ordering.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { packageVersion } from '../../../src/runtime/process/package-version.ts';
 import { directoryUntilExit } from '../../support/daemon.ts';
+import { condaPrograms } from '../interop/tools.ts';
 import { command } from './machine.ts';
 
 const timeout = 1_800_000;
 t.setTimeout(timeout);
 
 const checkout = join(import.meta.dirname, '../../..');
-const registration = '/usr/lib/binfmt.d/qemu-aarch64.conf';
+/** Debian's QEMU is too old for PR_SET_CHILD_SUBREAPER, which `dqlited run` needs. */
+const qemu = condaPrograms('qemu-execve-aarch64=10.2.2');
 /** In a user namespace, registering QEMU does not affect the rest of the machine. */
 const namespaces = ['--map-root-user', '--mount', '--net', '--pid', '--mount-proc', '--kill-child'];
 const mountFormats = 'mount -t binfmt_misc none /proc/sys/fs/binfmt_misc';
 const skip =
   (process.arch !== 'x64' && 'emulation is only needed on x64') ||
-  (!existsSync(registration) && 'apt install qemu-user-static') ||
+  qemu.missing ||
   (spawnSync('unshare', [...namespaces, 'sh', '-c', mountFormats]).status !== 0 &&
     'binfmt_misc in a user namespace needs Linux 6.7');
 
@@ -40,9 +42,15 @@ const session = `
 set -eu
 cd "$(dirname "$0")"
 x64=$1
-export QEMU_LD_PREFIX=$2 QEMU_CPU=cortex-a72
+# QEMU cannot take its options from the environment, which dqlited clears for its helper.
+cat > emulate <<END
+#!/bin/sh
+exec "$3/qemu-execve-aarch64" -cpu cortex-a72 -L "$2" "\\$@"
+END
+chmod +x emulate
 ${mountFormats}
-cat ${registration} > /proc/sys/fs/binfmt_misc/register
+# Byte 18 of an ELF header names the processor.
+printf %s ":arm64:M:18:\\xb7\\x00::$PWD/emulate:" > /proc/sys/fs/binfmt_misc/register
 ip link set lo up
 "$2"/../../bin/aarch64-*-gnu-gcc execute.c -o execute -Iapp/include -Lapp/lib -lsqlite3 -Wl,-rpath,"$PWD/app/lib"
 mkdir archive
@@ -128,6 +136,7 @@ t.test(
       script,
       join(checkout, 'bin/dqlited'),
       sysroot.trim(),
+      qemu.command,
     );
 
     const writers = ['x64', 'arm64', 'program'];
