@@ -1,5 +1,5 @@
 /*
- * A disk with a volatile write cache: volatile-disk IMAGE SEED PERCENT
+ * A disk with a volatile write cache: volatile-disk IMAGE SEED PERCENT JOURNAL_START JOURNAL_END
  *
  * Serves the mounted FUSE connection on descriptor 3. After SIGUSR1, the power fails during one of the
  * next flushes, since a cut at a random time rarely finds anything in the cache. Each cached sector
@@ -21,6 +21,8 @@ struct cached_write {
 
 static struct cached_write *cache;
 static size_t cached;
+/* A sector in this range is kept or lost, but never torn. */
+static off_t journal_start, journal_end;
 static int percent, spared_flushes, is_off;
 static volatile sig_atomic_t is_failing, ignores_flushes;
 
@@ -50,7 +52,8 @@ static void cut_power(void)
 	for (size_t i = cached; i-- > 0;) put(cache[i].before, cache[i].size, cache[i].offset);
 	for (struct cached_write *one = cache; one < cache + cached; one++) {
 		int is_atomic = one->offset < superblocks_end;
-		int is_interrupted = one == cache + cached - 1 && !is_atomic && percent > 0;
+		int is_journal = one->offset >= journal_start && one->offset < journal_end;
+		int is_interrupted = one == cache + cached - 1 && !is_atomic && !is_journal && percent > 0;
 		size_t step = is_atomic ? one->size : sector_bytes;
 		for (size_t at = 0; at < one->size; at += step) {
 			int differs = memcmp(one->before + at, one->after + at, step) != 0;
@@ -86,11 +89,13 @@ static void on_signal(int number)
 
 int main(int argc, char **argv)
 {
-	if (argc != 4) return 2;
+	if (argc != 6) return 2;
 	kernel = 3;
 	require((disk = open(argv[1], O_RDWR)) >= 0);
 	srand(atoi(argv[2]));
 	percent = atoi(argv[3]);
+	journal_start = atoll(argv[4]);
+	journal_end = atoll(argv[5]);
 	spared_flushes = rand() % max_spared_flushes;
 	signal(SIGUSR1, on_signal);
 	signal(SIGUSR2, on_signal);

@@ -19,6 +19,18 @@ export function volatileDiskMissing(fileSystem: string): string | undefined {
   return mayMount && hasDevices ? undefined : 'needs root with FUSE and loop devices';
 }
 
+/** Returns the byte range of XFS's journal, which requires a disk that writes whole sectors. */
+function xfsJournal(image: string): number[] {
+  const ask = (query) =>
+    Number(
+      /(\d+)\)?\s*$/.exec(
+        String(execFileSync('xfs_db', ['-r', '-c', 'sb 0', '-c', query, image])),
+      )[1],
+    );
+  const start = ask(`convert fsblock ${ask('print logstart')} byte`);
+  return [start, start + ask('print logblocks') * ask('print blocksize')];
+}
+
 /**
  * A real file system on a disk whose power can fail (see volatile-disk.c). Its mounts are in a
  * namespace of their own, so they vanish with this process.
@@ -29,6 +41,7 @@ export class VolatileDisk {
   readonly #image: string;
   readonly #fuse: string;
   readonly #namespace = spawn('unshare', ['--mount', 'sh', '-c', 'echo; exec cat']);
+  #journal = [0, 0];
   #device: ChildProcess | undefined;
 
   static async create(t: Test, fileSystem: string): Promise<VolatileDisk> {
@@ -40,6 +53,7 @@ export class VolatileDisk {
     t.teardown(() => void disk.#namespace.stdin.end());
     await once(disk.#namespace.stdout, 'data');
     execFileSync(`mkfs.${fileSystem}`, ['-q', disk.#image], { stdio: 'pipe' });
+    if (fileSystem === 'xfs') disk.#journal = xfsJournal(disk.#image);
     return disk;
   }
 
@@ -68,7 +82,9 @@ export class VolatileDisk {
     const options = ['-i', '-t', 'fuse', '-o', 'fd=3,rootmode=40000,user_id=0,group_id=0'];
     execFileSync('nsenter', this.#entering('mount', ...options, 'disk', this.#fuse), { stdio });
     // As the namespace's last process, the device would wait for itself to unmount, so it stays outside.
-    this.#device = spawn(program, [this.#image, String(seed), String(keptPercent)], { stdio });
+    this.#device = spawn(program, [this.#image, seed, keptPercent, ...this.#journal].map(String), {
+      stdio,
+    });
     closeSync(connection);
     const file = join(this.#fuse, 'disk');
     execFileSync('nsenter', this.#entering('mount', '-o', 'loop', file, this.path));
