@@ -100,6 +100,10 @@ function dropOrDefer(
 function record(connection: CoreConnection, write: Write, run: () => boolean): boolean {
   const { history } = connection.schemaLog;
   const { writes } = history;
+  const { core } = connection;
+  // An SQL thread runs statements without a seed, but a repetition needs the same randomness and time.
+  const needsSeed = core.replayableHost.seed === undefined;
+  if (needsSeed) core.repeat(core.replayableHost.next());
   const recorded = recordOf(connection, write);
   // A SAVEPOINT must be in the history to which ROLLBACK TO returns.
   history.writes = [...writes, recorded];
@@ -111,6 +115,8 @@ function record(connection: CoreConnection, write: Write, run: () => boolean): b
     const hasChanged = isPartial && connection.counts().totalChanges > recorded.counts.totalChanges;
     history.writes = hasChanged ? [...writes, { ...recorded, hasFailed: true }] : writes;
     throw error;
+  } finally {
+    if (needsSeed && !core.broken) core.repeat(undefined);
   }
 }
 

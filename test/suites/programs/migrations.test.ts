@@ -171,20 +171,29 @@ t.test('a program holds the child rows during a rebuild, and inserts them again'
   t.equal(await count('held', 'posts'), 2);
 });
 
-t.test('the writes between a drop and the rename of an older copy keep their values', async (t) => {
-  await plain('between', `${blog()}; ${users('next')}; CREATE TABLE log (a, b, c, d, e)`);
-  const database = await connect(`dqlite://${address}/between?connections=1`);
-  t.teardown(() => database.close());
-  await database.exec('BEGIN; INSERT INTO next SELECT * FROM users; DROP TABLE users');
-  const insert = 'INSERT INTO log VALUES (?, ?, ?, ?, hex(randomblob(8))) RETURNING *';
-  const rows = [
-    ...(await database.query(insert, [1, 0.1 + 0.2, 'één', Uint8Array.of(0, 1)])),
-    ...(await database.query(insert, [2, null, 'two', Uint8Array.of(2)])),
-  ];
-  await database.exec('ALTER TABLE next RENAME TO users; COMMIT');
-  t.strictSame(await database.query('SELECT * FROM log'), rows);
-  t.equal(await count('between', 'posts'), 2);
-});
+// A long statement moves its transaction to an SQL thread.
+for (const [name, steps] of Object.entries({ brief: 1, lengthy: 3_000_000 })) {
+  t.test(
+    `in a ${name} transaction, the writes between a drop and a rename keep their values`,
+    async (t) => {
+      await plain(name, `${blog()}; ${users('next')}; CREATE TABLE log (a, b, c, d, e)`);
+      const database = await connect(`dqlite://${address}/${name}?connections=1`);
+      t.teardown(() => database.close());
+      await database.exec('BEGIN; INSERT INTO next SELECT * FROM users; DROP TABLE users');
+      await database.exec(
+        `CREATE TABLE work AS SELECT sum(value) FROM generate_series(1, ${steps})`,
+      );
+      const insert = 'INSERT INTO log VALUES (?, ?, ?, ?, hex(randomblob(8))) RETURNING *';
+      const rows = [
+        ...(await database.query(insert, [1, 0.1 + 0.2, 'één', Uint8Array.of(0, 1)])),
+        ...(await database.query(insert, [2, null, 'two', Uint8Array.of(2)])),
+      ];
+      await database.exec('ALTER TABLE next RENAME TO users; COMMIT');
+      t.strictSame(await database.query('SELECT * FROM log'), rows);
+      t.equal(await count(name, 'posts'), 2);
+    },
+  );
+}
 
 t.test('a COMMIT that fails in place of the drop ends the transaction', async (t) => {
   await plain('refused', blog(''));
