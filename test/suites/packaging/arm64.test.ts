@@ -145,7 +145,7 @@ t.test(
     t.same(read('rows').trim().split(/\s+/), ['writer', ...writers]);
     const stored = await command('sqlite3', join(root, 'salvaged/app.db'), 'SELECT writer FROM t');
     t.same(stored.trim().split('\n'), writers, 'x64 accepts the checksums that arm64 has written');
-    t.match(read('archive/LICENSE'), /crc-fast.*Node\.js.*GCC RUNTIME LIBRARY/s);
+    t.match(read('archive/LICENSE'), /napi-sys.*Node\.js.*GCC RUNTIME LIBRARY/s);
     const deb = `dqlited_${packageVersion()}_arm64.deb`;
     t.equal(await command('dpkg-deb', '--field', join(root, deb), 'Architecture'), 'arm64\n');
     t.equal(read('deb.out'), 'arm64\n');
