@@ -18,7 +18,7 @@ export type IdRange = [first: bigint, last: bigint];
 /** The part of a note that concerns one table. */
 export interface TableReuse {
   readonly name: string;
-  /** True if only REPLACE removed rows, so that each new row stands for the old one with its id. */
+  /** True if only REPLACE removed rows, so that each new row supersedes the old one with its id. */
   readonly onlyReplaces: boolean;
   /** In any order, and possibly overlapping. They can include inserts that were rolled back. */
   readonly ranges: readonly IdRange[];

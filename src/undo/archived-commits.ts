@@ -58,7 +58,7 @@ export interface RangeEffect extends Versions {
   follow(index: Index | undefined): Promise<Followed | undefined>;
 }
 
-/** How far the archive reaches for now. */
+/** The current end of the archive. */
 export interface Followed {
   readonly index: Index;
   /** If the archive is behind, its `Holder.renewal`, which changes as long as it has a writer. */

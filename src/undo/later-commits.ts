@@ -5,9 +5,9 @@ import type { LeaderSql } from './undo-session.ts';
 
 /** How long to wait for an archive that does not grow. */
 export interface Patience {
-  /** For one that nobody seems to write, such as a copy. The undo then goes on without it. */
+  /** For an archive that seems to have no writer, such as a copy. The undo then continues. */
   readonly abandonedMs: number;
-  /** For one that is merely behind. The undo then fails. */
+  /** For an archive that is only lagging. The undo then fails. */
   readonly stalledMs: number;
   /** With the write lock, in each attempt. Only a server that cannot flush needs the longer waits. */
   readonly lockedMs: readonly number[];

@@ -11,7 +11,7 @@ import type { Transition } from '../../raft/events.ts';
 export type Leader = NonNullable<Transition['leader']>;
 
 /**
- * What becomes of a server that has seen its id alive elsewhere. The clone of a cluster's only member
+ * The state of a server that has seen its id alive elsewhere. The clone of a cluster's only member
  * is `isolated`: it has no peers to disturb, so it serves its own data. Any other is `excluded`.
  */
 export type CloneState = 'excluded' | 'isolated';

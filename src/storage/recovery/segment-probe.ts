@@ -4,7 +4,7 @@ import { blockBytes, type Disk, type ReadableFile } from '../disk/disk.ts';
 import { garblingUnreadable } from '../disk/read-errors.ts';
 import { type Batch, listRuns, readBatchAt, readStamp } from '../log/segment-reader.ts';
 
-/** What a segment's headers and a few of its batches reveal. */
+/** A summary of a segment, from its headers and a few of its batches. */
 export interface Outline {
   readonly stamp: number | undefined;
   /** The number of entries whose headers are intact. */

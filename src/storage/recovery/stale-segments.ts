@@ -104,7 +104,7 @@ class StaleSearch {
     const successor = written.find(
       ({ first, name }) => first === this.#end() + 1 && !overwritten.has(name),
     );
-    // These segments would suggest a gap, although the log is known to continue at the snapshot.
+    // The log continues at the snapshot, so closed segments that end before it would suggest a gap.
     if (successor && closedEnd < this.#end()) closed.push(...this.#closed);
     const open: StaleSegment[] = [];
     for (const segment of written) {
