@@ -137,21 +137,21 @@ class StaleSearch {
   }
 
   async #findOverwritten(written: readonly Written[]): Promise<Set<string>> {
-    // Reading a term is slow. The segments before the commit note matter only if two end together.
+    // Reading a term is slow. The segments before the commit note matter only if two files end together.
+    const snapshot = this.#snapshot;
     const noted = this.#log.notes.committed?.index ?? this.#end();
     const from = Math.min(noted, this.#end(), written.at(-1)?.first ?? noted);
     const rivals = this.#closed.filter(
       ({ last }, at, all) =>
-        last >= from || all[at - 1]?.last === last || all[at + 1]?.last === last,
+        last >= from || [snapshot, all[at - 1], all[at + 1]].some((other) => other?.last === last),
     );
-    const snapshot = this.#snapshot;
     if (written.length + rivals.length < 2 && from > snapshot.last) return new Set();
     const spans: Span[] = [...written];
     for (const one of rivals)
       spans.push({ ...one, term: (await this.#probe.outline(one.name))?.term });
     // A leader's snapshot can replace a log that ends in a later term. Until the next append, that
     // log may still exist, and the scan needs all of it to see the conflict.
-    const isAppendedTo = (this.#log.notes.appended?.index ?? 0) > snapshot.last;
+    const isAppendedTo = notedIndex(this.#log.notes) > snapshot.last;
     if (isAppendedTo || spans.every(({ term }) => (term ?? 0) <= (snapshot.term ?? 0)))
       spans.push(snapshot);
     return overwrittenAmong(spans);
