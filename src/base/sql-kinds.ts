@@ -30,6 +30,11 @@ export function mainKeyword(sql: SqlText, offset = 0): string {
   return '';
 }
 
+/** Returns true for INSERT, REPLACE, UPDATE and DELETE. */
+export function changesRows(sql: SqlText): boolean {
+  return ['INSERT', 'REPLACE', 'UPDATE', 'DELETE'].includes(mainKeyword(sql));
+}
+
 /** Returns true if the statement is definitely read-only. */
 export function onlyReads(sql: SqlText, offset = 0): boolean {
   const keyword = mainKeyword(sql, offset);

@@ -49,7 +49,7 @@ export const nowhere: ParameterSink = {
  */
 export const maxParametersOfSchema0 = 255;
 
-export const noParameters: Parameters = { types: new Uint8Array(0), values: new Uint8Array(0) };
+export const noParameters: Parameters = { types: new Uint8Array(0), values: Buffer.alloc(0) };
 
 /** The types that are allowed for parameters. */
 const parameterTypes: readonly ValueType[] = (Object.keys(valueTable) as ValueType[]).filter(
@@ -135,6 +135,8 @@ export class ParameterCursor {
   get bound(): Parameters {
     const { types, values } = this.#source;
     const end = values.length - this.#values.remaining;
+    const isAll = this.#firstType === 0 && this.#next === types.length && end === values.length;
+    if (isAll) return { types, values };
     return {
       types: types.subarray(this.#firstType, this.#next),
       values: values.subarray(this.#firstValue, end),

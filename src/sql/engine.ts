@@ -1,3 +1,4 @@
+import type { TransactionControl } from '../base/sql-kinds.ts';
 import type { DatabaseSettingValues } from '../protocol/database-settings.ts';
 import type { ParameterSink } from '../protocol/parameters.ts';
 import { type PackedRows, type RowShape, storageClass } from '../protocol/row-writer.ts';
@@ -308,6 +309,8 @@ export interface ReservableTable {
   readonly rowidNames: readonly string[];
   /** One of `rowidNames`, quoted. */
   readonly rowid: string;
+  /** True if a constraint of the table may have an ON CONFLICT clause. */
+  readonly resolvesConflicts: boolean;
 }
 
 /** Called for each INSERT with its table, and for each column that an UPDATE sets. */
@@ -420,6 +423,10 @@ export interface Statement extends ParameterSink {
   readonly connectionBound: boolean;
   /** True for transaction control statements, such as BEGIN, COMMIT, ROLLBACK and SAVEPOINT. */
   readonly controls: boolean;
+  /** What the statement does to the transaction or to a savepoint, if anything. */
+  readonly control?: TransactionControl | undefined;
+  /** True for INSERT, REPLACE, UPDATE and DELETE. */
+  readonly changesRows: boolean;
   /**
    * True if the statement may return a different result when rerun on the same data, because it
    * uses the clock or random numbers.

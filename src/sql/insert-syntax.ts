@@ -27,6 +27,8 @@ export interface Insert {
   readonly isDefault: boolean;
   /** True for DEFAULT VALUES, and for VALUES that are not part of a compound SELECT. */
   readonly isPlain: boolean;
+  /** True for REPLACE, for an OR clause, and for an upsert after VALUES. */
+  readonly resolvesConflicts: boolean;
 }
 
 /** Parses an INSERT or REPLACE. Returns undefined for any other statement. */
@@ -34,7 +36,9 @@ export function insertOf(sql: SqlText): Insert | undefined {
   const keyword = mainKeyword(sql);
   if (keyword !== 'INSERT' && keyword !== 'REPLACE') return undefined;
   const tokens = new Tokens(sql);
-  while (tokens.more && !tokens.take('INTO')) tokens.next();
+  let followsInsert = false;
+  for (; tokens.more && !tokens.take('INTO'); tokens.next())
+    followsInsert = tokens.lexer.is('INSERT');
   const first = tokens.name();
   const [schema, table] = tokens.take('.') ? [first, tokens.name()] : [undefined, first];
   if (tokens.take('AS')) tokens.next();
@@ -53,7 +57,18 @@ export function insertOf(sql: SqlText): Insert | undefined {
   const ends = !tokens.more || [';', 'ON', 'RETURNING'].some((next) => tokens.lexer.is(next));
   const isPlain = isDefault || (rows.length > 0 && ends);
   const columns = isDefault ? [] : listed;
-  return { schema, table, columns, columnsAt, sourceAt, rows, isDefault, isPlain };
+  const resolvesConflicts = !followsInsert || tokens.lexer.is('ON');
+  return {
+    schema,
+    table,
+    columns,
+    columnsAt,
+    sourceAt,
+    rows,
+    isDefault,
+    isPlain,
+    resolvesConflicts,
+  };
 }
 
 /** A token stream that numbers parameters the way SQLite does. */

@@ -1,4 +1,5 @@
 import { assertSession } from '../base/assert.ts';
+import { changesRows, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
 import type { PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Statement, StatementDetails, StorageClass } from './engine.ts';
 import type { Fingerprint } from './normalize/fingerprint.ts';
@@ -49,6 +50,14 @@ export class RemoteStatement implements Statement {
 
   get readOnly(): boolean {
     return this.details.readOnly;
+  }
+
+  get control(): TransactionControl | undefined {
+    return transactionControlOf(this.sql);
+  }
+
+  get changesRows(): boolean {
+    return changesRows(this.sql);
   }
 
   get analyzes(): boolean {

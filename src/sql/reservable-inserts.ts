@@ -1,18 +1,25 @@
+import { nameOfText } from '../protocol/kinds.ts';
 import type { Connection, ReservableTable, Settings, Statement } from './engine.ts';
 import { type ExplicitInsert, withExplicitRowids } from './explicit-rowids.ts';
-import { insertOf } from './insert-syntax.ts';
+import { type Insert, insertOf } from './insert-syntax.ts';
 import { quotedName } from './own-sql.ts';
 import { foldCase } from './reservable-table.ts';
 import { isDeterministic } from './sqlite-failures.ts';
+import { keyOf } from './statement-text.ts';
 import type { KeptStatements } from './thread/replay.ts';
 
 /** An INSERT that behaves the same if it is given unused rowids. */
 export interface ReservableInsert extends ExplicitInsert {
   readonly table: ReservableTable;
+  /** The table's name, decoded as Latin-1. */
+  readonly tableName: string;
   /** Returns the table's largest rowid, or its entry in `sqlite_sequence` if that is larger. */
   readonly largestIdSql: Uint8Array;
-  /** Returns a row if any rowid between its two parameters is in use. */
-  readonly usedIdsSql: Uint8Array;
+  /**
+   * Returns a row if any rowid between its two parameters is in use. Undefined if the INSERT itself
+   * fails in that case.
+   */
+  readonly usedIdsSql: Uint8Array | undefined;
 }
 
 /** The cache is emptied when its statements add up to this much SQL. */
@@ -51,12 +58,14 @@ export class ReservableInserts {
       this.#tables.clear();
       this.#cachedBytes = 0;
     }
-    const key = Buffer.from(sql.buffer, sql.byteOffset, sql.length).toString('latin1');
-    if (!this.#inserts.has(key)) {
-      this.#inserts.set(key, this.#rewrite(sql, parameterCount));
+    const key = keyOf(sql);
+    let insert = this.#inserts.get(key);
+    if (insert === undefined && !this.#inserts.has(key)) {
+      insert = this.#rewrite(sql, parameterCount);
+      this.#inserts.set(key, insert);
       this.#cachedBytes += sql.length;
     }
-    return this.#inserts.get(key);
+    return insert;
   }
 
   #rewrite(sql: Uint8Array, parameterCount: number): ReservableInsert | undefined {
@@ -67,7 +76,8 @@ export class ReservableInserts {
     const table = this.#tables.get(name);
     const explicit = table && withExplicitRowids(sql, parameterCount, insert, table);
     if (table === undefined || explicit === undefined) return undefined;
-    return this.#isSafe(explicit, table) ? { ...explicit, table, ...queriesOf(table) } : undefined;
+    if (!this.#isSafe(explicit, table)) return undefined;
+    return { ...explicit, table, tableName: nameOfText(table.name), ...queriesOf(table, insert) };
   }
 
   /**
@@ -99,11 +109,10 @@ export class ReservableInserts {
   }
 }
 
-function queriesOf({
-  name,
-  rowid,
-  sequenceRootPage,
-}: ReservableTable): Pick<ReservableInsert, 'largestIdSql' | 'usedIdsSql'> {
+function queriesOf(
+  { name, resolvesConflicts, rowid, sequenceRootPage }: ReservableTable,
+  insert: Insert,
+): Pick<ReservableInsert, 'largestIdSql' | 'usedIdsSql'> {
   const from = `FROM main.${quotedName(name)}`;
   const largest = `SELECT coalesce(max(${rowid}), 0) ${from}`;
   const sequence = `SELECT coalesce(max(CAST(seq AS INTEGER)), 0) FROM main.sqlite_sequence WHERE name = '${name.replaceAll("'", "''")}'`;
@@ -112,6 +121,9 @@ function queriesOf({
     largestIdSql: encoder.encode(
       sequenceRootPage === undefined ? largest : `SELECT max((${largest}), (${sequence}))`,
     ),
-    usedIdsSql: encoder.encode(`SELECT 1 ${from} WHERE ${rowid} BETWEEN ? AND ?`),
+    usedIdsSql:
+      resolvesConflicts || insert.resolvesConflicts
+        ? encoder.encode(`SELECT 1 ${from} WHERE ${rowid} BETWEEN ? AND ?`)
+        : undefined,
   };
 }

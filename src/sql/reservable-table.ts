@@ -53,7 +53,7 @@ export function reservableTable(
   const rowid = alias ?? rowidNameOf(names);
   if (rowid === undefined) return undefined;
   const builtIn = ['rowid', 'oid', '_rowid_'].filter((one) => !names.includes(one));
-  const [[, sequenceRootPage] = []] = usesAutoincrement(String(definition))
+  const [[, sequenceRootPage] = []] = hasWord(String(definition), 'AUTOINCREMENT')
     ? objects('table', 'sqlite_sequence')
     : [];
   return {
@@ -63,12 +63,13 @@ export function reservableTable(
     columns: columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name),
     rowidNames: [foldCase(rowid), ...builtIn],
     rowid: quotedName(rowid),
+    resolvesConflicts: hasWord(String(definition), 'CONFLICT'),
   };
 }
 
-function usesAutoincrement(definition: string): boolean {
+function hasWord(definition: string, word: string): boolean {
   const lexer = new SqlLexer(definition);
-  while (lexer.next()) if (lexer.is('AUTOINCREMENT')) return true;
+  while (lexer.next()) if (lexer.is(word)) return true;
   return false;
 }
 

@@ -80,31 +80,56 @@ export interface RecordedWrite {
 }
 
 /** What a transaction has done so far. Tables go by their current names, in upper case. */
-class History {
-  created: readonly string[] = [];
-  read: readonly string[] = [];
+interface History {
+  created: readonly string[];
+  read: readonly string[];
   /** The tables that a statement has read without writing them, and so may have saved. */
-  saved: readonly string[] = [];
+  saved: readonly string[];
   /** The tables that had been read when a table in `created` was filled. */
-  copied: readonly string[] = [];
-  fills: readonly Fill[] = [];
-  provisional: readonly ProvisionalDrop[] = [];
+  copied: readonly string[];
+  fills: readonly Fill[];
+  provisional: readonly ProvisionalDrop[];
   /** The writes since the first provisional drop, which is one of them. */
-  writes: readonly RecordedWrite[] = [];
-  postponed: readonly PostponedActions[] = [];
+  writes: readonly RecordedWrite[];
+  postponed: readonly PostponedActions[];
   /** Whether SQLite has counted a deferred violation while actions were postponed. */
-  hasViolated = false;
+  hasViolated: boolean;
   /** The references that had no parent before the first postponement, as a JSON array. */
-  oldOrphans = '[]';
+  oldOrphans: string;
   /** The tables that have been dropped as if foreign keys were off. */
-  exempt: readonly string[] = [];
-  checks: readonly CommitCheck[] = [];
-  reports: readonly DropReport[] = [];
+  exempt: readonly string[];
+  checks: readonly CommitCheck[];
+  reports: readonly DropReport[];
+}
+
+/** Every transaction starts with a copy. V8 copies a literal much faster than a class instance. */
+const emptyHistory: Readonly<History> = {
+  created: [],
+  read: [],
+  saved: [],
+  copied: [],
+  fills: [],
+  provisional: [],
+  writes: [],
+  postponed: [],
+  hasViolated: false,
+  oldOrphans: '[]',
+  exempt: [],
+  checks: [],
+  reports: [],
+};
+
+function addReads(history: History, tables: readonly string[], written?: string): void {
+  for (const table of tables) {
+    if (!history.read.includes(table)) history.read = [...history.read, table];
+    if (table !== written && !history.saved.includes(table))
+      history.saved = [...history.saved, table];
+  }
 }
 
 /** The history of a connection's explicit transaction, which follows its savepoints. */
 export class SchemaLog {
-  history = new History();
+  history: History = { ...emptyHistory };
   /** The open savepoints, each with the history before it. BEGIN is an unnamed one. */
   readonly #savepoints: { readonly name: string | undefined; readonly history: History }[] = [];
 
@@ -129,13 +154,8 @@ export class SchemaLog {
    * @param written the table that the statement writes
    */
   addReads(tables: readonly string[], isQuery: boolean, written?: string): void {
-    for (const { history } of isQuery ? [this, ...this.#savepoints] : [this]) {
-      for (const table of tables) {
-        if (!history.read.includes(table)) history.read = [...history.read, table];
-        if (table !== written && !history.saved.includes(table))
-          history.saved = [...history.saved, table];
-      }
-    }
+    addReads(this.history, tables, written);
+    if (isQuery) for (const { history } of this.#savepoints) addReads(history, tables, written);
   }
 
   /** Returns true if the statement would commit the open transaction. */
@@ -147,7 +167,7 @@ export class SchemaLog {
   /** Call this after a transaction control statement has succeeded. */
   after(control: TransactionControl, wasInTransaction: boolean): void {
     const name = 'name' in control ? control.name : undefined;
-    if (!wasInTransaction) this.history = new History();
+    if (!wasInTransaction) this.history = { ...emptyHistory };
     const open = this.#savepoints;
     const index = wasInTransaction ? this.depthOf(name) : 0;
     if (control.action === 'rollback-to') this.history = open[index]?.history ?? this.history;

@@ -17,6 +17,7 @@ export class ServerStatement implements Statement {
   readonly readOnly: boolean;
   readonly connectionBound = true;
   readonly controls = false;
+  readonly changesRows = false;
   readonly volatile = false;
   readonly analyzes = false;
   readonly explains = false;

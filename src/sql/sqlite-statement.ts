@@ -1,6 +1,7 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
 import {
+  changesRows,
   firstKeyword,
   foldCase,
   type TransactionControl,
@@ -64,6 +65,7 @@ export class SqliteStatement implements Statement {
   overruns = 0;
   #takenVmSteps = 0;
   readonly controls: boolean;
+  readonly control: TransactionControl | undefined;
   readonly volatile: boolean;
   readonly analyzes: boolean;
   readonly confirms: boolean;
@@ -74,9 +76,11 @@ export class SqliteStatement implements Statement {
   readonly table: string | undefined;
   readonly schemaChange: SchemaChange | undefined;
   readonly #connection: CoreConnection;
-  readonly #control: TransactionControl | undefined;
   /** See `ConnectionUses.insertsInto`. */
   #insertsInto: readonly string[];
+  /** The same tables in upper case, once a transaction has needed them. */
+  #filled: readonly string[] | undefined;
+  #changesRows: boolean | undefined;
   readonly #showsSchema: boolean;
   readonly #checksIntegrity: boolean;
   readonly #setsLike: boolean;
@@ -147,7 +151,7 @@ export class SqliteStatement implements Statement {
     this.#mayWriteAnywhere =
       this.analyzes || !(this.readOnly || this.controls || connection.uses.writesMain);
     if (this.table !== undefined || this.analyzes) this.#notePlanned();
-    this.#control = this.controls ? transactionControlOf(this.sql) : undefined;
+    this.control = this.controls ? transactionControlOf(this.sql) : undefined;
     // DROP TABLE IF EXISTS names no table to the authorizer if it is prepared before there is one.
     const mayChangeSchema = connection.uses.changesSchema || this.table === undefined;
     this.#usesTables = !explains && !connection.uses.paused;
@@ -168,18 +172,25 @@ export class SqliteStatement implements Statement {
   }
 
   get sql(): Uint8Array {
-    const sql = this.#sql ?? this.#bytesAt(this.#api().sqlite3_sql(this.#live()) >>> 0);
+    if (this.#sql !== undefined) return this.#sql;
+    const sql = this.#bytesAt(this.#api().sqlite3_sql(this.#live()) >>> 0);
     if (sql.length <= maxKeptSqlBytes) this.#sql = sql;
     return sql;
   }
 
+  get changesRows(): boolean {
+    this.#changesRows ??= changesRows(this.sql);
+    return this.#changesRows;
+  }
+
   get reads(): readonly string[] {
+    if (this.#reads !== undefined) return this.#reads;
     const change = this.schemaChange;
     const selects = change === undefined || change.action === 'fill';
-    const sql = (): Uint8Array => this.#sql ?? this.#sqlInPlace();
-    this.#reads ??=
+    const sql = this.#sql ?? this.#sqlInPlace();
+    this.#reads =
       selects && this.#usesTables
-        ? tablesRead(this.#connection, sql(), this.#reported, this.columnCount > 0)
+        ? tablesRead(this.#connection, sql, this.#reported, this.columnCount > 0)
         : [];
     return this.#reads;
   }
@@ -297,16 +308,16 @@ export class SqliteStatement implements Statement {
     if (this.#setsLike) endHiddenStatements(this.#connection);
     if (!this.#isRecorded()) return this.#stepTracked();
     const { schemaChange: change, sql } = this;
-    const write = { sql, bindings: this.#bindings, control: this.#control, change };
+    const write = { sql, bindings: this.#bindings, control: this.control, change };
     this.#bindings = undefined;
     return runRecorded(this.#connection, write, () => this.#stepTracked());
   }
 
   #stepTracked(): boolean {
-    if (this.#control !== undefined) return this.#stepControl(this.#control);
+    if (this.control !== undefined) return this.#stepControl(this.control);
     if (!this.#isTracked()) return this.#run();
-    const filled = this.#insertsInto.map((name) => foldCase(textOfName(name)));
-    return runInTransaction(this.#connection, this, filled, () => this.#run());
+    this.#filled ??= this.#insertsInto.map((name) => foldCase(textOfName(name)));
+    return runInTransaction(this.#connection, this, this.#filled, () => this.#run());
   }
 
   #run(): boolean {
@@ -356,6 +367,7 @@ export class SqliteStatement implements Statement {
     // If SQLite has recompiled the statement, it may fire a new trigger.
     if (uses.insertsInto.length > known) {
       this.#insertsInto = [...new Set([...this.#insertsInto, ...uses.insertsInto.splice(known)])];
+      this.#filled = undefined;
     }
     this.#noteProgress(code === resultCode.row);
     for (const table of this.#insertsInto) insertedTables.add(table);

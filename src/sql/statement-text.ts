@@ -45,3 +45,18 @@ export function isLongerThan(sql: Uint8Array, offset: number, limitBytes: number
   const end = offset + limitBytes;
   return sql.length > end && endOfStatement(sql.subarray(0, end), offset) === undefined;
 }
+
+const keys = new WeakMap<Uint8Array, string>();
+
+/**
+ * Returns SQL decoded as Latin-1, for use as a map key. Each array is decoded only once, so it must
+ * never change, like `Statement.sql` and unlike the buffer of a request.
+ */
+export function keyOf(sql: Uint8Array): string {
+  let key = keys.get(sql);
+  if (key === undefined) {
+    key = Buffer.from(sql.buffer, sql.byteOffset, sql.length).toString('latin1');
+    keys.set(sql, key);
+  }
+  return key;
+}

@@ -99,7 +99,8 @@ export function runInTransaction(
   const { history } = connection.schemaLog;
   const { action, newName, schema, table = '' } = statement.schemaChange ?? {};
   const isNew = (action === 'create' || action === 'fill') && !findTable(connection, table, schema);
-  settle(connection, 'all', ({ restoredBy }) => restoredBy.some((one) => filled.includes(one)));
+  if (history.postponed.length > 0)
+    settle(connection, 'all', ({ restoredBy }) => restoredBy.some((one) => filled.includes(one)));
   const isQuery = statement.columnCount > 0;
   const isRefill = !isQuery && history.postponed.some(({ parent }) => parent === filled[0]);
   const more = isRefill ? refill(connection, filled[0] ?? '', step) : step();

@@ -26,8 +26,8 @@ export interface Reserved {
   readonly original: BoundText;
   /** The equivalent statement with explicit rowids, which runs in its place. */
   readonly explicit: BoundText;
-  /** A query that returns a row if any of the rowids is in use. */
-  readonly usedIds: BoundText;
+  /** A query that returns a row if any of the rowids is in use, unless the INSERT would fail. */
+  readonly usedIds: BoundText | undefined;
 }
 
 /** A query that may run on a shared read connection. `text` is its key in the statement cache. */
@@ -124,5 +124,6 @@ export function streams(call: Call): boolean {
  */
 export function textOf({ statement, cursor, isLast }: OwnCall): BoundText {
   cursor.bind(nowhere, statement.parameterCount, isLast);
-  return { sql: statement.sql, ...cursor.bound };
+  const { types, values } = cursor.bound;
+  return { sql: statement.sql, types, values };
 }

@@ -1,6 +1,5 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { mainKeyword } from '../../base/sql-kinds.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import { ChosenRowids } from '../../sql/chosen-rowids.ts';
 import { outlastsTransaction, type Settings } from '../../sql/connection-settings.ts';
@@ -34,8 +33,6 @@ export type Plan = 'begin' | 'lock' | 'reserve' | 'commit' | 'run';
  * - `needsThread`: it still has to be replayed, on an SQL thread.
  */
 export type RebaseResult = 'moved' | 'repeated' | 'needsThread';
-
-const changesRows: ReadonlySet<string> = new Set(['INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
 /**
  * Plans and validates a session's concurrent transactions. A concurrent transaction runs without
@@ -125,7 +122,7 @@ export class ConcurrentTransaction {
     if (isRead && changedPages === undefined && sqlThreads !== undefined) return 'run';
     if (replay.isFull || (changedPages ?? 0) > limits.maxConcurrentPages) return 'lock';
     if (isRead || statement.writesTemporaryOnly === true) return 'run';
-    if (!changesRows.has(mainKeyword(statement.sql))) return 'lock';
+    if (!statement.changesRows) return 'lock';
     // If SQLite chose the rowid without the write lock, concurrent transactions on the same snapshot
     // would all get the same one, and all but one of them would conflict.
     return this.#rowids.isChosenBy(statement, cursor.rest.types) ? 'reserve' : 'run';
@@ -214,8 +211,7 @@ export class ConcurrentTransaction {
   #startsConcurrent({ sql }: Statement): boolean {
     const lexer = atFirstToken(sql);
     lexer.next();
-    const mode = lexer.keyword();
-    return mode === 'CONCURRENT' || (mode !== 'EXCLUSIVE' && this.#context.convertsBegin());
+    return lexer.is('CONCURRENT') || (!lexer.is('EXCLUSIVE') && this.#context.convertsBegin());
   }
 
   /**
@@ -240,7 +236,8 @@ export class ConcurrentTransaction {
     // The connection's settings have changed since the transaction's first statement, and cannot be
     // reverted for a replay on this connection. An SQL thread can replay with the original
     // settings, because it uses a fresh connection.
-    if (lasting(texts[0]?.preconditions.settings) !== lasting(connection.settings)) {
+    const settings = texts[0]?.preconditions.settings;
+    if (settings !== connection.settings && lasting(settings) !== lasting(connection.settings)) {
       if (canMove) return 'needsThread';
       throw this.conflict(undefined);
     }

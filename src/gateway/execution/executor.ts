@@ -141,7 +141,7 @@ export class Executor {
 
   /** Runs a statement returned by `compile`. */
   run(call: OwnCall): Steps<StatementResult> {
-    const control = controlOf(call.statement);
+    const { control } = call.statement;
     this.#context.meter.identify(call.statement);
     return this.#statement(control, this.#run(call, control));
   }
@@ -488,10 +488,6 @@ export class Executor {
       throw moved.differsIn === undefined ? error : this.#concurrent.conflict(moved.differsIn);
     }
   }
-}
-
-function controlOf(statement: Statement): Control {
-  return mayControl(statement) ? transactionControlOf(statement.sql) : undefined;
 }
 
 function mayControl(statement: Statement): boolean {

@@ -3,6 +3,7 @@ import { LostPageError } from '../../vfs/backing/page-source.ts';
 import type { ReadPage } from '../../vfs/table-reader.ts';
 import { largestRowid, maxRowid, sequenceOf } from '../../vfs/table-reader.ts';
 import type { Database } from '../../vfs/versions/database.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 
 /** Consecutive ids, including both ends. */
 export interface IdRange {
@@ -62,6 +63,11 @@ export class IdReservations {
     this.#tables.clear();
     this.#schema = { cookie, epoch };
     return this.#schema;
+  }
+
+  /** Returns true if a snapshot has the same schema as the head. */
+  hasCurrentSchema(snapshot: Version): boolean {
+    return this.#database.schemaCookieIn(snapshot) === this.#database.schemaCookie;
   }
 
   /** Returns the largest id that a transaction other than `own` has reserved in a table, if any. */

@@ -1,6 +1,5 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { firstKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
 import { ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
@@ -67,7 +66,7 @@ export class MainThread {
     assertSession(statement !== undefined, 'an INSERT is a statement');
     try {
       // In a replay, OR REPLACE, OR IGNORE or an upsert must never meet another writer's row.
-      record.requireNoRow(usedIds, statement.table);
+      if (usedIds !== undefined) record.requireNoRow(usedIds, statement.table);
       const cursor = new ParameterCursor(explicit);
       const { wantsRows } = call;
       const attempt = this.#attempt({ statement, cursor, isLast: true, wantsRows }, mayFault);
@@ -237,10 +236,11 @@ export class MainThread {
   }
 
   /** Returns true if a control statement may flush writes, and an SQL thread could take it over. */
-  #flushes({ sql }: Statement): boolean {
+  #flushes({ control }: Statement): boolean {
     const { sqlThreads, transaction } = this.#context;
     if (sqlThreads === undefined || transaction.state.kind !== 'local') return false;
-    return transaction.replay.hasWritten && firstKeyword(sql) !== 'ROLLBACK';
+    const rollsBack = control?.action === 'rollback' || control?.action === 'rollback-to';
+    return transaction.replay.hasWritten && !rollsBack;
   }
 
   #run(statement: Statement, wantsRows: boolean): Uint8Array | undefined {
@@ -285,7 +285,6 @@ function stepWithoutRows(statement: Statement): void {
   }
 }
 
-function endsTransaction({ controls, sql }: Statement): boolean {
-  const action = controls ? transactionControlOf(sql)?.action : undefined;
-  return action === 'commit' || action === 'rollback';
+function endsTransaction({ control }: Statement): boolean {
+  return control?.action === 'commit' || control?.action === 'rollback';
 }

@@ -55,5 +55,5 @@ export class RemedyTracker {
 function isExclusive({ sql }: Statement): boolean {
   const lexer = atFirstToken(sql);
   lexer.next();
-  return lexer.keyword() === 'EXCLUSIVE';
+  return lexer.is('EXCLUSIVE');
 }

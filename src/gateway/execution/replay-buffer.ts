@@ -15,7 +15,7 @@ const overheadBytes = 500;
  */
 const blockBytes = { first: 2048, max: 64 * 1024 } as const;
 
-const nothing = new Uint8Array(0);
+const nothing = Buffer.alloc(0);
 
 /**
  * Records the statements of an open explicit transaction, so that they can be replayed on an SQL
@@ -62,7 +62,7 @@ export class ReplayBuffer {
     if (bytes.length > blockBytes.first / 2) return new Uint8Array(bytes);
     if (this.#used + bytes.length > this.#block.length) {
       const size = Math.min(blockBytes.max, Math.max(blockBytes.first, 2 * this.#block.length));
-      this.#block = new Uint8Array(size);
+      this.#block = Buffer.allocUnsafe(size);
       this.#used = 0;
     }
     const copy = this.#block.subarray(this.#used, this.#used + bytes.length);
@@ -94,6 +94,7 @@ export class ReplayBuffer {
    * newer version.
    */
   dropChecks(): void {
+    if (!this.#texts.some(({ isCheck }) => isCheck)) return;
     this.#texts = this.#texts.filter(({ isCheck }) => !isCheck);
     this.#bytes = this.#texts.reduce((sum, text) => sum + bytesOf(text), 0);
   }

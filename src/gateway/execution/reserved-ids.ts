@@ -3,12 +3,7 @@ import { nameOfText } from '../../protocol/kinds.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { valueCode } from '../../protocol/values.ts';
 import { outlastsTransaction } from '../../sql/connection-settings.ts';
-import {
-  type Connection,
-  isWrite,
-  type ReservableTable,
-  type Statement,
-} from '../../sql/engine.ts';
+import { type Connection, isWrite, type Statement } from '../../sql/engine.ts';
 import { type ReservableInsert, ReservableInserts } from '../../sql/reservable-inserts.ts';
 import type { BoundText } from '../../sql/thread/messages.ts';
 import type { KeptStatements } from '../../sql/thread/replay.ts';
@@ -63,10 +58,9 @@ export class ReservedIds implements IdHolder {
     const { cursor, statement } = call;
     if (!this.#mayReserve(call)) return undefined;
     const schema = reservations.syncSchema();
-    // The schemas differ if the snapshot is old, or if the transaction has changed its own.
-    if (this.#schemaCookie() !== schema.cookie) return undefined;
+    if (!this.#seesSchema(schema.cookie)) return undefined;
     const insert = this.#inserts.of(statement, schema);
-    if (insert === undefined || this.#replayMayUseIdsOf(insert.table)) return undefined;
+    if (insert === undefined || this.#replayMayUseIdsOf(insert)) return undefined;
     const { types } = cursor.rest;
     if (insert.nullParameters.some((index) => types[index - 1] !== valueCode.null)) {
       return undefined;
@@ -79,12 +73,14 @@ export class ReservedIds implements IdHolder {
       this.#isHolding = true;
       reservations.reserve(this, insert.table, ids, connection.concurrent === undefined);
     }
-    const all = Array.from({ length: insert.rowCount }, (_, row) => ids.first + BigInt(row));
+    const all = [ids.first];
+    for (let id = ids.first; id < ids.last; ) all.push(++id);
+    const { usedIdsSql } = insert;
     return {
-      table: nameOfText(insert.table.name),
+      table: insert.tableName,
       original,
       explicit: withIntegers(insert.sql, original, all),
-      usedIds: withIntegers(insert.usedIdsSql, undefined, [ids.first, ids.last]),
+      usedIds: usedIdsSql && withIntegers(usedIdsSql, undefined, [ids.first, ids.last]),
     };
   }
 
@@ -170,10 +166,10 @@ export class ReservedIds implements IdHolder {
    * including one that is reserved now, and leave no row to show it. Taking the lock settles which
    * ids those statements use.
    */
-  #replayMayUseIdsOf({ name, sequenceRootPage }: ReservableTable): boolean {
+  #replayMayUseIdsOf({ table, tableName }: ReservableInsert): boolean {
     const { concurrent, insertedTables } = this.#deps.connection;
-    if (concurrent === undefined || sequenceRootPage === undefined) return false;
-    return insertedTables.has(nameOfText(name));
+    if (concurrent === undefined || table.sequenceRootPage === undefined) return false;
+    return insertedTables.has(tableName);
   }
 
   #nextIds(insert: ReservableInsert): IdRange | undefined {
@@ -202,9 +198,14 @@ export class ReservedIds implements IdHolder {
     return head === undefined || head > own ? head : own;
   }
 
-  #schemaCookie(): number {
+  /** Returns false if the snapshot has an older schema, or the transaction has changed its own. */
+  #seesSchema(headCookie: number): boolean {
+    const { concurrent } = this.#deps.connection;
+    // A concurrent transaction takes the lock before it changes the schema.
+    if (concurrent !== undefined)
+      return this.#deps.reservations.hasCurrentSchema(concurrent.version());
     this.#schemaVersion ??= this.#prepare(Buffer.from('PRAGMA main.schema_version'));
-    return Number(BigInt.asUintN(32, integerOf(this.#schemaVersion)));
+    return Number(BigInt.asUintN(32, integerOf(this.#schemaVersion))) === headCookie;
   }
 
   #prepare(sql: Uint8Array): Statement {
@@ -231,12 +232,15 @@ function withIntegers(
 ): BoundText {
   const typesAt = before?.types.length ?? 0;
   const valuesAt = before?.values.length ?? 0;
-  const types = Buffer.allocUnsafe(typesAt + integers.length).fill(valueCode.integer);
+  const types = Buffer.allocUnsafe(typesAt + integers.length);
   const values = Buffer.allocUnsafe(valuesAt + 8 * integers.length);
   if (before !== undefined) {
     types.set(before.types);
     values.set(before.values);
   }
-  for (const [i, integer] of integers.entries()) values.writeBigInt64LE(integer, valuesAt + 8 * i);
+  for (const [i, integer] of integers.entries()) {
+    types[typesAt + i] = valueCode.integer;
+    values.writeBigInt64LE(integer, valuesAt + 8 * i);
+  }
   return { sql, types, values };
 }

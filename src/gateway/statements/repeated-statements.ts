@@ -1,6 +1,7 @@
 import type { Statement } from '../../sql/engine.ts';
+import { keyOf } from '../../sql/statement-text.ts';
 import type { KeptStatements } from '../../sql/thread/replay.ts';
-import { cacheKey, StatementCache, type StatementCaches } from './statement-cache.ts';
+import { StatementCache, type StatementCaches } from './statement-cache.ts';
 
 /**
  * Caches the statements that a session uses to replay its concurrent transactions, since compiling
@@ -17,7 +18,7 @@ export class RepeatedStatements implements KeptStatements {
   }
 
   take(sql: Uint8Array): Statement | undefined {
-    const text = cacheKey(sql, this.#maxTextBytes);
+    const text = this.#keyOf(sql);
     return text === undefined ? undefined : this.#cache.take(text);
   }
 
@@ -26,11 +27,15 @@ export class RepeatedStatements implements KeptStatements {
     // throws, whereas `clearBindings` would call into the failed engine.
     statement.reset();
     if (statement.parameterCount > 0) statement.clearBindings();
-    this.#cache.giveBack(cacheKey(statement.sql, this.#maxTextBytes), statement);
+    this.#cache.giveBack(this.#keyOf(statement.sql), statement);
   }
 
   /** Drops the cached statements. They are freed when the SQL connection closes. */
   close(): void {
     this.#cache.close();
+  }
+
+  #keyOf(sql: Uint8Array): string | undefined {
+    return sql.length > this.#maxTextBytes ? undefined : keyOf(sql);
   }
 }

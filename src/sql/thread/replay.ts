@@ -45,10 +45,8 @@ export function replayStatement(
 ): bigint {
   const { outcome, preconditions } = text;
   connection.applySettings(preconditions.settings);
-  connection.setCounts({
-    ...preconditions.counts,
-    totalChanges: preconditions.counts.totalChanges + drift,
-  });
+  const { changes, lastInsertRowid, totalChanges } = preconditions.counts;
+  connection.setCounts({ changes, totalChanges: totalChanges + drift, lastInsertRowid });
   if (preconditions.seed === undefined) connection.releaseSeed();
   else connection.fixSeed(preconditions.seed);
   const digest = new RowDigest();

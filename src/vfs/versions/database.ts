@@ -139,8 +139,16 @@ export class Database implements PagedDatabase {
 
   /** The schema cookie of the newest version. See also `schemaEpoch`. */
   get schemaCookie(): number {
-    const pageOne = readablePageOne(this, this.#head);
-    return pageOne === undefined ? 0 : schemaCookieOf(pageOne);
+    return this.schemaCookieIn(this.#head);
+  }
+
+  /** Returns the schema cookie of a version, or 0 if its first page cannot be read. */
+  schemaCookieIn(version: Version): number {
+    if (version.schemaCookie === undefined) {
+      const pageOne = readablePageOne(this, version);
+      version.schemaCookie = pageOne && schemaCookieOf(pageOne);
+    }
+    return version.schemaCookie ?? 0;
   }
 
   /** Keeps every page of `version` alive until the matching `unpin`. */

@@ -60,28 +60,27 @@ export class TouchedPages {
     version: Version,
     since: number,
   ): number {
-    const areFew = !this.#isUnknown && this.words.size <= maxWordsToLookUp;
-    const changed = areFew
-      ? this.#inOrder().filter(
-          (page) => page !== clockPage && hasChanged(store, version, since, page),
-        )
-      : changedPages(store, version, since);
+    if (!this.#isUnknown && this.words.size <= maxWordsToLookUp) {
+      return this.#lowest((page) => page !== clockPage && hasChanged(store, version, since, page));
+    }
     let count = 0;
-    for (const page of changed) {
+    for (const page of changedPages(store, version, since)) {
       if (this.has(page) || ++count > maxChangedPages) return page;
     }
     return 0;
   }
 
-  #inOrder(): number[] {
-    const pages: number[] = [];
+  /** Returns the lowest touched page that matches, or 0 if there is none. */
+  #lowest(matches: (page: number) => boolean): number {
+    let lowest = 0;
     for (const [at, word] of this.words) {
       // Each iteration clears the lowest set bit.
       for (let bits = word; bits !== 0; bits &= bits - 1) {
-        pages.push(at * 32 + 31 - Math.clz32(bits & -bits));
+        const page = at * 32 + 31 - Math.clz32(bits & -bits);
+        if ((lowest === 0 || page < lowest) && matches(page)) lowest = page;
       }
     }
-    return pages.sort((a, b) => a - b);
+    return lowest;
   }
 
   #addBits(at: number, bits: number): void {

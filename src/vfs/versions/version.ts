@@ -12,6 +12,8 @@ export class Version implements Tree {
   /** True if leadership was lost, so that this version will never be committed. */
   dropped = false;
   pinCount = 0;
+  /** Caches the result of `Database.schemaCookieIn`. */
+  schemaCookie: number | undefined;
 
   constructor(number: number, { root, levels }: Tree, pageCount: number, counter: number) {
     this.number = number;

@@ -58,9 +58,9 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/vfs/versions/touched-pages.ts',
     patches: [
       {
-        find: '      if (this.has(page) ||',
-        replace: `      if (store.memory.page(slotOf(store.nodes.blocks, version, page))[0] === 0x0a) continue;
-      if (this.has(page) ||`,
+        find: 'page !== clockPage &&',
+        replace:
+          'page !== clockPage && page <= version.pageCount && store.memory.page(slotOf(store.nodes.blocks, version, page))[0] !== 0x0a &&',
       },
       {
         find: 'import type { Version }',
