@@ -321,17 +321,28 @@ export function timeAt(command: Buffer): number | undefined {
 
 /** The offset of a uint32 in a command's first word that C servers and older releases ignore. */
 const transactionCountAt = 4;
+/** The highest bit of that uint32. See `isWatchedCommand`. */
+const watchedBit = 2 ** 31;
 
 /** Records how many transactions an encoded `frames` or `delta` command holds, and returns it. */
-export function withTransactionCount(command: Buffer, count: number | undefined): Buffer {
-  command.writeUInt32LE(count ?? 0, transactionCountAt);
+export function withTransactionCount(
+  command: Buffer,
+  count: number | undefined,
+  isWatched = false,
+): Buffer {
+  command.writeUInt32LE((count ?? 0) + (isWatched ? watchedBit : 0), transactionCountAt);
   return command;
 }
 
 /** Returns how many transactions an encoded command holds, or undefined if it does not say. */
 export function transactionCountOf(command: Buffer): number | undefined {
   if (command[1] === commandTable.part.type) return 1;
-  return command.readUInt32LE(transactionCountAt) || undefined;
+  return command.readUInt32LE(transactionCountAt) % watchedBit || undefined;
+}
+
+/** Returns whether a reuse note would precede this encoded command if it had recreated a row. */
+export function isWatchedCommand(command: Buffer): boolean {
+  return command.readUInt32LE(transactionCountAt) >= watchedBit;
 }
 
 /** Encodes a command. The result is a whole number of words. */

@@ -6,9 +6,12 @@
  *
  * The note is a text that follows the name in an `open` command, which has no effect on any server:
  *
- *   {"format":1,"tables":[{"name":"t","onlyReplaces":false,"ranges":[["2","5"]]}]}
+ *   {"format":1,"tables":[{"name":"t","isSpanned":false,"ranges":[["2","5"]]}]}
  *
  * A row's id is its rowid or, in a WITHOUT ROWID table, the result of `idOfKey`.
+ *
+ * The absence of a note proves something only if the leader has watched the transaction's rows. The
+ * command then says so (see `isWatchedCommand`), or, if it has several parts, gets an empty note.
  */
 import { type Allocate, encodeCommand } from './commands.ts';
 import { padded, wordBytes } from './words.ts';
@@ -18,8 +21,8 @@ export type IdRange = [first: bigint, last: bigint];
 /** The part of a note that concerns one table. */
 export interface TableReuse {
   readonly name: string;
-  /** True if only REPLACE removed rows, so that each new row supersedes the old one with its id. */
-  readonly onlyReplaces: boolean;
+  /** True if there were too many ids to list, so that the range includes others too. */
+  readonly isSpanned: boolean;
   /** In any order, and possibly overlapping. They can include inserts that were rolled back. */
   readonly ranges: readonly IdRange[];
 }
@@ -34,8 +37,16 @@ export const maxNotedRanges = 10_000;
 
 const format = 1;
 
+/** The note of a watched transaction that has recreated no row. */
+export const emptyNote = JSON.stringify({ format, tables: [] });
+
+/**
+ * An INSERT that gives its table this alias is left out of the note. An undo uses it for the rows that
+ * it deletes and inserts only to update their unique columns.
+ */
+export const sameRowAlias = 'dqlited_same_row';
+
 interface Draft {
-  onlyReplaces: boolean;
   /** Spans the ids of the removed rows. */
   readonly removed: IdRange;
   ranges: IdRange[];
@@ -56,13 +67,12 @@ export class ReuseRecorder {
   }
 
   /** Records that rows with ids in this range may have been removed. */
-  remove(table: string, ids: Readonly<IdRange>, byReplace: boolean): void {
+  remove(table: string, ids: Readonly<IdRange>): void {
     let draft = this.#tables.get(table);
     if (draft === undefined) {
-      draft = { onlyReplaces: true, removed: [...ids], ranges: [], isSpanned: false };
+      draft = { removed: [...ids], ranges: [], isSpanned: false };
       this.#tables.set(table, draft);
     }
-    draft.onlyReplaces &&= byReplace;
     widen(draft.removed, ids);
   }
 
@@ -82,14 +92,13 @@ export class ReuseRecorder {
     draft.isSpanned = true;
   }
 
-  /** Returns the note, or undefined if the transaction needs none. */
-  text(): string | undefined {
-    if (this.isEmpty) return undefined;
+  text(): string {
+    if (this.isEmpty) return emptyNote;
     const tables = [...this.#tables]
       .filter(([, { ranges }]) => ranges.length > 0)
-      .map(([name, { onlyReplaces, ranges }]) => ({
+      .map(([name, { isSpanned, ranges }]) => ({
         name,
-        onlyReplaces,
+        isSpanned,
         ranges: ranges.map((range) => range.map(String)),
       }));
     return JSON.stringify({ format, tables });

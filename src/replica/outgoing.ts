@@ -6,7 +6,7 @@ import {
   withTransactionCount,
 } from '../protocol/commands.ts';
 import type { DeltaCodec } from '../protocol/page-delta.ts';
-import { encodeReuseNote } from '../protocol/reuse-note.ts';
+import { emptyNote, encodeReuseNote } from '../protocol/reuse-note.ts';
 import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { maxEntryPages } from '../vfs/page-store.ts';
@@ -72,10 +72,10 @@ export class Outgoing {
     this.sessions = [by];
     this.#transactions = [transaction];
     const { limits, takesParts } = replica.database.store;
-    const { changedPages } = transaction;
+    const { changedPages, reuseNote = emptyNote } = transaction;
     this.#changedPages = changedPages;
     this.#encoded = encoded;
-    this.#standsAlone = standsAlone || encoded !== undefined || transaction.reuseNote !== undefined;
+    this.#standsAlone = standsAlone || encoded !== undefined || reuseNote !== emptyNote;
     const maxPages = takesParts ? limits.entryPages : maxEntryPages;
     const isWhole = encoded !== undefined || changedPages <= maxPages;
     this.parts = isWhole ? 1 : Math.ceil(changedPages / limits.entryPages);
@@ -160,7 +160,12 @@ export class Outgoing {
    * @param codec undefined if the pages must be logged whole
    */
   command(allocate: Allocate, codec: DeltaCodec | undefined): Buffer {
-    return withTransactionCount(this.#encode(allocate, codec), this.#transactions.length);
+    const isWatched = this.#transactions.every(({ reuseNote }) => reuseNote !== undefined);
+    return withTransactionCount(
+      this.#encode(allocate, codec),
+      this.#transactions.length,
+      isWatched,
+    );
   }
 
   #encode(allocate: Allocate, codec: DeltaCodec | undefined): Buffer {
@@ -180,7 +185,7 @@ export class Outgoing {
   /** Encodes the command that must come just before the transaction's last entry, if it needs one. */
   reuseNote(allocate: Allocate): Buffer | undefined {
     const [{ database, reuseNote }] = this.#transactions;
-    return reuseNote === undefined
+    return reuseNote === undefined || (reuseNote === emptyNote && this.parts === 1)
       ? undefined
       : encodeReuseNote(database.name, reuseNote, allocate);
   }

@@ -109,8 +109,8 @@ export class ConnectionUses {
   changesSchema = false;
   /** The tables of `main` that the current statement drops or deletes from, even through a trigger. */
   readonly deletesFrom: string[] = [];
-  /** True if the current statement contains an UPDATE. */
-  updates = false;
+  /** The columns that the current statement updates, in any table, decoded as Latin-1. */
+  readonly updates: string[] = [];
   /** See `Connection.takeDestructive`. */
   wasDestructive = false;
   /** Which databases the current statement writes to, including writes to their schema tables. */
@@ -169,7 +169,7 @@ export class ConnectionUses {
     this.checksIntegrity = false;
     this.changesSchema = false;
     if (this.deletesFrom.length > 0) this.deletesFrom.length = 0;
-    this.updates = false;
+    if (this.updates.length > 0) this.updates.length = 0;
     this.writesMain = false;
     this.writesTemporary = false;
     if (this.insertsInto.length > 0) this.insertsInto.length = 0;
@@ -273,7 +273,7 @@ export class ConnectionUses {
       this.insertsInto.push(latin1At(memory.bytes, table));
       this.watcher?.(nameAt(memory, table), undefined);
     } else if (code === action.update) {
-      this.updates = true;
+      this.updates.push(latin1At(memory.bytes, column));
       this.watcher?.(nameAt(memory, table), nameAt(memory, column));
     } else if (code === action.delete && !isTemporary(memory, database)) {
       this.deletesFrom.push(nameAt(memory, table));

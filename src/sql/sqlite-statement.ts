@@ -160,7 +160,9 @@ export class SqliteStatement implements Statement {
     this.schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
-    this.#write = this.readOnly ? undefined : new WatchedWrite(connection);
+    this.#write = this.readOnly
+      ? undefined
+      : new WatchedWrite(connection, () => this.#sqlInPlace());
     connection.statements.add(this);
   }
 

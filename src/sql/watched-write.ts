@@ -5,6 +5,7 @@ import {
   idOfKey,
   type KeyValue,
   ReuseRecorder,
+  sameRowAlias,
 } from '../protocol/reuse-note.ts';
 import { latin1At } from '../vfs/files/linear-memory.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
@@ -20,8 +21,13 @@ const sqliteUpdate = 23;
 interface Table {
   readonly name: string;
   readonly isMain: boolean;
-  /** The positions of a WITHOUT ROWID table's key columns. Empty for other tables. */
-  key?: readonly number[] | undefined;
+}
+
+/** The key of a WITHOUT ROWID table. Other tables have one without columns. */
+interface Key {
+  readonly columns: readonly number[];
+  /** Whether the statement may update one of the columns. */
+  readonly isUpdated: boolean;
 }
 
 /**
@@ -33,15 +39,25 @@ export class WatchedWrite implements RowListener {
   /** The authorizer reports these tables, because the hook would miss a truncation. */
   readonly #deletesFrom: readonly string[];
   readonly #onlyDeletes: boolean;
+  readonly #sql: () => Uint8Array;
+  /** See `ConnectionUses.updates`. */
+  #updates: readonly string[];
+  /** Whether the statement uses `sameRowAlias`, once that has mattered. */
+  #keepsRows: boolean | undefined;
   /** By the address of the name, which is valid for one step. */
   #tables: Map<number, Table> | undefined;
+  /** By table name. They are valid until the statement is compiled again. */
+  #keys: Map<string, Key | undefined> | undefined;
 
   /** Call this when the statement has just been compiled. */
-  constructor(connection: CoreConnection) {
+  constructor(connection: CoreConnection, sql: () => Uint8Array) {
     const { deletesFrom, insertsInto, updates } = connection.uses;
     this.#connection = connection;
+    this.#sql = sql;
     this.#deletesFrom = [...deletesFrom];
-    this.#onlyDeletes = deletesFrom.length > 0 && insertsInto.length === 0 && !updates;
+    this.#updates = [...updates];
+    this.#onlyDeletes = deletesFrom.length > 0 && insertsInto.length + updates.length === 0;
+    connection.file.isWatched = connection.core.build.rowWatcher !== undefined;
   }
 
   /** Returns SQLite's result code. */
@@ -53,30 +69,42 @@ export class WatchedWrite implements RowListener {
     watcher?.begin(pointer, this, deletes || file.transaction?.reuse !== undefined);
     const code = core.step(statement, this.#connection);
     if ((watcher?.end(pointer) ?? true) || deletes) uses.wasDestructive = true;
-    if (deletes) this.#recordDeletes();
+    this.#recordUses();
     return code;
   }
 
   onRow(op: number, schema: number, name: number, oldRowid: bigint, newRowid: bigint): void {
-    if (this.#tables === undefined) this.#recordDeletes();
-    const table = this.#tableAt(schema, name);
-    const recorder = table.isMain ? this.#recorder() : undefined;
-    if (recorder === undefined) return;
+    if (this.#tables === undefined) this.#recordUses();
+    const { isMain, name: table } = this.#tableAt(schema, name);
+    if (!isMain) return;
     if (op === sqliteDelete) {
-      // If this is the work of a DELETE, `#recordDeletes` has ruled out REPLACE already.
-      recorder.remove(table.name, oldRowid === 0n ? allIds : [oldRowid, oldRowid], true);
-      return;
-    }
-    if (oldRowid === newRowid && !recorder.hasRemovedFrom(table.name)) return;
-    const now = this.#idsOf(table, newRowid, 'new');
-    const old = op === sqliteUpdate ? this.#idsOf(table, oldRowid, 'old') : undefined;
-    if (old?.[0] === now[0] && now !== allIds) return;
-    recorder.insert(table.name, now);
-    if (old !== undefined) recorder.remove(table.name, old, false);
+      this.#recorder()?.remove(table, oldRowid === 0n ? allIds : [oldRowid, oldRowid]);
+    } else if (op === sqliteUpdate) this.#recordUpdate(table, oldRowid, newRowid);
+    else this.#recordInsert(table, newRowid);
   }
 
-  #recordDeletes(): void {
-    for (const table of this.#deletesFrom) this.#recorder()?.remove(table, allIds, false);
+  #recordUpdate(table: string, oldRowid: bigint, newRowid: bigint): void {
+    if (oldRowid === newRowid && this.#keyOf(table)?.isUpdated === false) return;
+    const [old, now] = [this.#idsOf(table, oldRowid, 'old'), this.#idsOf(table, newRowid, 'new')];
+    if (old[0] === now[0] && now !== allIds) return;
+    this.#recorder()?.insert(table, now);
+    this.#recorder()?.remove(table, old);
+  }
+
+  #recordInsert(table: string, rowid: bigint): void {
+    const recorder = this.#connection.file.transaction?.reuse;
+    if (!recorder?.hasRemovedFrom(table)) return;
+    this.#keepsRows ??= Buffer.from(this.#sql()).includes(` AS ${sameRowAlias} `);
+    if (!this.#keepsRows) recorder.insert(table, this.#idsOf(table, rowid, 'new'));
+  }
+
+  /** Records what the authorizer has reported. It reports again if a step recompiles the statement. */
+  #recordUses(): void {
+    for (const table of this.#deletesFrom) this.#recorder()?.remove(table, allIds);
+    const { updates, writesMain } = this.#connection.uses;
+    if (!writesMain) return;
+    this.#updates = [...new Set([...this.#updates, ...updates])];
+    this.#keys = undefined;
   }
 
   #recorder(): ReuseRecorder | undefined {
@@ -100,22 +128,36 @@ export class WatchedWrite implements RowListener {
   }
 
   /** Returns the id of the changing row as a range, which is `allIds` if SQLite is out of memory. */
-  #idsOf(table: Table, rowid: bigint, version: 'old' | 'new'): Readonly<IdRange> {
+  #idsOf(table: string, rowid: bigint, version: 'old' | 'new'): Readonly<IdRange> {
     if (rowid !== 0n) return [rowid, rowid];
-    const connection = this.#connection;
-    const { api } = connection.core.build;
-    const result = api.sqlite3_malloc(4);
-    if (result === 0) return allIds;
-    table.key ??= connection.forServer(() => this.#keyColumnsOf(table.name, result));
-    const key = table.key?.map((column) => this.#valueOf(version, column, result));
-    api.sqlite3_free(result);
+    const key = this.#withResult((result) =>
+      this.#keyOf(table)?.columns.map((column) => this.#valueOf(version, column, result)),
+    );
     if (!key?.every((value) => value !== undefined)) return allIds;
     const id = key.length === 0 ? rowid : idOfKey(key);
     return [id, id];
   }
 
+  #keyOf(table: string): Key | undefined {
+    this.#keys ??= new Map();
+    const key =
+      this.#keys.get(table) ??
+      this.#withResult((result) => this.#connection.forServer(() => this.#readKey(table, result)));
+    this.#keys.set(table, key);
+    return key;
+  }
+
+  /** Gives `use` the room for a pointer that SQLite returns. */
+  #withResult<T>(use: (result: number) => T): T | undefined {
+    const { api } = this.#connection.core.build;
+    const result = api.sqlite3_malloc(4);
+    const value = result === 0 ? undefined : use(result);
+    api.sqlite3_free(result);
+    return value;
+  }
+
   /** Calls SQLite directly, as a virtual table would, because a statement is in the middle of a step. */
-  #keyColumnsOf(table: string, result: number): number[] | undefined {
+  #readKey(table: string, result: number): Key | undefined {
     const { core, pointer } = this.#connection;
     const { api, memory } = core.build;
     const sql = memory.cString(`PRAGMA main.index_info(${quotedName(table)})`);
@@ -125,15 +167,19 @@ export class WatchedWrite implements RowListener {
     if (code !== resultCode.ok) return undefined;
     const statement = memory.readUint32(result);
     const columns = new Set<number>();
+    let isUpdated = false;
     for (
       code = api.sqlite3_step(statement);
       code === resultCode.row;
       code = api.sqlite3_step(statement)
     ) {
       columns.add(api.sqlite3_column_double(statement, 1));
+      const name = api.sqlite3_column_text(statement, 2) >>> 0;
+      isUpdated ||= name === 0 || this.#updates.includes(latin1At(memory.bytes, name));
     }
     api.sqlite3_finalize(statement);
-    return code === resultCode.done ? [...columns].sort((a, b) => a - b) : undefined;
+    if (code !== resultCode.done) return undefined;
+    return { columns: [...columns].sort((a, b) => a - b), isUpdated };
   }
 
   #valueOf(version: 'old' | 'new', column: number, result: number): KeyValue | undefined {

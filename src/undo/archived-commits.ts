@@ -66,7 +66,7 @@ export interface Followed {
 }
 
 /** Called with each commit from the start of a range. The versions are valid during the call. */
-export type CommitVisitor = (versions: Versions, file: RowFile) => void;
+export type CommitVisitor = (versions: Versions, id: string, file: RowFile) => void;
 
 /** Selects a database in an archive. */
 export interface CommitSource {
@@ -147,7 +147,7 @@ export class ArchivedCommits {
         journal('commit').begin();
         apply();
         newest = commit;
-        visit(commit, journal('commit').versions(commit.reuseNote));
+        visit(commit, journal('commit').versions(commit));
       };
       try {
         const found = await this.#replay(plan, span, observe, async ({ files }) =>
@@ -200,7 +200,7 @@ export class ArchivedCommits {
       if ((commit.transactionCount ?? 1) > 1) shared ??= commit;
       if (visit !== undefined) journal('commit').begin();
       apply();
-      visit?.(journal('commit').versions(commit.reuseNote), rows());
+      visit?.(journal('commit').versions(commit), textOfId(commit), rows());
     };
     const span = { after: (range.first - 1) as Index, last: range.last };
     return this.#replay(plan, span, observe, ({ databases, journal, rows }) => {
@@ -218,7 +218,7 @@ export class ArchivedCommits {
         shared,
         transactionCount: transactions || undefined,
       };
-      const versions = journal('range').versions(count === 1 ? first.reuseNote : undefined);
+      const versions = journal('range').versions(count === 1 ? first : undefined);
       return use({ ...versions, ...commits, file: rows(), follow });
     }).catch((error: unknown) => {
       throw error instanceof GapError && error.isAtStart ? missing(range.first) : error;

@@ -35,19 +35,20 @@ function* visibleChanges(
   versions: Versions,
   onIndex: (table: string) => void = () => {},
 ): Generator<RowChange | SchemaChange> {
-  const { after, before, changed } = versions;
+  const { after, before } = versions;
   const hidden = ['sqlite_sequence', ...renumberedTables(versions, queries)];
   const dropped = new Set<string>();
-  const recreated = RecreatedRows.of(versions, () => schemaOf(after, queries));
+  const recreated = new RecreatedRows(versions, () => schemaOf(before, queries), false);
   function* visible(change: RowChange): Generator<RowChange> {
     const owner = change.scope?.tables[1];
     if (owner === undefined) {
-      if (!hidden.includes(change.table))
-        yield* recreated.get(change.table)?.split(change) ?? [change];
+      if (!hidden.includes(change.table)) yield change;
     } else if (change.table === `${owner}_content`) yield { ...change, table: owner };
     else onIndex(owner);
   }
-  for (const change of itemsOf(finder.between(before, after, changed))) {
+  for (const change of itemsOf(
+    finder.between(before, after, recreated.pages, undefined, recreated.of),
+  )) {
     if ('key' in change) yield* visible(change);
     else if ('type' in change && change.shadowOf === undefined) {
       if (change.op === 'drop' && change.type === 'table') dropped.add(change.name);

@@ -1,5 +1,6 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 import type { DatabaseFile } from '../archive/restore/database-files.ts';
+import type { ReplayedCommit } from '../archive/restore/replay.ts';
 import { writeAll } from '../archive/restore/write-all.ts';
 import type { Pages, Wait } from '../changes/diff/pages.ts';
 import { pageBytes } from '../protocol/commands.ts';
@@ -13,7 +14,7 @@ export interface Versions {
   /** Includes every page of `after` that differs from `before`. */
   readonly changed: Iterable<number>;
   readonly dropsDatabase: boolean;
-  /** Set if a single commit lies between the versions, and has a reuse note. */
+  /** The rows that were recreated between the versions. Undefined if the log does not tell. */
   readonly reuse?: readonly TableReuse[] | undefined;
 }
 
@@ -54,8 +55,11 @@ export class PageJournal {
     this.#pageCount = 0;
   }
 
-  /** The state at `begin` and the current one. They are valid until the database changes. */
-  versions(reuseNote: Buffer | undefined): Versions {
+  /**
+   * The state at `begin` and the current one. They are valid until the database changes.
+   * @param commit the commit between them, if there is only one
+   */
+  versions(commit: ReplayedCommit | undefined): Versions {
     const database = this.#database;
     const changed = [...this.#offsets.keys()];
     for (let added = this.#pageCount + 1; added <= database.pageCount; added++) changed.push(added);
@@ -68,7 +72,7 @@ export class PageJournal {
       after: pagesOf(this.#version + 1, database.pageCount, database.copyPage.bind(database)),
       changed: changed.filter((number) => number <= Math.max(1, database.pageCount)),
       dropsDatabase: database.pageCount === 0,
-      reuse: reuseNote && decodeReuseNote(reuseNote),
+      reuse: commit && reuseOf(commit),
     };
   }
 
@@ -83,6 +87,11 @@ export class PageJournal {
     writeAll(this.#file, [this.#buffer], offset);
     this.#offsets.set(number, offset);
   }
+}
+
+function reuseOf({ isWatched, reuseNote }: ReplayedCommit): Versions['reuse'] {
+  if (reuseNote !== undefined) return decodeReuseNote(reuseNote);
+  return isWatched ? [] : undefined;
 }
 
 function pagesOf(version: number, pageCount: number, copy: DatabaseFile['copyPage']): Pages {

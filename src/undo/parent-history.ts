@@ -1,124 +1,204 @@
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName, tokensAfter } from '../base/sql-tokens.ts';
+import { TableText } from '../base/table-text.ts';
 import type { RowChange } from '../changes/diff/change.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
+import { KeyHolders } from './key-holders.ts';
 import { literalOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
-import type { TableHistory } from './table-history.ts';
+import type { Origin, TableHistory } from './table-history.ts';
 import type { ForeignKey } from './table-shape.ts';
-import { isSameRow, type Row } from './version-diff.ts';
+import type { Row } from './version-diff.ts';
+
+/** A reference to `key` that a kept change has written in the commit `since`. */
+type Reference = [key: string, since: number, isCurrent: 0 | 1];
+
+const present = Number.POSITIVE_INFINITY;
 
 /**
- * Follows the parents of one foreign key, to find the keys that have passed from a deleted row to a
- * different one. A restored child would satisfy its constraint, but belong to the wrong parent,
- * and so would a later child if the undo gave the key back.
+ * Follows one foreign key, so that an undo gives no child a parent that it has never had. A constraint
+ * cannot ensure that, because any row with the parent's key satisfies it.
+ *
+ * A parent's identity is its primary key and the number of the commit that inserted it.
  */
 export class ParentHistory {
   readonly key: ForeignKey;
   /** The name of the parent table, as its definition spells it. */
   readonly parent: string;
-  readonly #positions: readonly number[];
-  readonly #childPositions: readonly number[];
-  /** The last deleted row with each key, preceded by the entry that it had in `#reused`. */
+  readonly #parentKey: KeyReader;
+  readonly #childKey: KeyReader;
+  readonly #columnCount: number;
+  readonly #file: RowFile;
+  readonly #holders: KeyHolders;
+  /** The commit that inserted each parent, by primary key. It is 0 for those that are not listed. */
+  readonly #births: RowMap;
+  /** The same for the deleted parents, by their values. */
   readonly #deleted: RowMap;
-  /** The number of the commit in which each key passed to its current row. */
-  readonly #reused = new Map<string, number>();
-  /** The number of the commit in which a selected change last inserted each key, or 0 if no REPLACE did. */
-  readonly #inserted: RowMap;
-  /** The children that later writes have given to those keys, each with its parent's key. */
-  readonly #laterChildren = new Map<string, string>();
+  /** By the child's primary key and the key that it refers to. */
+  readonly #references: RowMap;
   #isChecked = true;
 
   constructor(key: ForeignKey, parent: SchemaEntry, child: SchemaEntry, file: RowFile) {
+    const collations = (key.to ?? []).map((name) => collationOf(parent, name));
     this.key = key;
-    this.#positions = positionsOf(key.to ?? [], parent);
     this.parent = parent.name;
-    this.#childPositions = positionsOf(key.from, child);
-    this.#inserted = new RowMap(file);
+    this.#parentKey = new KeyReader(key.to ?? [], parent, collations);
+    this.#childKey = new KeyReader(key.from, child, collations);
+    this.#columnCount = parent.definition.columns.length;
+    this.#file = file;
+    this.#holders = new KeyHolders(file);
+    this.#births = new RowMap(file);
     this.#deleted = new RowMap(file);
+    this.#references = new RowMap(file);
+  }
+
+  add(change: RowChange, origin: Origin, isSelected: boolean): void {
+    if (change.table === this.parent)
+      this.#addParent(change, origin.commit, isSelected || origin.isUndo);
+    if (change.table === this.key.child && !isSelected) this.#addChild(change, origin);
   }
 
   /**
-   * @param isLaterWrite false if the change is to be reversed, or is itself part of an undo
-   * @param isSplit true if a selected change is known not to be half of a REPLACE. See `RecreatedRows.split`
+   * Disputes the changes whose reversal would give a child to another parent.
+   * @param nameOf returns the id of a commit
    */
-  add(change: RowChange, commit: number, isLaterWrite: boolean, isSplit: boolean): void {
-    if (change.table === this.parent) this.#addParent(change, commit, isLaterWrite, isSplit);
-    if (change.table === this.key.child) this.#addChild(change, isLaterWrite);
-  }
-
-  /** Disputes the changes whose reversal would give a child to another parent. */
-  check(parents: TableHistory | undefined, children: TableHistory | undefined): void {
-    if (this.#isChecked) return;
+  check(
+    parents: TableHistory | undefined,
+    children: TableHistory | undefined,
+    nameOf: (commit: number) => string,
+  ): void {
+    if (this.#isChecked || !this.#holders.hasReuse) return;
     this.#isChecked = true;
-    if (parents !== undefined && this.#laterChildren.size > 0) this.#checkParents(parents);
-    if (children !== undefined && this.#reused.size > 0) this.#checkChildren(children);
+    const restored = new RowMap(this.#file);
+    if (parents !== undefined) this.#checkParents(parents, restored, nameOf);
+    if (children !== undefined) this.#checkChildren(children, restored, nameOf);
   }
 
-  #addChild(change: RowChange, isLaterWrite: boolean): void {
-    if (this.#inserted.size === 0) return;
-    const key = textOf(change.new, this.#childPositions);
-    if (key === textOf(change.old, this.#childPositions)) return;
-    const child = change.key.map(literalOf).join();
-    this.#laterChildren.delete(child);
-    if (!isLaterWrite || key === undefined || this.#inserted.find(key) === undefined) return;
-    this.#laterChildren.set(child, key);
+  /** @param restores whether the insert of a row exactly as it was deleted brings that row back */
+  #addParent(change: RowChange, commit: number, restores: boolean): void {
+    const { columns, new: now, old } = change;
+    const [left, taken] = [old, now].map((row) => this.#parentKey.of(row, columns));
+    if (old && now && left === taken) return;
+    const id = textOf(change.key);
+    const values = (): string => textOf((old ?? now ?? []).slice(0, this.#columnCount));
+    const [birth = 0] = old
+      ? (this.#births.get(id) ?? [])
+      : (restores && this.#deleted.get(values())) || [commit];
+    if (!old) this.#births.put(id, [birth], this.#births.find(id));
+    if (!now) this.#deleted.put(values(), [birth]);
+    if (left !== undefined) this.#holders.record(left, commit, `${birth} ${id}`, 'leaves');
+    if (taken !== undefined) this.#holders.record(taken, commit, `${birth} ${id}`, 'takes');
     this.#isChecked = false;
   }
 
-  #addParent(
-    { new: now, old }: RowChange,
-    commit: number,
-    isLaterWrite: boolean,
-    isSplit: boolean,
-  ): void {
-    const key = old && now ? undefined : textOf(old ?? now, this.#positions);
-    if (key === undefined) return;
-    if (old !== undefined) {
-      const reusedIn = this.#reused.get(key) ?? 0;
-      this.#reused.delete(key);
-      if (isLaterWrite) this.#deleted.put(key, [reusedIn, ...old], this.#deleted.find(key));
-    } else if (isLaterWrite) {
-      const [reusedIn, ...row] = this.#deleted.get(key) ?? [];
-      if (reusedIn === undefined) return;
-      // A row that is put back as it was continues the same parent.
-      this.#reused.set(key, isSameRow(row, now?.slice(0, row.length)) ? Number(reusedIn) : commit);
+  #addChild({ columns, key, new: now, old }: RowChange, { commit, isInRange }: Origin): void {
+    const [left, taken] = [old, now].map((row) => this.#childKey.of(row, columns));
+    if (left === taken) return;
+    for (const parentKey of [left, taken]) {
+      if (parentKey === undefined || !(isInRange || this.#holders.has(parentKey))) continue;
+      const id = textOf([...key, parentKey]);
+      const reference: Reference = [parentKey, commit, parentKey === taken ? 1 : 0];
+      this.#references.put(id, reference, this.#references.find(id));
       this.#isChecked = false;
-    } else this.#inserted.put(key, [isSplit ? 0 : commit]);
-  }
-
-  #checkParents(parents: TableHistory): void {
-    const keys = new Set(this.#laterChildren.values());
-    // The delete of a replacement comes just before its insert.
-    let deleted: Row | undefined;
-    for (const change of parents.changes()) {
-      deleted = change.old ?? deleted;
-      const key = change.isReplacement ? textOf(change.new, this.#positions) : undefined;
-      if (key === undefined || !keys.has(key) || isSameRow(deleted, change.new)) continue;
-      if (this.#inserted.get(key)?.[0] === change.commit) continue;
-      parents.dispute(change, `later rows of ${this.key.child} refer to the row that took its id`);
     }
   }
 
-  #checkChildren(children: TableHistory): void {
-    const positions = this.#childPositions;
-    const reason = `the id of its parent row in ${this.key.parent} has been reused`;
-    for (const change of children.changes()) {
-      const key = textOf(change.old, positions);
-      if (key === undefined || key === textOf(change.new, positions)) continue;
-      if ((this.#reused.get(key) ?? 0) > change.commit) children.dispute(change, reason);
+  /** @param restored receives the row to which the undo gives each reused key */
+  #checkParents(parents: TableHistory, restored: RowMap, nameOf: (commit: number) => string): void {
+    const newest = new Map<string, number>();
+    for (let number = 0; number < this.#references.size; number++) {
+      const [key, since, isCurrent] = this.#references.at(number) as Reference;
+      if (isCurrent) newest.set(key, Math.max(since, newest.get(key) ?? 0));
     }
+    for (const change of parents.undisputedChanges()) {
+      const key = this.#reusedKeyOf(change, this.#parentKey);
+      if (key === undefined) continue;
+      const [row = ''] = this.#holders.rowsBetween(key, change.commit - 1);
+      const since = newest.get(key) ?? 0;
+      if (this.#isStranger(row, key, since, present)) {
+        const reason = `later rows of ${this.key.child} refer to the row that took its id`;
+        parents.dispute(change, `${reason} (commit ${nameOf(since)})`);
+      } else restored.put(key, [row]);
+    }
+  }
+
+  #checkChildren(
+    children: TableHistory,
+    restored: RowMap,
+    nameOf: (commit: number) => string,
+  ): void {
+    for (const change of children.undisputedChanges()) {
+      const key = this.#reusedKeyOf(change, this.#childKey);
+      if (key === undefined) continue;
+      const [row] = restored.get(key) ?? this.#holders.rowsBetween(key, present);
+      const id = textOf([...(change.key.length > 0 ? change.key : [change.rowid]), key]);
+      const [, written = 0] = this.#references.get(id) ?? [];
+      const until = change.commit - 1;
+      const since = change.isFirst ? Math.min(Number(written), until) : until;
+      if (row === undefined || !this.#isStranger(String(row), key, since, until)) continue;
+      const reusedIn = nameOf(this.#holders.tenuresOf(key)[0]?.from ?? 0);
+      const reason = `the id of its parent row in ${this.key.parent} has been reused`;
+      children.dispute(change, `${reason} (commit ${reusedIn})`);
+    }
+  }
+
+  /** Returns the key that the reversal of a change writes, if more than one parent has had it. */
+  #reusedKeyOf(change: Pick<RowChange, 'old' | 'new'>, reader: KeyReader): string | undefined {
+    const key = reader.of(change.old);
+    if (key === undefined || key === reader.of(change.new)) return undefined;
+    return this.#holders.tenuresOf(key).length > 1 ? key : undefined;
+  }
+
+  /** Returns whether a child that referred to `key` in this period had only other parents than `row`. */
+  #isStranger(row: string, key: string, since: number, until: number): boolean {
+    const parents = this.#holders.rowsBetween(key, since, until);
+    return parents.length > 0 && !parents.includes(row);
   }
 }
 
-function positionsOf(names: readonly string[], { definition }: SchemaEntry): number[] {
-  const stored = definition.columnNames.map(foldedName);
-  return names.map((name) => stored.indexOf(foldedName(name)));
+/** Turns one side of a foreign key into a text, which is equal for a child and its parent. */
+class KeyReader {
+  readonly #names: readonly string[];
+  readonly #collations: readonly string[];
+  readonly #columns: readonly string[];
+  readonly #positions = new WeakMap<readonly string[], number[]>();
+
+  constructor(names: readonly string[], table: SchemaEntry, collations: readonly string[]) {
+    this.#names = names.map(foldedName);
+    this.#collations = collations;
+    this.#columns = table.definition.columnNames;
+  }
+
+  /** Ignores types, because affinity lets the child '1' refer to the parent 1. NULL refers to none. */
+  of(row: Row | undefined, columns = this.#columns): string | undefined {
+    const values = this.#positionsIn(columns).map((at) => row?.[at] ?? null);
+    if (values.includes(null)) return undefined;
+    const texts = values.map((value, at) => {
+      if (typeof value !== 'string') return value instanceof Uint8Array ? value.join() : value;
+      if (this.#collations[at] === 'nocase') return foldedName(value);
+      return this.#collations[at] === 'rtrim' ? value.replace(/(?<! ) +$/, '') : value;
+    });
+    return texts.join('\0');
+  }
+
+  /** A later ALTER TABLE may have moved the columns. */
+  #positionsIn(columns: readonly string[]): number[] {
+    let positions = this.#positions.get(columns);
+    if (positions === undefined) {
+      positions = this.#names.map((name) => columns.map(foldedName).indexOf(name));
+      this.#positions.set(columns, positions);
+    }
+    return positions;
+  }
 }
 
-/** Ignores types, because affinity lets the child '1' refer to the parent 1. NULL refers to none. */
-function textOf(row: Row | undefined, positions: readonly number[]): string | undefined {
-  const values = positions.map((at) => row?.[at] ?? null);
-  if (values.includes(null)) return undefined;
-  return values.map((value) => (value instanceof Uint8Array ? value.join() : value)).join('\0');
+function collationOf({ sql }: SchemaEntry, column: string): string {
+  const found = new TableText(sql).columns.find(
+    ({ name }) => foldedName(name) === foldedName(column),
+  );
+  return foldedName(tokensAfter(found?.tokens ?? [], 'COLLATE')[0]?.text ?? 'binary');
+}
+
+function textOf(values: Row): string {
+  return values.map(literalOf).join();
 }

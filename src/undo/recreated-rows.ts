@@ -1,38 +1,56 @@
-import type { RowChange, SqlValue } from '../changes/diff/change.ts';
+/**
+ * The rule of row identity: a row is the same row from its insert to its delete. REPLACE and a change
+ * of primary key are a delete and an insert, whatever the values. This file makes the comparison of
+ * pages report exactly that, so the code that reads the changes needs to know nothing of reuse notes.
+ */
+import { BtreePage } from '../changes/diff/btree-page.ts';
+import { DatabaseFile, PageBuffer } from '../changes/diff/database-file.ts';
+import type { Recreated } from '../changes/diff/row-changes.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
-import { type IdRange, idOfKey, type TableReuse } from '../protocol/reuse-note.ts';
+import { allIds, type IdRange, idOfKey, type TableReuse } from '../protocol/reuse-note.ts';
 import { bytesOf } from './literals.ts';
-import type { Versions } from './page-journal.ts';
-import { isDeclared, isUndo, type Row, rowidOf, tableIn } from './version-diff.ts';
+import { resultOf, type Versions } from './page-journal.ts';
 
-/** The rows of one table that a commit has deleted and created again, according to its reuse note. */
+/** The rows that a commit has deleted and created again, according to its reuse note. */
 export class RecreatedRows {
-  /** See `TableReuse`. */
-  readonly onlyReplaces: boolean;
-  readonly #table: SchemaEntry;
+  /** The pages to compare: the changed ones, and those on which a row may have been recreated. */
+  readonly pages: Iterable<number>;
+  readonly #tables = new Map<string, Recreated>();
+
+  /**
+   * @param schema returns the schema before the commit
+   * @param isCautious whether an unchanged row counts as recreated if the note merely spans its id
+   */
+  constructor(versions: Versions, schema: () => readonly SchemaEntry[], isCautious = true) {
+    const { before, after, changed, reuse = [] } = versions;
+    this.pages = changed;
+    if (reuse.length === 0) return;
+    const [pages, entries] = [new Set(changed), schema()];
+    const file = resultOf(DatabaseFile.open(before));
+    for (const noted of reuse) {
+      const table = entries.find(({ hasRows, name }) => hasRows && name === noted.name);
+      // A virtual table deletes and inserts the rows of its shadow tables even to update them.
+      if (table === undefined || table.isInternal || table.shadowOf !== undefined) continue;
+      const ids = new IdSet(noted);
+      this.#tables.set(table.name, recreatedIn(table, ids, isCautious || !noted.isSpanned));
+      // In a rowid table, SQLite writes no page to replace a row with an identical one.
+      if (table.definition.order !== undefined) continue;
+      for (const leaf of leavesWith(ids, file, table.root)) {
+        if (leaf <= after.pageCount) pages.add(leaf);
+      }
+    }
+    this.pages = pages;
+  }
+
+  /** Returns undefined if the commit has recreated none of the table's rows. */
+  readonly of = (table: string): Recreated | undefined => this.#tables.get(table);
+}
+
+class IdSet {
   /** Sorted and disjoint. */
   readonly #ranges: IdRange[] = [];
 
-  /**
-   * Returns the recreated rows of each table. An undo and a virtual table both update a row by
-   * deleting and inserting it, so their notes do not count.
-   * @param schema returns the schema after the commit
-   */
-  static of(versions: Versions, schema: () => readonly SchemaEntry[]): Map<string, RecreatedRows> {
-    const found = new Map<string, RecreatedRows>();
-    if (versions.reuse === undefined || isUndo(versions)) return found;
-    const entries = schema();
-    for (const reuse of versions.reuse) {
-      const table = tableIn(entries, reuse.name);
-      if (table?.hasRows && isDeclared(table))
-        found.set(table.name, new RecreatedRows(table, reuse));
-    }
-    return found;
-  }
-
-  private constructor(table: SchemaEntry, { onlyReplaces, ranges }: TableReuse) {
-    this.#table = table;
-    this.onlyReplaces = onlyReplaces;
+  constructor({ ranges }: TableReuse) {
     for (const [first, last] of [...ranges].sort(([a], [b]) => Number(a - b))) {
       const previous = this.#ranges.at(-1);
       if (previous === undefined || previous[1] < first) this.#ranges.push([first, last]);
@@ -40,46 +58,49 @@ export class RecreatedRows {
     }
   }
 
-  get idCount(): number {
-    return this.#ranges.reduce((sum, [first, last]) => sum + Number(last - first) + 1, 0);
-  }
-
-  *ids(): Generator<bigint> {
-    for (const [first, last] of this.#ranges) for (let id = first; id <= last; id++) yield id;
-  }
-
-  has(id: bigint): boolean {
+  hasAny(from: bigint | number, to = from): boolean {
     for (let [low, high] = [0, this.#ranges.length]; low < high; ) {
       const middle = (low + high) >>> 1;
       const [first, last] = this.#ranges[middle] as IdRange;
-      if (id < first) high = middle;
-      else if (id > last) low = middle + 1;
+      if (to < first) high = middle;
+      else if (from > last) low = middle + 1;
       else return true;
     }
     return false;
   }
-
-  /**
-   * Turns what looks like an update into a delete and an insert, if the row was recreated.
-   * @param splitsReplace if false, a REPLACE counts as an update
-   */
-  split(change: RowChange, splitsReplace = false): RowChange[] {
-    if ((this.onlyReplaces && !splitsReplace) || change.op !== 'update') return [change];
-    if (!this.has(notedIdOf(this.#table, change.new ?? [], rowidOf(change)))) return [change];
-    return [
-      { ...change, op: 'delete', new: undefined },
-      { ...change, op: 'insert', old: undefined },
-    ];
-  }
 }
 
-/** Returns the id by which a reuse note refers to a row. */
-export function notedIdOf({ definition }: SchemaEntry, row: Row, rowid: SqlValue): bigint {
-  if (definition.order === undefined) return rowid as bigint;
-  const key = row.filter((_, at) => definition.key.includes(at));
-  return idOfKey(
-    key.map((value) =>
-      typeof value === 'bigint' || typeof value === 'number' ? value : bytesOf(value ?? ''),
-    ),
-  );
+function recreatedIn({ definition }: SchemaEntry, ids: IdSet, hasUnchanged: boolean): Recreated {
+  const hasRowids = definition.order === undefined;
+  return {
+    mayHaveUnchanged: (rowid) => hasUnchanged && (!hasRowids || ids.hasAny(rowid)),
+    has(row, rowid) {
+      if (hasRowids) return ids.hasAny(rowid);
+      const key = row
+        .filter((_, at) => definition.key.includes(at))
+        .map((one) =>
+          typeof one === 'bigint' || typeof one === 'number' ? one : bytesOf(one ?? ''),
+        );
+      return ids.hasAny(idOfKey(key));
+    },
+  };
+}
+
+/** Yields the leaves of a rowid table on which these ids belong. */
+function* leavesWith(ids: IdSet, file: DatabaseFile, root: number): Generator<number> {
+  const buffer = PageBuffer.take();
+  // The iteration includes the pages that it adds, but each only once, even in a damaged tree.
+  const subtrees = new Map([[root, allIds]]);
+  for (const [number, [first, last]] of subtrees) {
+    void file.read(number, buffer);
+    const page = new BtreePage(number, buffer, file.usableBytes);
+    if (page.isLeaf) yield number;
+    for (let at = 0, from = first; !page.isLeaf && at <= page.cellCount; at++) {
+      if (at < page.cellCount) page.readCell(at);
+      const to = at < page.cellCount ? BigInt(page.rowid) : last;
+      if (ids.hasAny(from, to)) subtrees.set(page.child(at), [from, to]);
+      from = to + 1n;
+    }
+  }
+  buffer.recycle();
 }

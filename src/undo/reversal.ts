@@ -96,7 +96,7 @@ export function planReversal(
   }
   history.endRange(plan.tables.map((table) => table.history));
   const needsLaterCommits =
-    history.hasParents ||
+    history.hasForeignKeys ||
     plan.tables.some(({ counts, shape }) => shape.isKeyless || counts.insert + counts.update > 0);
   return { ...plan, live, history, needsLaterCommits };
 }

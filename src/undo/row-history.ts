@@ -1,19 +1,23 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import type { RowChange } from '../changes/diff/change.ts';
 import { ChangeFinder } from '../changes/diff/change-finder.ts';
+import type { Recreated } from '../changes/diff/row-changes.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { tableFilter } from './commit-summary.ts';
+import { IdentityDoubts } from './identity-doubts.ts';
 import { itemsOf, type Versions } from './page-journal.ts';
 import { ParentHistory } from './parent-history.ts';
 import { RecreatedRows } from './recreated-rows.ts';
 import type { RowFile } from './row-file.ts';
-import { TableHistory } from './table-history.ts';
-import { foreignKeysOf } from './table-shape.ts';
+import { type Origin, TableHistory } from './table-history.ts';
+import { type ForeignKey, foreignKeysOf } from './table-shape.ts';
 import {
   cookieOf,
   has,
   isDeclared,
+  isEmpty,
+  isUndo,
   rowsOf,
   schemaOf,
   tableIn,
@@ -61,11 +65,17 @@ export class RowHistory {
   #initial: readonly SchemaEntry[] = [];
   /** Empty after the range. */
   #kinds: readonly ChangeKind[];
-  #commit = 0;
-  /** The schema after the current commit, once it has been needed. */
+  /** The ids of the commits so far. */
+  readonly #ids: string[] = [];
+  #origin: Origin = { commit: 0, id: '', isInRange: true, isUndo: false };
+  #reuse: Versions['reuse'];
+  /** The schema before the current commit, once it has been needed. */
   #schema: readonly SchemaEntry[] | undefined;
-  /** The rows that the current commit has recreated, by table. */
-  #recreated = new Map<string, RecreatedRows>();
+  readonly #doubts = new IdentityDoubts();
+  /** The tables in which a selected change has inserted or updated a row. */
+  readonly #written = new Set<string>();
+  /** False as long as the undo simply returns its tables to an earlier state. */
+  #hasKept = false;
 
   constructor(deps: RowHistoryDependencies) {
     this.#deps = deps;
@@ -83,12 +93,13 @@ export class RowHistory {
   }
 
   /** Adds the next commit. */
-  add(versions: Versions): void {
+  add(versions: Versions, id: string): void {
     if (this.altered !== undefined) return;
-    if (++this.#commit === 1) this.#start(versions);
+    const commit = this.#ids.push(id);
+    this.#origin = { commit, id, isInRange: this.#kinds.length > 0, isUndo: isUndo(versions) };
+    this.#reuse = versions.reuse;
+    if (commit === 1) this.#start(versions);
     const cookie = cookieOf(versions.after);
-    if (cookie !== this.schemaCookie) this.#schema = undefined;
-    this.#addRecreated(versions);
     if (cookie !== this.schemaCookie || !this.#addRows(versions)) this.#addSchemaChange(versions);
     this.schemaCookie = cookie;
   }
@@ -106,15 +117,29 @@ export class RowHistory {
     }
   }
 
-  /** Whether a followed table has a foreign key. */
-  get hasParents(): boolean {
-    return [...this.#parents.values()].flat().some(({ key }) => this.#current.has(key.child));
+  /** Whether a followed table is a child or a parent. */
+  get hasForeignKeys(): boolean {
+    return this.#parents.size > 0;
   }
 
-  /** Brings the tables' conflicts up to date with the changes to their parents. */
-  checkParents(): void {
+  /** Says where the undo relies on identities that the log does not record, if it does. */
+  get warning(): string | undefined {
+    return this.#hasKept ? this.#doubts.warning : undefined;
+  }
+
+  /** Returns false for a foreign key that is newer than the range, or has been renamed since. */
+  follows({ child, from, parent }: ForeignKey): boolean {
+    return (this.#parents.get(child) ?? []).some(
+      ({ key }) => key.child === child && key.parent === parent && `${key.from}` === `${from}`,
+    );
+  }
+
+  /** Brings the tables' conflicts up to date with the commits that have been added. */
+  check(): void {
+    const idOf = (commit: number): string => this.#ids[commit - 1] ?? '';
+    for (const table of this.#current.values()) table.check();
     for (const parent of [...this.#parents.values()].flat()) {
-      parent.check(this.#current.get(parent.parent), this.#current.get(parent.key.child));
+      parent.check(this.#current.get(parent.parent), this.#current.get(parent.key.child), idOf);
     }
   }
 
@@ -146,23 +171,20 @@ export class RowHistory {
     this.#current = new Map(this.#selectedIn(schema).map((table) => [table.name, this.of(table)]));
   }
 
-  /** A row that is recreated with the same values is not among the commit's changes. */
-  #addRecreated(versions: Versions): void {
-    this.#recreated = RecreatedRows.of(
-      versions,
-      () => (this.#schema ??= schemaOf(versions.after, this.#deps.queries)),
-    );
-    for (const [name, rows] of this.#recreated) {
-      const kinds: ChangeKind[] = rows.onlyReplaces ? ['update'] : ['delete', 'insert'];
-      if (kinds.every((kind) => this.#kinds.includes(kind))) continue;
-      this.#current.get(name)?.keepRecreated(rows);
-    }
-  }
-
   /** Returns false if `PRAGMA writable_schema` has changed a table, which precedes any rows. */
-  #addRows({ after, before, changed }: Versions): boolean {
-    for (const change of itemsOf(this.#finder.between(before, after, changed))) {
-      if ('key' in change) this.#addRow(change, false);
+  #addRows(versions: Versions): boolean {
+    const { after, before } = versions;
+    const recreated = new RecreatedRows(
+      versions,
+      () => (this.#schema ??= schemaOf(before, this.#deps.queries)),
+    );
+    const recreatedIn = (table: string): Recreated | undefined => {
+      this.#addWriteTo(table);
+      return this.#current.has(table) || this.#parents.has(table) ? recreated.of(table) : undefined;
+    };
+    const changes = this.#finder.between(before, after, recreated.pages, undefined, recreatedIn);
+    for (const change of itemsOf(changes)) {
+      if ('key' in change) this.#addChange(change, change.op);
       else if ('type' in change && change.type === 'table') return false;
     }
     return true;
@@ -170,7 +192,8 @@ export class RowHistory {
 
   #addSchemaChange(versions: Versions): void {
     const diff = new VersionDiff(versions, this.#deps.queries);
-    const isInRange = this.#kinds.length > 0;
+    const { isInRange } = this.#origin;
+    this.#schema = diff.after;
     const isAltered = ({ name, sql }: SchemaEntry): boolean =>
       (tableIn(diff.after, name)?.sql ?? sql) !== sql;
     if (isInRange) this.altered = this.#initial.find(isAltered)?.name;
@@ -192,7 +215,8 @@ export class RowHistory {
 
   #addTable(diff: VersionDiff, table: SchemaEntry): void {
     if (!diff.isRenumbered(table)) {
-      for (const change of diff.changesOf(table)) this.#addRow(change, diff.isUndo);
+      if (!isEmpty(diff.changesOf(table))) this.#addWriteTo(table.name);
+      for (const change of diff.changesOf(table)) this.#addChange(change, change.op);
     } else if (table.definition.key.length === 0) {
       this.#current.get(table.name)?.renumber(diff);
       this.renumberings++;
@@ -203,25 +227,39 @@ export class RowHistory {
     for (const row of rows) {
       const change: RowChange =
         kind === 'create' ? row : { ...row, op: 'delete', old: row.new, new: undefined };
-      this.#addChange(change, kind, false);
+      this.#addChange(change, kind);
     }
   }
 
-  #addRow(change: RowChange, isUndo: boolean): void {
-    // A REPLACE is reversed as an update, but as a later write it may have made a different row.
-    const isKept = this.#kinds.length === 0 || !this.#current.has(change.table);
-    const parts = this.#recreated.get(change.table)?.split(change, isKept) ?? [change];
-    for (const part of parts) this.#addChange(part, part.op, isUndo, parts.length > 1);
-  }
-
-  #addChange(change: RowChange, kind: ChangeKind, isUndo: boolean, isSplit = false): void {
-    const history = this.#current.get(change.table);
+  #addChange(change: RowChange, kind: ChangeKind): void {
+    const { op, table } = change;
+    const [history, parents] = [this.#current.get(table), this.#parents.get(table)];
     const isSelected = history !== undefined && this.#kinds.includes(kind);
-    if (isSelected) history.select(change, this.#commit);
-    else history?.keep(change, isUndo);
-    for (const parent of this.#parents.get(change.table) ?? []) {
-      parent.add(change, this.#commit, !isSelected && !isUndo, isSplit);
+    if (isSelected) {
+      history.select(change, this.#origin.commit);
+      if (op !== 'delete') this.#written.add(table);
+    } else if (history?.keep(change, this.#origin) && op === 'update' && this.#isInDoubt(table)) {
+      this.#doubts.addRow(change);
     }
+    if (op === 'update' && this.#isInDoubt(table)) this.#doubts.addCommit(this.#origin.id, table);
+    this.#hasKept ||= !isSelected && (history ?? parents) !== undefined;
+    for (const parent of parents ?? []) parent.add(change, this.#origin, isSelected);
     this.#deps.onChange?.();
+  }
+
+  /** A later commit that writes a table's pages may recreate a row without changing any value. */
+  #addWriteTo(table: string): void {
+    if (this.#origin.isInRange || !this.#isInDoubt(table)) return;
+    this.#hasKept = true;
+    this.#doubts.addCommit(this.#origin.id, table);
+  }
+
+  /** Returns whether the current commit may have recreated rows that matter, without telling which. */
+  #isInDoubt(table: string): boolean {
+    const isShadow = this.#current.get(table)?.table.shadowOf !== undefined;
+    if (this.#reuse && !(isShadow && this.#reuse.some(({ name }) => name === table))) return false;
+    const isParent = ({ key, parent }: ParentHistory): boolean =>
+      parent === table && (this.#current.get(key.child)?.idLimit ?? 0) > 0;
+    return this.#written.has(table) || (this.#parents.get(table) ?? []).some(isParent);
   }
 }

@@ -1,6 +1,7 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import { isSameValue, type SqlValue } from '../changes/diff/change.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
+import { sameRowAlias } from '../protocol/reuse-note.ts';
 import type { TableReversal } from './reversal.ts';
 import { type NetChange, reasons } from './table-history.ts';
 import type { ForeignKey, TableShape } from './table-shape.ts';
@@ -23,6 +24,11 @@ export const findings = 'temp.dqlited_undo_findings';
  * After any other, the transaction must start over without that row.
  */
 export const phase = { beforeWrite: 0, constraint: 1, move: 2, foreignKey: 3 } as const;
+
+/** Has one value for both halves of a replacement among the findings `f`, which count as one row. */
+export const foundRow = '(f.id + 1) / 2';
+
+const otherHalf = "'it is part of a replacement that cannot be reversed'";
 
 /** The temporary table of the changes that must be skipped together. See `Link`. */
 export const links = 'temp.dqlited_undo_links';
@@ -201,9 +207,7 @@ export class StagedTable {
     if (counts.insert === 0 || counts.delete === 0) return [];
     const disputed = `SELECT ${shape.locator.map((_, at) => `d.k${at}`).join(', ')} FROM ${findings} f CROSS JOIN ${this.#changes} d ON d.id = f.id`;
     const source = `${this.#changes} s WHERE (${this.#keys.join(', ')}) IN (${disputed}) AND ${isUndisputed}`;
-    return [
-      finding("'it is part of a replacement that cannot be reversed'", phase.beforeWrite, source),
-    ];
+    return [finding(otherHalf, phase.beforeWrite, source)];
   }
 
   /** Removes the rows that the commit wrote, and inserts the ones that it replaced. */
@@ -267,20 +271,18 @@ export class StagedTable {
   /** OR IGNORE overrides the table's ON CONFLICT clauses. The caller must find what it skips. */
   #inserts(isTaken: string): string[] {
     const { columns, hiddenRowid, isLocatedByKey } = this.reversal.shape;
-    const insert = (condition: string, rowid: string | undefined): string => {
+    const insert = (condition: string, rowid: string | undefined, alias = ''): string => {
       const pairs = columns.map(({ name }, at) => [quotedName(name), `s.o${at}`]);
       if (rowid !== undefined) pairs.unshift([rowid, 's.r']);
-      return `INSERT OR IGNORE INTO ${this.#main} (${pairs.map(([name]) => name).join(', ')})
-  SELECT ${pairs.map(([, value]) => value).join(', ')} FROM ${this.#ready} s WHERE ${condition}${this.#unlessInPlace()} AND ${isUndisputed}`;
+      return `INSERT OR IGNORE INTO ${this.#main}${alias} (${pairs.map(([name]) => name).join(', ')})
+  SELECT ${pairs.map(([, value]) => value).join(', ')} FROM ${this.#ready} s WHERE ${condition} AND ${isUndisputed}`;
     };
-    if (hiddenRowid === undefined || !isLocatedByKey) {
-      return [insert("s.op <> 'insert'", hiddenRowid)];
-    }
+    const mayNeedRowid = hiddenRowid !== undefined && isLocatedByKey;
     // The live rows get their rowids back first. New ones come last, so that they take nobody's.
     return [
-      insert("s.op = 'update'", hiddenRowid),
+      ...(this.#reinserts ? [insert("s.op = 'update'", hiddenRowid, ` AS ${sameRowAlias}`)] : []),
       insert("s.op = 'delete'", hiddenRowid),
-      insert(`s.op = 'delete' AND NOT ${isTaken}`, undefined),
+      ...(mayNeedRowid ? [insert(`s.op = 'delete' AND NOT ${isTaken}`, undefined)] : []),
     ];
   }
 
@@ -332,18 +334,31 @@ export class StagedTable {
   /**
    * Finds the removed rows that still have children. `before` notes the references while the rows
    * exist, and `after` must run once all tables are written.
+   *
+   * If a restored row takes over the key, `ParentHistory` has checked the children, except for those
+   * that are skipped, and those of a foreign key that it has not followed.
    */
-  checkAsParent(key: ForeignKey): { before: string[]; after: string[] } {
+  checkAsParent(
+    key: ForeignKey,
+    staged: StagedTable | undefined,
+    { findsOrphans, isFollowed }: Record<'findsOrphans' | 'isFollowed', boolean>,
+  ): { before: string[]; after: string[] } {
     const { counts, untouched } = this.reversal;
     const { child, from, to = [] } = key;
     const keepsKeys = counts.update === 0 || to.every((name) => untouched.has(foldedName(name)));
-    if (counts.insert === 0 && keepsKeys) return { before: [], after: [] };
+    if ((counts.insert === 0 && keepsKeys) || (isFollowed && !findsOrphans))
+      return { before: [], after: [] };
     const noted = `${this.#changes}_children_${this.temporaries.length}`;
     this.temporaries.push(noted);
     const references = from.map((name) => `c.${quotedName(name)}`);
     const matches = to.map((name, at) => `t.${quotedName(name)} = ${references[at]}`);
     const values = from.map((_, at) => `s.r${at}`);
     const children = `main.${quotedName(child)} c`;
+    const problems = [
+      findsOrphans && `NOT ${hasParent(key, values)}`,
+      !isFollowed && hasParent(key, values),
+      staged && `(${values.join(', ')}) IN (${staged.#skippedReferences(from)})`,
+    ];
     return {
       before: [
         `CREATE TABLE ${noted} AS SELECT DISTINCT s.id, ${references.map((one, at) => `${one} AS r${at}`).join(', ')}
@@ -354,11 +369,18 @@ export class StagedTable {
         finding(
           quotedText(`rows of ${child} refer to it`),
           phase.foreignKey,
-          `${noted} s WHERE ${isUndisputed} AND NOT ${hasParent(key, values)}
+          `${noted} s WHERE ${isUndisputed} AND (${problems.filter(Boolean).join(' OR ')})
     AND (${values.join(', ')}) IN (SELECT ${references.join(', ')} FROM ${children})`,
         ),
       ],
     };
+  }
+
+  /** The query for the references that skipped changes have written. */
+  #skippedReferences(names: readonly string[]): string {
+    return `
+      SELECT ${names.map((name) => `t.${quotedName(name)}`).join(', ')} FROM ${findings} f CROSS JOIN ${this.#changes} s ON s.id = f.id
+      CROSS JOIN ${this.#main} t ON ${this.#isSameRow} WHERE s.op <> 'delete' AND ${this.#changesAny(names)}`;
   }
 
   /** The query that describes this table's conflicts, one per row. */
@@ -378,7 +400,8 @@ export class StagedTable {
       ? `iif(s.r IS NULL, substr(${listOf(values)}, 1, ${shownLength}), ${id})`
       : id;
     return `SELECT ${quotedText(`${name} (`)} || ${key} || '): ' || f.reason AS conflict
-  FROM ${found} f CROSS JOIN ${this.#changes} s ON s.id = f.id ORDER BY f.id`;
+  FROM (SELECT id, reason, min(reason = ${otherHalf}) FROM ${found} f GROUP BY ${foundRow}) f
+  CROSS JOIN ${this.#changes} s ON s.id = f.id ORDER BY f.id`;
   }
 
   /** Returns the staged values. Those that are not needed are NULL. */

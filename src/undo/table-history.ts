@@ -1,7 +1,6 @@
 import { isSameValue, type RowChange, type SqlValue } from '../changes/diff/change.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { literalOf } from './literals.ts';
-import { notedIdOf, type RecreatedRows } from './recreated-rows.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 import { isSameRow, type Row, rowidOf, type VersionDiff } from './version-diff.ts';
@@ -14,6 +13,17 @@ export const reasons = {
 } as const;
 
 const recreated = 'the row has been deleted and created again since';
+
+/** The commit that made a change. */
+export interface Origin {
+  /** Counts the commits from the start of the range, beginning with 1. */
+  readonly commit: number;
+  /** The id that `dqlited history` shows. */
+  readonly id: string;
+  readonly isInRange: boolean;
+  /** An undo takes back another write, so it is no write of its own. */
+  readonly isUndo: boolean;
+}
 
 /** The net effect of selected changes to one row that no other write came between. */
 export interface NetChange {
@@ -30,6 +40,8 @@ export interface NetChange {
   readonly isReplacement: boolean;
   /** The number of the commit that made the first of the changes. */
   readonly commit: number;
+  /** False if earlier selected changes had the same key. */
+  readonly isFirst: boolean;
 }
 
 /** A change that cannot be reversed. */
@@ -65,8 +77,12 @@ export class TableHistory {
   lastOldRowid: bigint | undefined;
   readonly #file: RowFile;
   #runs: RowMap;
-  /** The number of each run, by the `notedIdOf` its row. It is built when a commit first needs it. */
-  #numbers: RowMap | undefined;
+  /** The runs whose row a kept change has deleted, each with the position of that row in the file. */
+  readonly #deleted = new Map<number, number>();
+  /** Those of them whose key another row has taken, each with the id of that commit. */
+  readonly #usurped = new Map<number, string>();
+  /** The runs that follow an interrupted one. */
+  readonly #successors = new Set<number>();
   readonly #disputed = new Set<number>();
 
   constructor(table: SchemaEntry, file: RowFile) {
@@ -86,45 +102,47 @@ export class TableHistory {
     const { old, new: now } = change;
     if (number !== undefined) {
       const run = this.#runAt(number);
+      this.#disputeIfUsurped(number);
       if (!this.#disputed.has(number) && isSameRow(run.new, old)) {
         const longer = { ...run, hasGap: run.hasGap || !old, new: now, newRowid: rowid };
-        this.#index(this.#runs.put(key, rowOfRun(longer), number));
+        this.#runs.put(key, rowOfRun(longer), number);
         return;
       }
       this.#dispute(number, run.new ? reasons[old ? 'changed' : 'deleted'] : reasons.reused);
+      this.#successors.add(this.#runs.size);
     }
     const run = { commit, hasGap: false, old, new: now, oldRowid: rowid, newRowid: rowid };
-    this.#index(this.#runs.put(key, rowOfRun(run)));
+    this.#runs.put(key, rowOfRun(run));
   }
 
-  /**
-   * Adds a change that must be kept.
-   * @param isUndo an undo takes back another write, so it is no write of its own
-   */
-  keep(change: RowChange, isUndo: boolean): void {
+  /** Adds a change that must be kept. Returns whether it concerns a row that the undo writes. */
+  keep(change: RowChange, { id, isUndo }: Origin): boolean {
     const { old, new: now } = change;
-    if (now === undefined) return;
     if (old === undefined && this.lastOldRowid !== undefined) {
       const previous = (rowidOf(change) as bigint) - 1n;
       if (previous < this.lastOldRowid) this.lastOldRowid = previous;
     }
-    const number = isUndo ? undefined : this.#runs.find(keyOf(change));
-    if (number === undefined) return;
+    const number = this.#runs.find(keyOf(change));
+    if (number === undefined || this.#disputed.has(number)) return false;
     const run = this.#runAt(number);
-    const isRewritten = (value: SqlValue, at: number): boolean =>
-      (run.hasGap || !isSameValue(value, run.old?.[at])) &&
-      isSameValue(value, now[at]) &&
-      !isSameValue(value, old?.[at]);
-    if (run.new && !old) this.#dispute(number, recreated);
-    else if (run.new?.some(isRewritten)) this.#dispute(number, reasons.changed);
+    if (run.new === undefined) return false;
+    const deletedAt = this.#deleted.get(number);
+    if (now === undefined) {
+      if (deletedAt === undefined) this.#deleted.set(number, this.#file.append(old ?? []));
+      this.#usurped.delete(number);
+    } else if (old === undefined) {
+      const deleted = isUndo && deletedAt !== undefined && this.#file.read(deletedAt);
+      if (deleted && isSameRow(deleted, now.slice(0, deleted.length))) this.#deleted.delete(number);
+      else this.#usurped.set(number, id);
+    } else if (deletedAt === undefined && !isUndo && isRewritten(run, old, now)) {
+      this.#dispute(number, `${reasons.changed} (commit ${id})`);
+    }
+    return true;
   }
 
-  /** Adds a later write that has recreated rows, whatever their values. It precedes the commit's changes. */
-  keepRecreated(rows: RecreatedRows): void {
-    for (const number of this.#candidatesAmong(rows)) {
-      const id = this.#notedIdAt(number);
-      if (id !== undefined && rows.has(id)) this.#dispute(number, recreated);
-    }
+  /** Disputes the rows whose place another row has taken. Until this call, an undo can bring them back. */
+  check(): void {
+    for (const number of this.#usurped.keys()) this.#disputeIfUsurped(number);
   }
 
   /** Follows the rows of a table without a primary key to their new rowids. */
@@ -147,7 +165,6 @@ export class TableHistory {
       runs.put(literalOf(rowid), rowOfRun(moved));
     }
     this.#runs = runs;
-    this.#numbers = undefined;
     this.lastOldRowid = lastOld;
   }
 
@@ -160,29 +177,13 @@ export class TableHistory {
     for (let number = 0; number < this.#runs.size; number++) yield* this.#changesAt(number);
   }
 
-  /** Yields the numbers of the runs whose rows may be among these, in whichever way is shorter. */
-  *#candidatesAmong(rows: RecreatedRows): Generator<number> {
-    const { size } = this.#runs;
-    if (rows.idCount >= size) {
-      for (let number = 0; number < size; number++) yield number;
-      return;
-    }
-    if (this.#numbers === undefined) {
-      this.#numbers = new RowMap(this.#file);
-      for (let number = 0; number < size; number++) this.#index(number);
-    }
-    for (const id of rows.ids()) yield* (this.#numbers.get(String(id)) ?? []) as number[];
+  *undisputedChanges(): Generator<NetChange> {
+    for (const change of this.changes()) if (!this.#disputed.has(change.id >>> 1)) yield change;
   }
 
-  #index(number: number): void {
-    const id = this.#numbers && this.#notedIdAt(number);
-    if (id !== undefined) this.#numbers?.put(String(id), [number]);
-  }
-
-  /** Returns undefined if the run has deleted its row. */
-  #notedIdAt(number: number): bigint | undefined {
-    const run = this.#runAt(number);
-    return run.new && notedIdOf(this.table, run.new, run.newRowid);
+  #disputeIfUsurped(number: number): void {
+    const id = this.#usurped.get(number);
+    if (this.#usurped.delete(number)) this.#dispute(number, `${recreated} (commit ${id})`);
   }
 
   #dispute(number: number, reason: string): void {
@@ -206,6 +207,7 @@ export class TableHistory {
       rowid: op === 'delete' ? oldRowid : newRowid,
       isReplacement,
       commit,
+      isFirst: !this.#successors.has(number),
     });
     if (isReplacement) return [change('delete'), change('insert')];
     return [change(old && now ? 'update' : old ? 'delete' : 'insert')];
@@ -224,6 +226,16 @@ export class TableHistory {
       newRowid,
     };
   }
+}
+
+/** Returns whether an update has brought back a value that the run had written. */
+function isRewritten(run: Run, old: Row, now: Row): boolean {
+  return (run.new ?? []).some(
+    (value, at) =>
+      (run.hasGap || !isSameValue(value, run.old?.[at])) &&
+      isSameValue(value, now[at]) &&
+      !isSameValue(value, old[at]),
+  );
 }
 
 /** The number of values that precede the rows in a stored run. */

@@ -1,7 +1,7 @@
 import { ClientError } from '../../packages/client/src/internal.ts';
 import type { LaterCommits } from './later-commits.ts';
 import { Refusal, type Reversal } from './reversal.ts';
-import { findings, phase } from './staged-table.ts';
+import { findings, foundRow, phase } from './staged-table.ts';
 import { begin, foreignKeysOff, type ScriptOptions, UndoScript } from './undo-script.ts';
 import type { LeaderSql } from './undo-session.ts';
 
@@ -88,7 +88,7 @@ export class UndoRun {
       if (await this.#skipViolations(sql)) continue;
       return this.#outcome(
         sql,
-        await sql.number(`SELECT count(id) FROM ${findings}`),
+        await sql.number(`SELECT count(DISTINCT ${foundRow}) FROM ${findings} f`),
         script.conflicts,
       );
     }
@@ -140,7 +140,10 @@ export class UndoRun {
       conflicts.push(...rows.slice(0, room).map(String));
     }
     const stepCount = this.script.rowCount + reversal.toCreate.length + reversal.toDrop.length;
-    const commits = conflictCount === 0 || (options.skipsConflicts && conflictCount < stepCount);
+    const skippedCount = `SELECT count(id) FROM ${findings}`;
+    const commits =
+      conflictCount === 0 ||
+      (options.skipsConflicts && (await sql.number(skippedCount)) < stepCount);
     return { commits, conflictCount, conflicts, tables };
   }
 }

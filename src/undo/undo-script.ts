@@ -82,7 +82,7 @@ export class UndoScript {
 
   /** The conflicts that are known before the transaction: the history's, and those that callers add. */
   get skipped(): Conflict[] {
-    this.#reversal.history.checkParents();
+    this.#reversal.history.check();
     for (const [at, { firstId, history }] of this.#reversal.tables.entries()) {
       for (const { id, reason } of history.conflicts.slice(this.#adopted[at])) {
         this.#skipped.push({ id: firstId + id, reason });
@@ -256,10 +256,13 @@ export class UndoScript {
       this.#tables.find(({ reversal }) => foldedName(reversal.shape.name) === foldedName(name));
     const { checksForeignKeys, skipsConflicts } = this.#options;
     for (const key of foreignKeysOf(schema)) {
-      if (!checksForeignKeys && !(skipsConflicts && isWellFormed(key, schema))) continue;
-      const asChild =
-        staged(key.child)?.checkAsChild(key, staged(key.parent), checksForeignKeys) ?? [];
-      const { after = [], before = [] } = staged(key.parent)?.checkAsParent(key) ?? {};
+      if (!checksForeignKeys && !isWellFormed(key, schema)) continue;
+      const [child, parent] = [staged(key.child), staged(key.parent)];
+      const findsOrphans = checksForeignKeys || skipsConflicts;
+      const asChild = (findsOrphans && child?.checkAsChild(key, parent, checksForeignKeys)) || [];
+      const isFollowed = this.#reversal.history.follows(key);
+      const { after = [], before = [] } =
+        parent?.checkAsParent(key, child, { findsOrphans, isFollowed }) ?? {};
       checks.before.push(...before);
       checks.after.push(...asChild, ...after);
       if (asChild.length > 0) checks.tables.push(key.parent);

@@ -10,6 +10,7 @@ import { unalteredPair } from '../changes/diff/table-pair.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { schemaCookieOf } from '../vfs/page-one.ts';
 import { itemsOf, resultOf, type Versions } from './page-journal.ts';
+import { RecreatedRows } from './recreated-rows.ts';
 
 export type Row = readonly SqlValue[];
 
@@ -47,6 +48,7 @@ export class VersionDiff {
   isRenumbered(table: SchemaEntry): boolean {
     const { order, rowidColumn } = table.definition;
     if (this.isUndo || order !== undefined || rowidColumn !== undefined) return false;
+    if (this.#versions.reuse?.some(({ name }) => name === table.name)) return false;
     if (isEmpty(this.changesOf(table))) return false;
     for (const [old, now] of this.sideBySide(table))
       if (!isSameRow(old?.new, now?.new)) return false;
@@ -68,8 +70,9 @@ export class VersionDiff {
     const stored = this.before.filter(({ hasRows }) => hasRows);
     const roots = new Map(stored.map((table) => [table.root, table]));
     const marks = resultOf(PageParents.of(before, roots.keys()));
-    resultOf(marks.mark(before, after, this.#versions.changed, roots));
-    return { before, after, marks };
+    const recreated = new RecreatedRows(this.#versions, () => this.before);
+    resultOf(marks.mark(before, after, recreated.pages, roots));
+    return { before, after, marks, recreatedIn: recreated.of };
   }
 }
 

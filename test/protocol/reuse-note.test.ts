@@ -1,10 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { decodeCommand, transactionCountOf } from '../../src/protocol/commands.ts';
+import {
+  decodeCommand,
+  isWatchedCommand,
+  transactionCountOf,
+} from '../../src/protocol/commands.ts';
 import {
   allIds,
   decodeReuseNote,
+  emptyNote,
   encodeReuseNote,
   idOfKey,
   maxNotedRanges,
@@ -16,6 +21,7 @@ const fixture = (name) => readFileSync(join(import.meta.dirname, '../fixtures', 
 t.test('the stored transaction count is still read', async (t) => {
   const [counted, older] = ['undo/three-transactions.bin', 'page-deltas/command.bin'].map(fixture);
   t.strictSame([counted, older].map(transactionCountOf), [3, undefined]);
+  t.strictSame([counted, older].map(isWatchedCommand), [true, false]);
   t.match(decodeCommand(counted), { kind: 'frames', name: 'app' });
 });
 
@@ -26,13 +32,13 @@ t.test('the stored reuse note is still read', async (t) => {
   t.strictSame(decodeReuseNote(command), [
     {
       name: 't',
-      onlyReplaces: false,
+      isSpanned: false,
       ranges: [
         [2n, 3n],
         [-7n, -7n],
       ],
     },
-    { name: 'pairs', onlyReplaces: true, ranges: [[id, id]] },
+    { name: 'pairs', isSpanned: true, ranges: [[id, id]] },
   ]);
   t.equal(decodeReuseNote(command.subarray(0, 16)), undefined, 'a C server writes none');
   t.equal(decodeReuseNote(encodeReuseNote('app', '{"format":2}', Buffer.alloc)), undefined);
@@ -41,11 +47,11 @@ t.test('the stored reuse note is still read', async (t) => {
 t.test('a note is written only if an id may be reused, and its size is bounded', async (t) => {
   const recorder = new ReuseRecorder();
   recorder.insert('t', [1n, 1n]);
-  recorder.remove('t', [1n, 1n], true);
+  recorder.remove('t', [1n, 1n]);
   recorder.insert('t', [2n, 2n]);
   recorder.insert('other', [1n, 1n]);
-  t.equal(recorder.text(), undefined);
-  recorder.remove('t', allIds, false);
+  t.equal(recorder.text(), emptyNote);
+  recorder.remove('t', allIds);
   const last = BigInt(4 * maxNotedRanges);
   for (let id = 0n; id <= last; id += 2n) recorder.insert('t', [id, id]);
   t.strictSame(JSON.parse(recorder.text()).tables[0].ranges, [['0', String(last)]]);

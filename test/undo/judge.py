@@ -33,8 +33,8 @@ PARENTS = [("child", 1, "parent"), ("pairs", 2, "parent"), ("tree", 1, "tree"), 
 class State(dict):
     """Maps each table to its rows by key, and "schema" to its objects. `rowids` is not compared."""
 
-    # The rows that the last step inserted, and the tables in which it may have freed an id without REPLACE.
-    inserted = vacated = frozenset()
+    # The rows that the last step inserted.
+    inserted = frozenset()
 
 
 class Text(bytes):
@@ -98,26 +98,23 @@ def succeeds(db, step):
 
 
 def watch(db):
-    """Returns the sets in which the steps collect `inserted` and `vacated`, which only a server records."""
-    inserted, vacated = set(), set()
+    """Returns the set in which the steps collect `inserted`, which only a server records."""
+    inserted = set()
     db.create_function("inserted", -1, lambda table, *key: inserted.add((table, tuple(one.encode() if isinstance(one, str) else one for one in key))))
-    db.create_function("vacated", 1, vacated.add)
     for table in [*CONSTRAINED, "loose", "docs"]:
         key = ", ".join(f"new.{name}" for name in KEYS.get(table, "rowid").split(", "))
         note = f"SELECT inserted('{table}', {key})"
         db.execute(f"CREATE TEMP TRIGGER {table}_added AFTER INSERT ON {table} BEGIN {note}; END")
-        if table != "pairs":
-            db.execute(f"CREATE TEMP TRIGGER {table}_moved AFTER UPDATE ON {table} WHEN old.rowid <> new.rowid BEGIN {note}, vacated('{table}'); END")
-    db.set_authorizer(lambda action, table, *_: action == sqlite3.SQLITE_DELETE and vacated.add(table) or sqlite3.SQLITE_OK)
-    return inserted, vacated
+        moved = "old.n <> new.n" if table == "pairs" else "old.rowid <> new.rowid"
+        db.execute(f"CREATE TEMP TRIGGER {table}_moved AFTER UPDATE ON {table} WHEN {moved} BEGIN {note}; END")
+    return inserted
 
 
-def run(db, steps, before, images, watched=()):
+def run(db, steps, before, images, inserted):
     """Returns the effect of each step, apart from the ids of `audit`, and the states around the commits."""
     effects, states = [], [before]
     for step in steps:
-        for one in watched:
-            one.clear()
+        inserted.clear()
         if not succeeds(db, step):
             effects.append(None)
             continue
@@ -125,8 +122,7 @@ def run(db, steps, before, images, watched=()):
         audited = sorted(row[1][1] for key, row in after["audit"].items() if key not in before["audit"])
         effects.append((effect({**before, "audit": {}}, {**after, "audit": {}}), audited))
         after.is_vacuum = step == "VACUUM"
-        if watched:
-            after.inserted, after.vacated = map(set, watched)
+        after.inserted = set(inserted)
         states.append(after)
         images.append(db.serialize())
         before = after
@@ -137,7 +133,7 @@ def changes_of(before, after):
     """Like `effect`, but a new rowid replaces a row too, as does a delete followed by an insert."""
     changes = effect(before, after)
     for table, key in after.inserted:
-        if table in after.vacated and isinstance(changes.get((table, key)), list):
+        if key in before[table] and key in after[table]:
             changes[table, key] = (before[table][key], after[table][key], "replaced")
     for table, key in before.rowids.keys() & after.rowids.keys():
         if before.rowids[table, key] != after.rowids[table, key]:
@@ -148,7 +144,8 @@ def changes_of(before, after):
 def followed(changes, before, after, states):
     """Follows the changed rows through the later commits. Returns whether one of those conflicts, and the
     first three arguments with the current rowids. A deleted row that has lost its rowid has a negative one."""
-    has_conflict, deleted, reused = False, {}, set()
+    has_conflict, deleted, reused = False, set(), set()
+    adopted = {}
     for old, new in zip(states, states[1:]):
         if new.is_vacuum and old["loose"] != new["loose"]:
             rowids = dict(zip(old["loose"], new["loose"]))
@@ -160,14 +157,19 @@ def followed(changes, before, after, states):
         has_conflict |= any((table, key) in changes and key in after[table] for table, key in new.inserted)
         for (table, key), change in changes_of(old, new).items():
             left, was, now = (found[table].get(key) for found in (after, old, new))
-            is_update = isinstance(change, list) and (table, key) not in new.inserted
+            is_update = isinstance(change, list)
             if was and not is_update:
-                deleted[table, key] = was
-            if now and not is_update and deleted.get((table, key), now) != now:
+                deleted.add((table, key))
+            if now and not is_update and (table, key) in deleted:
                 reused.add((table, key))
+            for child, at, parent in PARENTS:
+                if child == table and (not is_update or change[at]):
+                    adopted[table, key] = now and (parent, (now[at][1],))
             if (table, key) in changes and left and now:
                 written = changes[table, key] if isinstance(changes[table, key], list) else left
                 has_conflict |= not isinstance(change, list) or any(a and b for a, b in zip(written, change))
+    for change in map(changes.get, adopted.values()):
+        has_conflict |= bool(change) and change[-1] == "replaced" and change[0] != change[1]
     for child, at, parent in PARENTS:
         for key, row in before[child].items():
             is_restored = isinstance(changes.get((child, key)), tuple) or row[at] != after[child][key][at]
@@ -286,7 +288,7 @@ def verdict(case):
     assert [succeeds(db, step) for step in case["earlier"]][0], "the setup failed"
     db.backup(other)
     before, images = state(db), [db.serialize()]
-    watched = watch(db) if "files" in case else ()
+    watched = watch(db) if "files" in case else set()
     _, states = run(db, case["mistake"], before, images, watched)
     after, count = states[-1], len(states) - 1
     changes = changes_of(before, after)
@@ -294,12 +296,15 @@ def verdict(case):
         for (table, key), change in changes_of(old, new).items():
             if isinstance(change, tuple) and isinstance(changes.get((table, key)), list):
                 changes[table, key] = (before[table][key], after[table][key], "replaced")
+    shown = changes
+    # A row that the mistake has put back unchanged needs no reversal.
+    changes = {row: one for row, one in shown.items() if one[-1] != "replaced" or one[0] != one[1] or before.rowids.get(row) != after.rowids.get(row)}
     if not changes:
         assert not case.get("isUndone"), "there was nothing to undo"
         return ["empty"]
     is_vacuumed = "VACUUM" in case["later"]
     effects, states = run(db, case["later"], after, images, watched)
-    other_effects, (*_, without) = run(other, case["later"], before, [])
+    other_effects, (*_, without) = run(other, case["later"], before, [], set())
     live = states[-1]
     is_independent = effects == other_effects
     # A new key or a new rowid replaces the row, so a later write to any of its columns depends on it.
@@ -310,7 +315,7 @@ def verdict(case):
     listed, is_undone, first, second = outcomes(case, db, images, count)
     if len(case["mistake"]) == 1:
         counts = {}
-        for (table, key), change in changes.items():
+        for (table, key), change in shown.items():
             ops = ["inserted"] if key not in before[table] else ["deleted"] if key not in after[table] else ["updated"]
             for op in ["inserted", "deleted"] if change[-1] == "replaced" else ops if table != "schema" else []:
                 counts.setdefault(table, {"inserted": 0, "updated": 0, "deleted": 0})[op] += 1

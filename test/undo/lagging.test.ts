@@ -37,36 +37,36 @@ t.test('an undo has the last writes archived at once, whichever server does that
     ]),
     {
       code: 1,
-      err: /deleted and created again/,
+      err: /deleted and created again since \(commit \d+\)/,
     },
   );
 });
 
-t.test('an undo goes on without the last writes only if waiting cannot bring them', async (t) => {
-  const patience = { abandonedMs: 1, stalledMs: 1, lockedMs: [0, 0] };
+t.test('an undo waits longer for an archive that has a writer, and then goes on', async (t) => {
+  const patience = { abandonedMs: 0, stalledMs: 600_000, lockedMs: 0, lockedAttempts: 2 };
   const leaderWith = (archived) => ({
     lastIndex: async () => 9,
     flushArchive: async () => archived,
   });
-  const stuck = async () => ({ index: 5, renewal: 1 });
-  const outcomeOf = (follow, archived, mayLag = false, abandonedMs = 1) => {
-    const later = new LaterCommits(follow, mayLag, { ...patience, abandonedMs });
-    return later.catchUp(leaderWith(archived)).then(() => later.isComplete, String);
+  /** An archive that catches up when it is read for the fourth time. */
+  const slow = (isRenewed = false) => {
+    let reads = 0;
+    return async () => ({ index: ++reads < 4 ? 5 : 9, renewal: isRenewed ? reads : 1 });
   };
-  let renewal = 0;
-  const renewed = async () => ({ index: 5, renewal: renewal++ });
-  t.match(await outcomeOf(stuck, 5), /nothing was changed/, 'the writer is behind');
-  t.match(
-    await outcomeOf(renewed, undefined, false, 60_000),
-    /nothing was changed/,
-    'an older writer is',
-  );
-  t.equal(await outcomeOf(stuck, 5, true), false, 'a script is printed');
-  t.equal(await outcomeOf(stuck, 9), false, 'the archive is a copy');
-  t.equal(await outcomeOf(stuck, undefined), false, 'archiving is off');
-  t.equal(await outcomeOf(async () => undefined, 5), false, 'the timeline has ended');
+  const isComplete = async (follow, archived, more = {}) => {
+    const later = new LaterCommits(follow, { ...patience, ...more });
+    await later.catchUp(leaderWith(archived));
+    return later.isComplete;
+  };
+  const impatient = { abandonedMs: 600_000, stalledMs: 0 };
+  t.equal(await isComplete(slow(), 5), true, 'the writer is behind');
+  t.equal(await isComplete(slow(), 5, impatient), false, 'it has stalled');
+  t.equal(await isComplete(slow(true), undefined, impatient), false, 'an older writer has');
+  t.equal(await isComplete(slow(), 9), false, 'the archive is a copy');
+  t.equal(await isComplete(slow(), undefined), false, 'archiving is off');
+  t.equal(await isComplete(async () => undefined, 5), false, 'the timeline has ended');
 
-  const later = new LaterCommits(stuck, false, patience);
-  t.equal(await later.readLocked(leaderWith(5)), false);
-  await t.rejects(later.readLocked(leaderWith(5)), /nothing was changed/);
+  const later = new LaterCommits(slow(), patience);
+  t.strictSame([await later.readLocked(leaderWith(5)), later.isComplete], [false, true]);
+  t.strictSame([await later.readLocked(leaderWith(5)), later.isComplete], [true, false]);
 });

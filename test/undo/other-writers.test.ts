@@ -55,7 +55,7 @@ t.test('a row that looks untouched again is a later write, up to the last moment
     'DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 0); UPDATE t SET v = id - 1; UPDATE t SET v = 0';
   t.match(await undoAround('BEGIN EXCLUSIVE', () => sql('again', later), 'again', id), {
     code: 1,
-    err: /id = 1\): the row has been deleted and created again since\n.*id = 2\): the row has changed/,
+    err: /id = 1\): the row has been deleted and created again since .*\n.*id = 2\): the row has changed/,
   });
   t.match(await undo('again', id, '--yes', '--skip-conflicts'), {
     err: /nothing was changed.* left 2 rows/,
@@ -161,7 +161,7 @@ t.test('skipping neither loses nor doubles a moved row', async (t) => {
     [move('id, -v'), reuse, '1|99 2|20', '1|-10 2|-20', 3],
     [move('*'), 'UPDATE old SET v = 11 WHERE id = 1', '2|20', '1|11', 2],
     ['UPDATE t SET id = id + 10', reuse, '1|99 2|20 11|10', '', 2],
-    ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 4],
+    ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 3],
   ];
   for (const [at, [mistake, later, rows, old, left]] of cases.entries()) {
     const name = `moved${at}`;
@@ -345,9 +345,21 @@ t.test(
       ['', swap, child, { code: 1, err: /later rows of c/ }],
       ['', 'UPDATE t SET id = id - 1', child, { code: 1, err: /later rows of c/ }],
       [child, 'DELETE FROM c', swap, { code: 1, err: /parent row in t has been reused/ }],
-      ['', replace, child, { code: 0 }],
+      ['', replace, child, { code: 1, err: /later rows of c/ }],
+      ['', 'REPLACE INTO t VALUES (1, 10), (2, 21)', child, { code: 0 }],
+      [
+        '',
+        replace,
+        'CREATE TABLE d (t REFERENCES t); INSERT INTO d VALUES (1)',
+        { code: 1, err: /rows of d/ },
+      ],
       [child, 'DELETE FROM c', replace, { code: 1, err: /parent row in t has been reused/ }],
-      [child, 'DELETE FROM c', 'REPLACE INTO t VALUES (1, 10)', { code: 0 }],
+      [
+        child,
+        'DELETE FROM c',
+        'REPLACE INTO t VALUES (1, 10)',
+        { code: 1, err: /reused \(commit \d+\)/ },
+      ],
     ];
     for (const [at, [earlier, mistake, later, result]] of cases.entries()) {
       const id = await mistaken(`passed${at}`, `${setup}; ${earlier}`, mistake, later);
@@ -359,6 +371,41 @@ t.test(
     ]);
   },
 );
+
+t.test('an undo brings back the very row that it restores or updates', async (t) => {
+  const setup = `CREATE TABLE t (id INTEGER PRIMARY KEY, v UNIQUE, w); INSERT INTO t VALUES (1, 10, 0);
+    CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t); INSERT INTO c VALUES (7, 1)`;
+  await sql('stack', setup);
+  const mistakes =
+    'DELETE FROM c; UPDATE t SET w = 1; UPDATE t SET v = 11; REPLACE INTO t VALUES (1, 99, 1)';
+  const made = await commits('stack', ...mistakes.split(';'));
+  const period = await site.period(async () => {
+    for (const { id } of made.reverse()) t.match(await undo('stack', id, '--yes'), { code: 0 });
+  });
+  t.strictSame([await rowsOf('stack'), await rowsOf('stack', 'c')], ['1|10|0', '7|1']);
+  t.match(await site.history('stack', ...period), [
+    { tables: { t: { inserted: 1, updated: 0, deleted: 1 } } },
+    { tables: { t: { inserted: 0, updated: 1, deleted: 0 } } },
+  ]);
+});
+
+t.test('history counts the recreated rows of a large table, even unchanged ones', async (t) => {
+  for (const [at, shape] of ['', 'WITHOUT ROWID'].entries()) {
+    const count = maxNotedRanges + 9;
+    await sql(
+      `large${at}`,
+      `CREATE TABLE t (id INTEGER PRIMARY KEY, v) ${shape}; INSERT INTO t SELECT value, 5 FROM generate_series(1, ${2 * count})`,
+    );
+    const listed = await commits(
+      `large${at}`,
+      'REPLACE INTO t SELECT * FROM t WHERE id % 1000 = 0; REPLACE INTO t SELECT id, 6 FROM t WHERE id % 2',
+    );
+    t.strictSame(
+      listed.map(({ tables }) => tables.t),
+      [20, count].map((rows) => ({ inserted: rows, updated: 0, deleted: rows })),
+    );
+  }
+});
 
 t.test('a refusal that a reader can foresee needs no write lock', async (t) => {
   const setup = `${accounts}; INSERT INTO t SELECT value, 1 FROM generate_series(3, 5000)`;

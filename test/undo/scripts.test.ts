@@ -70,9 +70,9 @@ async function answer(directory, { imageCount, mistakeCount, skips }) {
   const history = new RowHistory({ selection: {}, queries, file });
   let script = '';
   try {
-    for (const commit of commits.slice(0, mistakeCount)) history.add(commit);
+    for (const commit of commits.slice(0, mistakeCount)) history.add(commit, 'mistake');
     const reversal = planReversal(versions, history, schemaOf(images.at(-1), queries), queries);
-    for (const commit of commits.slice(mistakeCount)) history.add(commit);
+    for (const commit of commits.slice(mistakeCount)) history.add(commit, 'later');
     await new UndoScript(reversal, {
       skipsConflicts: skips,
       checksForeignKeys: true,

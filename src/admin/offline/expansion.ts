@@ -5,6 +5,7 @@ import type { Index } from '../../base/ids.ts';
 import {
   decodeCommand,
   encodeCommand,
+  isWatchedCommand,
   type Page,
   transactionCountOf,
   withTransactionCount,
@@ -87,7 +88,8 @@ function expandEntry(entry: Entry, open: (name: string) => Bases): Entry {
   const pages = expandDelta(groups, (number) => bases.pages.get(number), crc);
   bases.applyRemote(pages);
   const data = encodeCommand({ kind: 'frames', name, time, truncate: 0, commit: true, pages });
-  return { ...entry, data: withTransactionCount(data, transactionCountOf(entry.data)) };
+  withTransactionCount(data, transactionCountOf(entry.data), isWatchedCommand(entry.data));
+  return { ...entry, data };
 }
 
 /**

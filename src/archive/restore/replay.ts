@@ -5,6 +5,7 @@ import {
   type CommandOf,
   type DeltaGroup,
   decodeCommand,
+  isWatchedCommand,
   type Page,
   transactionCountOf,
 } from '../../protocol/commands.ts';
@@ -35,6 +36,8 @@ export interface ReplayedCommit {
   readonly transactionCount: number | undefined;
   /** The `open` command just before the entry. See `decodeReuseNote`. */
   readonly reuseNote: Buffer | undefined;
+  /** See `isWatchedCommand`. */
+  readonly isWatched: boolean;
 }
 
 /** The destination of a restore. */
@@ -162,6 +165,7 @@ export class Replay {
       index,
       timeMs,
       transactionCount: transactionCountOf(data),
+      isWatched: isWatchedCommand(data),
       reuseNote: note?.index === index - 1 && note.term === term ? note.data : undefined,
     };
     if (this.#databases.observe === undefined || (command.kind === 'part' && !command.last))

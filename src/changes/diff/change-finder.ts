@@ -46,6 +46,7 @@ export class ChangeFinder {
    * @param maxFallbackBytes the approximate limit on the size of fallbacks. A fallback resends a
    * whole table for the benefit of downstream copies that cannot apply a rename (see `Scope`). If
    * this is omitted, no fallbacks are generated
+   * @param recreatedIn see `Comparison`
    * @throws DamagedDatabaseError
    */
   *between(
@@ -53,6 +54,7 @@ export class ChangeFinder {
     after: Pages,
     changed: Iterable<number>,
     maxFallbackBytes?: number,
+    recreatedIn?: Comparison['recreatedIn'],
   ): Generator<Change | Wait, void> {
     const last = this.#known;
     // Invalidate the cache. The comparison updates the map of parent pages as it goes, so the map
@@ -67,7 +69,7 @@ export class ChangeFinder {
     const { marks } = known;
     let { schema } = known;
     const marked = yield* marks.mark(oldFile, newFile, changed, schema.roots);
-    const versions = { before: oldFile, after: newFile, marks };
+    const versions = { before: oldFile, after: newFile, marks, recreatedIn };
     const { root } = schemaTable;
     const haveRowsChanged = (pair: TablePair) => hasChanges(versions, pair);
     // Detect schema changes by comparing the rows of `sqlite_schema`. Checking SQLite's schema

@@ -17,6 +17,15 @@ export interface Comparison {
    * compared.
    */
   readonly marks: PageParents | undefined;
+  /** Called for each table that is compared. The pages of its recreated rows must be marked. */
+  readonly recreatedIn?: ((table: string) => Recreated | undefined) | undefined;
+}
+
+/** The rows of a table that were deleted and inserted again, which pages alone cannot show. */
+export interface Recreated {
+  has(row: Row, rowid: bigint): boolean;
+  /** Returns false if a row that is the same in both versions can be skipped. */
+  mayHaveUnchanged(rowid: number | bigint): boolean;
 }
 
 type Row = readonly SqlValue[];
@@ -61,14 +70,15 @@ function* deletesFirst(versions: Comparison, pair: TablePair): Generator<RowChan
  * Merges the old and new trees by key, so that rows that merely moved to another page cancel out.
  */
 function* inOrderOfTree(
-  { before, after, marks }: Comparison,
+  { before, after, marks, recreatedIn }: Comparison,
   pair: TablePair,
 ): Generator<RowChange | Wait> {
   const old = new Cursor(before, pair.oldRoot);
   const now = new Cursor(after, pair.newRoot, marks?.parents);
   const { definition } = pair;
+  const recreated = recreatedIn?.(pair.name);
   for (;;) {
-    if (marks !== undefined && pair.hasSameLayout) skipUnchanged(old, now, marks);
+    if (marks !== undefined && pair.hasSameLayout) skipUnchanged(old, now, marks, recreated);
     if (old.subtree !== 0 || now.subtree !== 0) {
       // If the old subtree contains changed pages, descend into it first. The subtree under the
       // other cursor may be unchanged and turn up among its descendants, in which case both cursors
@@ -91,14 +101,20 @@ function* inOrderOfTree(
       now.next();
     }
     if (oldRow === undefined || newRow === undefined) yield changeOf(pair, oldRow, newRow, rowid);
-    else yield* updateOf(pair, oldRow, newRow, rowid);
+    else yield* updateOf(pair, oldRow, newRow, rowid, recreated);
   }
 }
 
-function skipUnchanged(old: Cursor, now: Cursor, marks: PageParents): void {
+function skipUnchanged(
+  old: Cursor,
+  now: Cursor,
+  marks: PageParents,
+  recreated: Recreated | undefined,
+): void {
   for (;;) {
     if (old.cell !== undefined && now.cell !== undefined) {
-      const { overflow } = old.cell;
+      const { overflow, rowid } = old.cell;
+      if (recreated?.mayHaveUnchanged(rowid)) return;
       if (!old.cell.hasSameCell(now.cell) || (overflow !== 0 && marks.isMarked(overflow))) return;
     } else if (old.subtree === 0 || old.subtree !== now.subtree || marks.isMarked(old.subtree)) {
       return;
@@ -130,11 +146,19 @@ function* orderOfRecords(old: Cursor, now: Cursor, pair: TablePair): Generator<W
  * keys can still differ, in which case the result is a delete and an insert. For example, a row can
  * keep its rowid but change its key, and the keys 'a' and 'A' sort equal under NOCASE.
  */
-function updateOf(pair: TablePair, old: Row, now: Row, rowid: bigint): RowChange[] {
-  if (!pair.definition.key.every((index) => isSameValue(old[index], now[index]))) {
+function updateOf(
+  pair: TablePair,
+  old: Row,
+  now: Row,
+  rowid: bigint,
+  recreated: Recreated | undefined,
+): RowChange[] {
+  const isSame = old.every((value, index) => isSameValue(value, now[index]));
+  if (isSame && !recreated?.mayHaveUnchanged(rowid)) return [];
+  const hasSameKey = pair.definition.key.every((index) => isSameValue(old[index], now[index]));
+  if (!hasSameKey || recreated?.has(now, rowid)) {
     return [changeOf(pair, old, undefined, rowid), changeOf(pair, undefined, now, rowid)];
   }
-  const isSame = old.every((value, index) => isSameValue(value, now[index]));
   return isSame ? [] : [changeOf(pair, old, now, rowid)];
 }
 

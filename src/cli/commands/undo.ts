@@ -144,9 +144,9 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
   const onChange = (): void => {
     if (++changeCount % changesPerReport === 0) steps.show(`reading changes: ${changeCount}`);
   };
-  const visit: CommitVisitor = (versions, file) => {
+  const visit: CommitVisitor = (versions, id, file) => {
     history ??= new RowHistory({ selection, queries, file, onChange });
-    history.add(versions);
+    history.add(versions, id);
     names.add(versions);
   };
   const use = async (effect: RangeEffect): Promise<void> => {
@@ -186,30 +186,33 @@ async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Pr
     if (live.length === 0) await checkExists(new Databases(leaderOf(undo)), database);
     steps.end();
     say(terminal, summaryOf(undo, effect, stepsOf(reversal)));
-    const later = new LaterCommits(effect.follow, options.sql === true);
+    const later = new LaterCommits(effect.follow);
     const run = new UndoRun({
       reversal,
       options: { ...abilities, skipsConflicts: options.skipConflicts === true },
       later: reversal.needsLaterCommits ? later : undefined,
       onProgress: (step) => steps.show(step),
     });
-    if (options.sql) return await printReversal(undo, run, later);
+    const warn = warnerOf(undo, history, later);
+    if (options.sql) return await printReversal(undo, run, warn);
+    await sessionOf(undo).run((sql) => run.plan(sql));
+    warn();
     await confirmChange(undo);
     const outcome = await sessionOf(undo).transact((sql) => run.attempt(sql));
-    endRun(undo, later);
+    warn();
     report(undo, outcome, advice);
   } catch (error) {
     throw error instanceof Refusal ? advice.explain(error) : error;
   }
 }
 
-async function printReversal(undo: Undo, run: UndoRun, later: LaterCommits): Promise<void> {
+async function printReversal(undo: Undo, run: UndoRun, warn: () => void): Promise<void> {
   const { options, range, terminal } = undo;
   // A script cannot start over, so a trial run finds the rows that violate constraints.
   await sessionOf(undo).run((sql) =>
     options.skipConflicts ? run.attempt(sql).then(() => sql.exec('ROLLBACK')) : run.plan(sql),
   );
-  endRun(undo, later);
+  warn();
   await print(
     terminal,
     `-- Reverses ${textOfRange(range)} in one transaction, which commits only if all its checks pass.
@@ -218,13 +221,19 @@ async function printReversal(undo: Undo, run: UndoRun, later: LaterCommits): Pro
   await run.script.print(printerOf(terminal));
 }
 
-function endRun({ steps, terminal }: Undo, { isComplete }: LaterCommits): void {
-  steps.end();
-  if (isComplete) return;
-  say(
-    terminal,
-    'warning: the archive lacks some of the later writes, so those were compared by value only',
-  );
+/** Returns a function that reports what the archive cannot tell, unless it has done so already. */
+function warnerOf({ steps, terminal }: Undo, history: RowHistory, later: LaterCommits): () => void {
+  const incomplete =
+    'the archive lacks some of the later writes, so those were compared by value only';
+  const reported = new Set<string>();
+  return () => {
+    steps.end();
+    for (const warning of [history.warning, !later.isComplete && incomplete]) {
+      if (!warning || reported.has(warning)) continue;
+      reported.add(warning);
+      say(terminal, `warning: ${escaped(warning)}`);
+    }
+  };
 }
 
 async function copy(undo: Undo, effect: RangeEffect, name: string): Promise<void> {

@@ -11,8 +11,8 @@ export interface RowListener {
  */
 export interface RowWatcher {
   /**
-   * @param listener hears of deletes and changed rowids and, after the first of those, of every
-   * change that may give a row a new id
+   * @param listener hears of the deletes and updates that may free an id and, after the first of
+   * those, of inserts
    * @param hasRemoved whether to act as if there had been a delete already
    */
   begin(connection: number, listener: RowListener, hasRemoved: boolean): void;

@@ -17,9 +17,12 @@
         (i32.or (local.get $updates) (i32.shl (local.get $deletes) (i32.const 1)))))
     (if (i32.and (i32.eqz (local.get $deletes)) (i64.eq (local.get $old) (local.get $new)))
       (then
-        (if (i32.eqz (i32.or (local.get $hasRemoved) (global.get $hasReported))) (then (return)))
-        ;; In a WITHOUT ROWID table both rowids are 0, even if an update changes the key.
-        (if (i32.and (local.get $updates) (i64.ne (local.get $old) (i64.const 0))) (then (return)))))
+        (if (local.get $updates)
+          ;; In a WITHOUT ROWID table both rowids are 0, even if an update changes the key.
+          (then (if (i64.ne (local.get $old) (i64.const 0)) (then (return))))
+          (else
+            (if (i32.eqz (i32.or (local.get $hasRemoved) (global.get $hasReported)))
+              (then (return)))))))
     (global.set $hasReported (i32.const 1))
     (call $report
       (local.get $op) (local.get $schema) (local.get $table) (local.get $old) (local.get $new)))

@@ -61,6 +61,8 @@ export class MainFile {
   hasCommitted = false;
   /** Set when a read is interrupted. The caller clears it before each statement. */
   hasInterrupted = false;
+  /** Set by a connection whose statements record the rows that they recreate. */
+  isWatched = false;
   /**
    * If true, requests for the write lock are denied, so that no statement of any kind can modify
    * the database.
@@ -348,6 +350,7 @@ export class MainFile {
     if (this.#transaction === undefined) return resultCode.ok;
     if (this.#isConcurrent) return resultCode.busySnapshot;
     this.#transaction.complete = true;
+    this.#transaction.isWatched = this.isWatched;
     if (this.#transaction.changedPages === 0) this.#keepReuseNote(this.#transaction);
     return resultCode.ok;
   }

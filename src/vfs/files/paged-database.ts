@@ -120,7 +120,7 @@ export interface SpeculativeTransaction {
   readonly deletes: boolean;
   /** True if the transaction changed the schema cookie. */
   readonly changesSchema: boolean;
-  /** See `ReuseRecorder.text`. */
+  /** See reuse-note.ts. Undefined if the transaction's rows were not watched. */
   readonly reuseNote?: string | undefined;
   /**
    * The changed pages, each listed once, in no particular order. Use `runsFrom` for large

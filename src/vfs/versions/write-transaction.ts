@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import type { ReuseRecorder } from '../../protocol/reuse-note.ts';
+import { emptyNote, type ReuseRecorder } from '../../protocol/reuse-note.ts';
 import type {
   PagedDatabase,
   SpeculativeTransaction,
@@ -37,6 +37,8 @@ export class WriteTransaction {
   refusal: WriteRefusal | undefined;
   /** Set once the transaction may have removed a row. */
   reuse: ReuseRecorder | undefined;
+  /** Whether `reuse` has heard of every recreated row. */
+  isWatched = false;
   readonly #capacity: PageCapacity;
   readonly #database: PagedDatabase;
   readonly #memory: PageMemory;
@@ -144,7 +146,8 @@ export class WriteTransaction {
     }
     const slots = this.#slots;
     this.#slots = new Map();
-    return this.#database.publish(slots, this.pageCount, this.reuse?.text());
+    const note = this.isWatched ? (this.reuse?.text() ?? emptyNote) : undefined;
+    return this.#database.publish(slots, this.pageCount, note);
   }
 
   #discard(number: number): void {

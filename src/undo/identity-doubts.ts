@@ -1,0 +1,37 @@
+import type { RowChange } from '../changes/diff/change.ts';
+import { literalOf } from './literals.ts';
+
+const maxListed = 10;
+const maxKeyLength = 80;
+
+/** Collects the commits in which an undo cannot tell an updated row from a recreated one. */
+export class IdentityDoubts {
+  readonly #tables = new Set<string>();
+  readonly #commits = new Set<string>();
+  readonly #rows = new Set<string>();
+
+  /** Adds a commit that has written to a table on whose rows the undo depends. */
+  addCommit(id: string, table: string): void {
+    this.#tables.add(table);
+    if (this.#commits.size <= maxListed) this.#commits.add(id);
+  }
+
+  /** Adds what looks like an update of a row that the undo writes. */
+  addRow({ key, keyColumns, table }: RowChange): void {
+    if (this.#rows.size > maxListed) return;
+    const values = key.map((value, at) => `${keyColumns[at]} = ${literalOf(value)}`);
+    this.#rows.add(`${table} (${values.join(', ').slice(0, maxKeyLength)})`);
+  }
+
+  /** Undefined if there is no doubt. */
+  get warning(): string | undefined {
+    if (this.#commits.size === 0) return undefined;
+    const commits = `commit${this.#commits.size > 1 ? 's' : ''} ${listOf(this.#commits)}`;
+    const rows = this.#rows.size > 0 ? listOf(this.#rows) : 'them with `dqlited history`';
+    return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. The undo takes rows with the same id for the same row, so if ids were reused, check ${rows}`;
+  }
+}
+
+function listOf(items: ReadonlySet<string>): string {
+  return `${[...items].slice(0, maxListed).join(', ')}${items.size > maxListed ? ' and more' : ''}`;
+}
