@@ -4,7 +4,7 @@
  * the first shows how much of any other difference is noise.
  *
  * Usage: node --import=tsx bench/paired.ts [--before CHECKOUT] [--tls | --http] [--rows NAME,...]
- *          [--rounds N] [--seconds N] [--warm-up-seconds N]
+ *          [--realistic] [--c-dqlite] [--rounds N] [--seconds N] [--warm-up-seconds N]
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -15,13 +15,14 @@ import { TestAuthority } from '../test/support/certificates.ts';
 import { nameOf } from './cells.ts';
 import { dqliteServers, type RunningCluster } from './contestant.ts';
 import { importFile, sqliteFile } from './import.ts';
-import { ourKind } from './kinds.ts';
+import { cKind, ourKind } from './kinds.ts';
 import { buildGo, buildLoad, dqliteLoad, environmentFor } from './load.ts';
 import { askAll, askLoad, createTables, type Entrant, restart, warmUp } from './paired/measure.ts';
 import { type Load, loads, questions, workloadsOf } from './paired/questions.ts';
 import { postgres } from './postgres.ts';
 import { spreadOf } from './report.ts';
 import { rqlite } from './rqlite.ts';
+import { hardwareKinds } from './shop/hardware.ts';
 import { type Surroundings, surroundingsFor } from './surroundings.ts';
 import { number, table } from './table.ts';
 
@@ -35,6 +36,8 @@ const { values } = parseArgs({
     before: { type: 'string' },
     tls: { type: 'boolean', default: false },
     http: { type: 'boolean', default: false },
+    realistic: { type: 'boolean', default: false },
+    'c-dqlite': { type: 'boolean', default: false },
     rows: { type: 'string' },
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '10' },
@@ -76,8 +79,7 @@ async function ourEntrants(): Promise<Entrant[]> {
     ...dqliteServers(name, ourKind({ certificates, checkout })),
     isOurs: true,
     load,
-    // Releases up to 0.2.0 have no reserved ids.
-    workloads: workloads.filter((one) => checkout === undefined || one !== 'family-reserved'),
+    workloads,
     importFile: (cluster, file) =>
       importFile(cluster, file, checkout && join(checkout, 'bin/dqlited')),
   });
@@ -104,7 +106,7 @@ async function measureNewClusters(entrants: readonly Entrant[]): Promise<void> {
 async function measureLoads(ours: readonly Entrant[]): Promise<void> {
   const wanted = loads.filter((cell) => rows.includes(nameOf(cell)));
   if (wanted.length === 0) return;
-  const others = values.http ? [] : [{ ...postgres(), workloads: workloadsOf.postgres }];
+  const others = values.http ? [] : [reference()];
   const all = await startAll([...ours, ...others]);
   // The two ways of choosing ids are compared with each other, so they share their rounds.
   const groupOf = ({ workload }: Load): string =>
@@ -119,6 +121,13 @@ async function measureLoads(ours: readonly Entrant[]): Promise<void> {
       askLoad(one, one.cluster, cell, { seconds, onResult: recorderFor(one) }),
     );
   }
+}
+
+/** Returns the other system that runs the workloads. */
+function reference(): Entrant {
+  if (!values['c-dqlite']) return { ...postgres(), workloads: workloadsOf.postgres };
+  const kind = cKind();
+  return { ...dqliteServers(kind.name, kind), workloads: workloadsOf.c };
 }
 
 /** Kills all servers while 64 clients are writing, and measures the time until the next write. */
@@ -150,7 +159,8 @@ async function inRounds<T>(all: readonly T[], measure: (one: T) => Promise<void>
 }
 
 async function newSurroundings(): Promise<Surroundings> {
-  const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, results);
+  const hardware = values.realistic ? hardwareKinds.realistic : hardwareKinds.loopback;
+  const surroundings = await surroundingsFor(hardware, results);
   closers.push(() => surroundings.close());
   return surroundings;
 }

@@ -17,6 +17,7 @@ const sqlWorkloads = ['insert', 'read', 'mix', 'transaction', 'transfer', 'famil
  */
 export const workloadsOf = {
   keys: ['insert', 'read'],
+  c: ['insert', 'read', 'mix', 'transaction'],
   postgres: [...sqlWorkloads, 'family-reserved'],
   dqlited: [...sqlWorkloads, 'family-locked', 'family-reserved', 'family-client-ids'],
 } as const;
@@ -32,12 +33,14 @@ export const loads: readonly Load[] = [
   { workload: 'read', connections: 1, title: 'reads by key, 1 client' },
   { workload: 'read', connections: 64, title: 'reads by key, 64 clients' },
   { workload: 'mix', connections: 64, title: '9 reads, 1 update, 64 clients' },
+  { workload: 'transaction', connections: 1, title: 'ten-row transactions, 1 client' },
   { workload: 'transaction', connections: 16, title: 'ten-row transactions, 16 clients' },
   { workload: 'transfer', connections: 1, title: 'transfers, 1 client' },
   { workload: 'transfer', connections: 16, title: 'transfers, 16 clients' },
   { workload: 'transfer', connections: 64, title: 'transfers, 64 clients' },
   { workload: 'family', connections: 16, title: 'parent and children, 16 clients' },
   { workload: 'family-locked', connections: 16, title: 'parent and children, with the lock' },
+  { workload: 'family-reserved', connections: 16, title: 'reserved ids, 16 clients' },
   { workload: 'family-reserved', connections: 64, title: 'reserved ids, 64 clients' },
   { workload: 'family-client-ids', connections: 64, title: 'client-supplied ids, 64 clients' },
 ];
