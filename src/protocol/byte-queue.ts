@@ -142,7 +142,9 @@ export class ByteQueue {
     this.#length -= size;
     this.#offset += size;
     if (this.#offset < first.length) return;
-    this.#chunks.shift();
+    // There is usually one chunk, and V8 calls into its runtime for `shift`, but not for `pop`.
+    if (this.#chunks.length === 1) this.#chunks.pop();
+    else this.#chunks.shift();
     this.#offset = 0;
     if (this.#chunks.length === 0) this.#tail = undefined;
   }

@@ -243,6 +243,8 @@ export interface Connection {
   rowidOf(table: string): TableRowid | undefined;
   /** See `reservableTable`. */
   reservableTable(table: string): ReservableTable | undefined;
+  /** Compiles or runs the server's own SQL, whose use of tables does not count as the client's. */
+  untracked<Result>(run: () => Result): Result;
   /** Reports every write that SQLite compiles during `compile`, including those of triggers. */
   watchWrites<Result>(watcher: WriteWatcher, compile: () => Result): Result;
   /** Returns the result of `sqlite3_changes64`. */

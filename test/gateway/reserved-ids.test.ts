@@ -244,6 +244,8 @@ for (const options of [{ moving: 'none' }, { moving: 'long', otherEngine: true }
   for (const mine of [
     insert('mine'),
     "INSERT OR REPLACE INTO t (a) VALUES ('mine')",
+    "REPLACE INTO t (a) VALUES ('mine')",
+    "WITH c AS (SELECT 1) INSERT /* INTO */ OR REPLACE INTO t (a) VALUES ('mine')",
     "INSERT OR IGNORE INTO t (a) VALUES ('mine'), ('too')",
     "INSERT INTO t (a) VALUES ('mine') ON CONFLICT DO UPDATE SET a = excluded.a RETURNING id",
   ]) {
@@ -260,6 +262,14 @@ for (const options of [{ moving: 'none' }, { moving: 'long', otherEngine: true }
       }
     });
   }
+
+  test('so is a row that the table itself would replace', async (t, a, b) => {
+    await b.exec('CREATE TABLE r (id INTEGER PRIMARY KEY on conflict replace, a)');
+    t.equal(await a.exec(`${begin}; ${insert('mine', 'r')}`), 'result 1 1');
+    t.equal(await b.exec("INSERT INTO r VALUES (1, 'b')"), 'result 1 1');
+    t.equal(await a.exec('COMMIT'), conflict);
+    t.equal(await b.query('SELECT * FROM r'), '1|b');
+  });
 
   test('so is a row that only the replay of an earlier statement creates', async (t, a, b, c) => {
     await c.exec(`CREATE TRIGGER x AFTER INSERT ON child BEGIN ${insert('trigger')}; END`);
@@ -517,6 +527,18 @@ for (const options of [{ moving: 'none' }, { moving: 'long', otherEngine: true }
       t.equal(await a.query('SELECT a FROM serial'), '-1');
       await a.exec('ROLLBACK');
     }
+  });
+
+  test('reserving an id does not make a later drop look like a rebuild', async (t, a, b) => {
+    await a.exec(`CREATE TABLE owned (parent REFERENCES t ON DELETE CASCADE);
+      ${insert(1)}; INSERT INTO owned VALUES (1)`);
+    const drop = 'CREATE TABLE x AS SELECT 1; DROP TABLE t';
+    t.match(await a.exec(`BEGIN; ${insert(2)}; ${drop}`), ok);
+    t.equal(await a.query('SELECT count(*) FROM owned'), '0');
+    await a.exec(`ROLLBACK; ${begin}; REPLACE INTO t (a) VALUES (2)`);
+    await b.exec(insert(3));
+    t.match(await a.exec(drop), ok);
+    t.equal(await a.query('SELECT count(*) FROM owned'), '0', 'nor does the replay');
   });
 
   test('a prepared statement follows the schema, and checks its parameters', async (t, a, b) => {

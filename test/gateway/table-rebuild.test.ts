@@ -377,3 +377,19 @@ t.test('a DROP TABLE that was prepared before the table existed spares its child
   await client.expect('result');
   t.equal(await client.query('SELECT count(*) FROM posts'), '2');
 });
+
+t.test('a cached statement fills a copy through a trigger that is newer than it', async (t) => {
+  const client = await new Harness().open();
+  const fire = 'INSERT INTO events VALUES (1)';
+  await client.exec(`CREATE TABLE events (id); CREATE TABLE parent (id INTEGER PRIMARY KEY);
+    CREATE TABLE child (id REFERENCES parent ON DELETE CASCADE);
+    INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1); BEGIN`);
+  await client.exec(fire);
+  await client.exec(`CREATE TABLE copy (id INTEGER PRIMARY KEY);
+    CREATE TRIGGER x AFTER INSERT ON events BEGIN REPLACE INTO copy VALUES (new.id); END`);
+  await client.exec(fire);
+  await client.query('SELECT id FROM parent');
+  await client.exec(fire);
+  t.match(await client.exec('DROP TABLE parent'), /^result/);
+  t.equal(await client.query('SELECT count(*) FROM child'), '1');
+});

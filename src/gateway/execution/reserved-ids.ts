@@ -209,7 +209,8 @@ export class ReservedIds implements IdHolder {
   }
 
   #prepare(sql: Uint8Array): Statement {
-    const { statement } = this.#deps.connection.prepare(sql);
+    const { connection } = this.#deps;
+    const { statement } = connection.untracked(() => connection.prepare(sql));
     assertSession(statement !== undefined, 'the query is a statement');
     return statement;
   }

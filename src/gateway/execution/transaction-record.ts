@@ -150,6 +150,7 @@ export class TransactionRecord {
       outcome: { rows: undefined, counts: undefined, hasRow: false, failure: undefined },
       table,
       isCheck: true,
+      isInternal: true,
     };
     buffer.add(text, false);
   }

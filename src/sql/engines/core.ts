@@ -88,7 +88,6 @@ export interface CoreConnection extends Connection {
   interceptPragma(call: PragmaCall): boolean;
   handlePragma(name: string): PragmaResult | undefined;
   holds(sql: string): boolean;
-  untracked<Result>(run: () => Result): Result;
   forServer<Result>(run: () => Result): Result;
   refreshSchema(): void;
   forgetSchema(): void;

@@ -58,6 +58,8 @@ export interface RepeatedText extends BoundText {
    * the same results on a newer version.
    */
   readonly isCheck: boolean;
+  /** True for a query of the server's own. See `Connection.untracked`. */
+  readonly isInternal?: boolean;
   /** The tables that were queried between this statement and the next one that is not a check. */
   queriedNext?: Set<string>;
 }

@@ -104,7 +104,7 @@ function run(
   kept: KeptStatements,
 ): void {
   const { failure, hasRow, rows } = text.outcome;
-  const statement = kept.take(text.sql) ?? connection.prepare(text.sql).statement;
+  const statement = kept.take(text.sql) ?? compile(connection, text);
   if (statement === undefined) throw DqliteError.of('emptyStatement');
   // The client may have interrupted a read before its last row.
   const wasStopped = rows !== undefined && !rows.isWhole && failure === undefined;
@@ -135,6 +135,11 @@ function run(
   } finally {
     kept.giveBack(statement);
   }
+}
+
+function compile(connection: Connection, { isInternal, sql }: RepeatedText): Statement | undefined {
+  const prepare = (): Statement | undefined => connection.prepare(sql).statement;
+  return isInternal ? connection.untracked(prepare) : prepare();
 }
 
 /**

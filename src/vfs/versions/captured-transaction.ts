@@ -52,7 +52,9 @@ export class CapturedTransaction implements SpeculativeTransaction {
   }
 
   get changesSchema(): boolean {
-    const slot = this.slots[this.numbers.indexOf(1)];
+    const at = this.numbers.indexOf(1);
+    // Avoid a negative index, which sends V8 down a slow path.
+    const slot = at < 0 ? undefined : this.slots[at];
     if (slot === undefined) return false;
     const cookie = schemaCookieOf(this.#memory.page(slot));
     const old = readablePageOne(this.database, this.before);
