@@ -1,6 +1,7 @@
 import { WireError } from '../base/errors.ts';
 import type { ServerId } from '../base/ids.ts';
 import type { Role, Server } from './log.ts';
+import type { Milestone, Milestones } from './milestones.ts';
 
 /** The id of a server and the address at which its peers reach it. */
 export interface ServerName {
@@ -62,8 +63,12 @@ export interface Report {
   readonly isWitness?: boolean | undefined;
   /** A random id that changes whenever the server restarts. Releases up to 0.5.0 omit this. */
   readonly run?: string | undefined;
-  /** Whether the server stays out of its cluster because it has seen its own id alive elsewhere. */
+  /** Whether the server stays out of its cluster because it runs on a copied data directory. */
   readonly isClone?: boolean | undefined;
+  /** The milestone at which the server's data directory came to its present address. */
+  readonly arrival?: Milestone | undefined;
+  /** What the server knows of each member's data directory. Releases up to 0.5.0 omit this. */
+  readonly milestones?: Milestones | undefined;
   /** Details about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
   /**
@@ -214,6 +219,8 @@ export function readReport(text: string): Report {
     ...(found.isWitness === true && { isWitness: true }),
     ...(found.run !== undefined && { run: textOf(found.run) }),
     ...(found.isClone === true && { isClone: true }),
+    ...(found.arrival !== undefined && { arrival: milestoneOf(found.arrival) }),
+    ...(found.milestones !== undefined && { milestones: milestonesOf(found.milestones) }),
     ...(found.pageAccess === true && { pageAccess: true }),
     ...(found.leases === true && { leases: true }),
     ...(found.defaultSettings === true && { defaultSettings: true }),
@@ -244,6 +251,17 @@ function memberReportOf(value: unknown): MemberReport {
     ...(typeof appendMs === 'number' && { appendMs }),
     ...(contended !== undefined && { contended: arrayOf(contended).map(contendedOf) }),
   };
+}
+
+function milestonesOf(value: unknown): Milestones {
+  const entries = Object.entries(objectOf(value));
+  return Object.fromEntries(entries.map(([id, milestone]) => [id, milestoneOf(milestone)]));
+}
+
+function milestoneOf(value: unknown): Milestone {
+  const { address, index, starts } = objectOf(value);
+  if (typeof starts !== 'number' || typeof index !== 'number') throw malformed('milestone');
+  return { address: textOf(address), starts, index };
 }
 
 function failuresOf(value: unknown): MemberReport['failures'] {

@@ -6,6 +6,7 @@ import {
 import { CloneGuard } from '../cluster/members/clone-guard.ts';
 import { silentMembers } from '../cluster/members/follower-monitor.ts';
 import { joinCluster } from '../cluster/members/join.ts';
+import { MilestoneTracker } from '../cluster/members/milestone-tracker.ts';
 import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { archiveNameOf, type Founding, type Report } from '../protocol/report.ts';
@@ -32,6 +33,7 @@ export class ClusterEntry {
    * there is no log to load, so this holds an already resolved promise.
    */
   loaded: Promise<void> = Promise.resolve();
+  readonly milestones: MilestoneTracker;
   readonly #deps: ClusterEntryDependencies;
   readonly #guard: CloneGuard;
   /** Undefined once this server has a cluster. */
@@ -72,7 +74,8 @@ export class ClusterEntry {
 
   private constructor(deps: ClusterEntryDependencies, search: ClusterSearch | undefined) {
     this.#deps = deps;
-    this.#guard = new CloneGuard(deps);
+    this.milestones = new MilestoneTracker(deps);
+    this.#guard = new CloneGuard({ ...deps, milestones: this.milestones });
     this.#search = search;
   }
 
@@ -105,6 +108,7 @@ export class ClusterEntry {
     const founding = this.#founding;
     const { awaitsAdmission, configuration, leader, state } = raft.consensus.latest;
     const node = await raft.status().catch(() => undefined);
+    if (node !== undefined) this.milestones.observe(node);
     // Followers don't normally connect to each other, so the absence of a connection means nothing.
     // Report a member as unreachable only if an attempt to connect to it has failed.
     // Match by id rather than address, because a new member may reuse the address of a removed
@@ -138,7 +142,14 @@ export class ClusterEntry {
     };
     const cluster = founding?.cluster;
     const isWitness = config.witness;
-    const self = { version, id, address, isWitness, ...this.#guard.report };
+    const self = {
+      version,
+      id,
+      address,
+      isWitness,
+      ...this.#guard.report,
+      ...this.milestones.report,
+    };
     return { ...self, state: 'member', cluster, founding, leader, member };
   }
 
@@ -174,6 +185,7 @@ export class ClusterEntry {
       await directory.markJoining(false);
       if (this.#founding === undefined) await this.#learnName(servers);
     }
+    if (this.#guard.state === undefined) this.milestones.start(signal);
     if (this.#founding === undefined) void this.#learnNameFromLeader(signal);
   }
 

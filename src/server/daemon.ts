@@ -76,6 +76,7 @@ export class Daemon {
     const deps = { ...given, config: { ...given.config, address } };
     let resources: Resources | undefined;
     let replication: Replication | undefined;
+    let daemon: Daemon | undefined;
     try {
       resources = await openResources(deps);
       // `sql` is not initialized yet, which is safe: the change feeds need SQLite only to process
@@ -85,14 +86,18 @@ export class Daemon {
       // Compile SQLite while the Raft thread loads its log.
       const sql: StartedSql = startSql(deps, replication.store, resources.directory.path);
       await entry.loaded;
-      const daemon = new Daemon(deps, resources, replication, entry, sql);
+      daemon = new Daemon(deps, resources, replication, entry, sql);
       await daemon.#serve();
       void daemon.#prepareForRequests();
       return daemon;
     } catch (error) {
-      if (resources !== undefined) await closePorts(resources);
-      if (replication !== undefined) await stopReplication(replication);
-      await resources?.directory.close();
+      // A server that had to wait for the members loads its log only after it has begun to serve.
+      if (daemon !== undefined && isStorageError(error)) await daemon.stop();
+      else {
+        if (resources !== undefined) await closePorts(resources);
+        if (replication !== undefined) await stopReplication(replication);
+        await resources?.directory.close();
+      }
       if (!isStorageError(error) || given.wasDamaged) {
         throw withSalvageAdvice(error, deps.config.dataDir);
       }
@@ -123,6 +128,7 @@ export class Daemon {
       config,
       self: identity.id,
       address: identity.address,
+      milestones: entry.milestones,
       raft,
       machine,
       dial,
@@ -285,7 +291,7 @@ export class Daemon {
     this.#operations.close();
     this.#sql.threads.close();
     await closePorts(this.#resources);
-    await this.#archive?.stop();
+    await Promise.all([this.#archive?.stop(), this.#entry.milestones.close()]);
     await stopReplication(this.#replication);
     await directory.close();
   }

@@ -15,6 +15,7 @@ import { clearClone, readOriginal } from '../../storage/directory/clone-marker.t
 import { DataDirectory } from '../../storage/directory/directory.ts';
 import { removeLogNotes } from '../../storage/directory/log-notes.ts';
 import { recordLoss } from '../../storage/directory/losses.ts';
+import { clearMilestones } from '../../storage/directory/milestone-file.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
@@ -231,6 +232,7 @@ async function applyRecovery(directory: DataDirectory, recovery: Recovery): Prom
   await directory.markJoining(false);
   // This log is the new cluster's history, whatever it may have lost.
   await removeLogNotes(new NodeDisk(), directory.path);
+  await clearMilestones(directory.path);
   await clearClone(directory.path);
   await clearUnadmitted(new NodeDisk(), directory.path);
 }

@@ -1,10 +1,11 @@
 import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../base/clock.ts';
-import type { Instant, Term } from '../../base/ids.ts';
+import type { Instant, ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
 import { noTrace, type Trace } from '../../base/trace.ts';
+import type { Milestones } from '../../protocol/milestones.ts';
 import { Driver, type DriverDependencies } from '../../raft/driver.ts';
 import type { Persist, Sender, Transition } from '../../raft/events.ts';
 import type { RaftOptions } from '../../raft/options.ts';
@@ -65,6 +66,10 @@ export interface RaftNodeStatus {
   /** Undefined until the log is loaded. */
   readonly raft: RaftStatus | undefined;
   readonly peers: readonly PeerStatus[];
+  /** See `Peers.wasDialed`. */
+  readonly wasDialed: boolean;
+  /** See `Peers.origins`. */
+  readonly origins: ReadonlyMap<ServerId, string>;
   /**
    * The number of bytes received from peers that are still queued for the disk or the state
    * machine. See `RaftNodeOptions.backlogBytes`.
@@ -172,6 +177,11 @@ export class RaftNode {
     this.#peers.useCluster(name);
   }
 
+  /** See `Peers.useMilestones`. */
+  useMilestones(milestones: Milestones): void {
+    this.#peers.useMilestones(milestones);
+  }
+
   /**
    * Must be called when entries totaling `bytes` are sent to a state machine on another thread.
    * They count toward the backlog, which limits reading from peers, until they have been applied.
@@ -192,6 +202,8 @@ export class RaftNode {
     return {
       raft: this.driver.status(),
       peers: this.#peers.status(),
+      origins: this.#peers.origins,
+      wasDialed: this.#peers.wasDialed,
       backlogBytes: this.#backlog.bytes,
       appendMs: this.#appendTimes.milliseconds(this.#deps.clock.now()),
       typicalAppendMs: this.#appendTimes.typicalMs(this.#deps.clock.now()),

@@ -2,31 +2,25 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Dial } from '../../../packages/client/src/internal.ts';
+import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
 import { memberReportVia, membersKnownBy, reportOf } from '../../admin/cluster.ts';
 import { listedServers } from '../../admin/listed-servers.ts';
 import { isListening } from '../../admin/listening.ts';
-import { hostOf, parseAddress } from '../../base/address.ts';
+import { hostOf } from '../../base/address.ts';
+import { errorTable } from '../../base/error-table.ts';
 import type { Logger } from '../../base/logger.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { CloneState } from '../../gateway/ports/cluster-view.ts';
 import type { Report } from '../../protocol/report.ts';
-import type { Transition } from '../../raft/events.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
 import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { cloneMarkerPath, markClone, readOriginal } from '../../storage/directory/clone-marker.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
-import {
-  type CloneInquiry,
-  type CloneVerdict,
-  cloneVerdict,
-  formerAddress,
-  hasNamesake,
-  type Sighting,
-} from './clone-verdict.ts';
+import { type CloneVerdict, cloneVerdict, type Sighting } from './clone-verdict.ts';
+import { isLeftOut, type MilestoneTracker } from './milestone-tracker.ts';
 import type { RaftStateTracker } from './raft-state-tracker.ts';
 
 const askTimeoutMs = 2000;
@@ -34,8 +28,10 @@ const askTimeoutMs = 2000;
 const lookupTimeoutMs = 12_000;
 /** A start waits this long for a silent member, or for a public address that it cannot reach. */
 const startTimeoutMs = 500;
-/** The pause between checks while a server with a new address waits. */
+/** The pause between checks while a server waits. */
 const unsureMs = 500;
+/** How long servers that have moved together wait for each other while their cluster is running. */
+const companionsMs = 10_000;
 /** The pause between checks while a running server has no leader. Most elections are shorter. */
 const leaderlessMs = 3000;
 
@@ -44,7 +40,8 @@ export interface CloneGuardDependencies {
   readonly identity: Identity;
   readonly directory: DataDirectory;
   readonly dial: Dial;
-  readonly raft: Pick<RaftThread, 'consensus'>;
+  readonly raft: Pick<RaftThread, 'consensus' | 'status'>;
+  readonly milestones: MilestoneTracker;
   readonly raftState: Pick<RaftStateTracker, 'until'>;
   readonly logger: Logger;
   readonly onWaiting: ((because: string) => void) | undefined;
@@ -59,6 +56,8 @@ export class CloneGuard {
   readonly #run = randomUUID();
   #verdict: CloneVerdict = { kind: 'genuine' };
   #isOnlyMember = false;
+  /** When a doubt that `expires` stops counting. */
+  #doubtEndsAt: number | undefined;
 
   constructor(deps: CloneGuardDependencies) {
     this.#deps = deps;
@@ -83,7 +82,10 @@ export class CloneGuard {
     const limits = this.#isOnlyMember
       ? ', which serves no dqlite drivers and writes no archive'
       : '';
-    return `server ID already in use: it was seen responding at ${this.#verdict.original}, so this server is a clone${limits}. To make it a separate cluster, stop it and run \`dqlited recover ${shellWord(path)} --new-archive\`. To let it replace the original, stop both, delete ${shellWord(cloneMarkerPath(path))}, and start only this one`;
+    const replace = this.#isOnlyMember
+      ? `stop both, delete ${shellWord(cloneMarkerPath(path))}, and start only this one`
+      : "stop both, empty this directory, and copy the original's again. If that is lost, leave it empty to join as a new member";
+    return `server ID already in use: it was seen responding at ${this.#verdict.original} after this data was copied, so this server is a clone${limits}. To make it a separate cluster, stop it and run \`dqlited recover ${shellWord(path)} --new-archive\`. To let it replace the original, ${replace}`;
   }
 
   /** What other servers need to know for their own checks. */
@@ -93,120 +95,121 @@ export class CloneGuard {
 
   /** Makes the first check. A server that binds its recorded IP address asks nobody. */
   async checkAtStart(): Promise<void> {
-    const { config, directory } = this.#deps;
-    const inquiry = await this.#inquiry();
-    const { recorded, self } = inquiry;
-    this.#isOnlyMember = recorded.length === 1 && recorded[0]?.id === self.id;
+    const { config, directory, identity, milestones } = this.#deps;
+    const recorded = (await directory.cluster()) ?? [];
+    this.#isOnlyMember = recorded.length === 1 && recorded[0]?.id === identity.id;
     const original = await readOriginal(directory.path);
     if (original !== undefined) return this.#adopt({ kind: 'clone', original });
-    if (formerAddress(inquiry) !== undefined) return this.#adopt(await this.#check());
-    const look = (address: string) => this.#look(address, startTimeoutMs);
-    const verdicts = await Promise.all([
-      this.#askMembers(startTimeoutMs),
-      config.listen === undefined
-        ? undefined
-        : cloneVerdict({ ...inquiry, recorded: [], listed: [], look }),
-    ]);
-    await this.#adopt(verdicts.find((one) => one?.kind === 'clone') ?? { kind: 'genuine' });
+    await milestones.load((await this.#formerAddress()) !== undefined);
+    const isMoving = (await this.#formerAddress()) !== undefined;
+    const isNamed = isIP(hostOf(identity.address) ?? '::') === 0;
+    if (!isMoving && !isNamed && config.listen === undefined) return;
+    const verdict = await this.#check(isMoving ? askTimeoutMs : startTimeoutMs);
+    // No member can have reached this server, which is not listening yet, so a doubt is no news.
+    if (verdict.kind === 'unsure')
+      this.#verdict = { ...verdict, because: 'it is asking the members' };
+    else await this.#adopt(verdict);
   }
 
   /** Resolves once this server may take part, which a clone never may. Rejects on abort. */
   async untilCleared(signal: AbortSignal): Promise<void> {
-    while (this.#verdict.kind === 'unsure') {
-      await pause(unsureMs, undefined, { signal });
-      await this.#adopt(await this.#check());
+    for (let pauseMs = 0; this.#verdict.kind === 'unsure'; pauseMs = unsureMs) {
+      await pause(pauseMs, undefined, { signal });
+      await this.#adopt(await this.#check(askTimeoutMs, signal));
     }
     if (this.state === 'excluded' && !signal.aborted) await once(signal, 'abort');
     signal.throwIfAborted();
   }
 
   /**
-   * Repeats the check whenever no leader contacts this server, since its twin may have been down at
-   * first, or may have taken its place.
-   * @throws StartFailure if this server turns out to be the clone
+   * Repeats the check whenever no leader contacts this server, since those who know better may have
+   * been down or slow at first.
+   * @throws StartFailure if this server turns out to be a clone
    */
   async watch(signal: AbortSignal): Promise<void> {
     const { identity, raft, raftState } = this.#deps;
-    const isLeftOut = ({ configuration, leader }: Transition): boolean =>
-      leader === undefined &&
-      configuration.servers.some(({ id, role }) => id === identity.id && role !== 'spare');
     if (this.state !== undefined) return;
-    // The first check did not wait for slow members.
-    await this.#stopIfClone(this.#askMembers(lookupTimeoutMs, signal), signal);
-    for (;;) {
-      await raftState.until(isLeftOut);
+    for (let isDue = !this.#isOnlyMember; !signal.aborted; ) {
+      // A file that cannot be read just now is no reason to stop a server.
+      const verdict = isDue && (await this.#check(lookupTimeoutMs, signal).catch(() => undefined));
+      if (verdict && verdict.kind === 'clone') {
+        await this.#adopt(verdict);
+        throw new StartFailure(this.advice);
+      }
+      await raftState.until((transition) => isLeftOut(transition, identity.id));
       await pause(leaderlessMs, undefined, { ref: false });
-      if (signal.aborted) return;
-      if (!isLeftOut(raft.consensus.latest)) continue;
-      await this.#stopIfClone(this.#check(), signal);
-      await this.#stopIfClone(this.#askMembers(lookupTimeoutMs, signal), signal);
+      isDue = isLeftOut(raft.consensus.latest, identity.id);
     }
   }
 
-  async #stopIfClone(check: Promise<CloneVerdict>, signal: AbortSignal): Promise<void> {
-    // A file that cannot be read just now is no reason to stop a server.
-    const verdict = await check.catch(() => undefined);
-    if (verdict?.kind !== 'clone' || signal.aborted) return;
-    await this.#adopt(verdict);
-    throw new StartFailure(this.advice);
+  /** Returns the previous address, if this server has yet to announce its new one. */
+  async #formerAddress(): Promise<string | undefined> {
+    const { directory, identity, milestones } = this.#deps;
+    if (!(await directory.joining())) return undefined;
+    const recorded = (await directory.cluster())?.find(({ id }) => id === identity.id);
+    const address = (milestones.own ?? recorded)?.address;
+    return address === identity.address ? undefined : address;
   }
 
-  /** Checks whether this server's host name means another machine to the other members. */
-  async #askMembers(connectTimeoutMs: number, stopping?: AbortSignal): Promise<CloneVerdict> {
-    const { dial, identity } = this.#deps;
-    const host = hostOf(identity.address);
-    if (host === undefined || isIP(host) !== 0) return { kind: 'genuine' };
-    const { recorded, self } = await this.#inquiry();
-    // The list may lead to clones, so only a server that has recorded no members relies on it.
-    const members =
-      recorded.length > 0 ? recorded.map(({ address }) => address) : await this.#listed();
+  async #check(connectTimeoutMs: number, stopping?: AbortSignal): Promise<CloneVerdict> {
+    const { config, dial, directory, identity, milestones, raft } = this.#deps;
+    const { address, id } = identity;
     const within = (ms: number) => anySignal([AbortSignal.timeout(ms), stopping ?? []].flat());
-    const isClone = await hasNamesake(self, members, async (member) => {
-      // A member that accepts connections gets more time, because it has to dial too.
-      if (!(await isListening(member, within(connectTimeoutMs))))
-        throw new Error(`${member} is down`);
-      return memberReportVia(member, identity.id, within(connectTimeoutMs + askTimeoutMs), dial);
-    });
-    return isClone ? { kind: 'clone', original: identity.address } : { kind: 'genuine' };
-  }
-
-  async #listed(): Promise<readonly string[]> {
-    const { config, identity } = this.#deps;
-    const cluster = config.join ?? config.cluster;
-    return (await listedServers({ address: identity.address, cluster })).entries;
-  }
-
-  async #check(): Promise<CloneVerdict> {
-    const { dial } = this.#deps;
-    const listed = await this.#listed();
-    const inquiry = await this.#inquiry();
-    const former = parseAddress(formerAddress(inquiry) ?? '');
-    if (former !== undefined && 'host' in former) {
-      const inTime = AbortSignal.timeout(lookupTimeoutMs);
-      await dial.resolver?.resolve(former.host, inTime).catch(() => {});
-    }
-    const look = (address: string) => this.#look(address, askTimeoutMs);
-    return cloneVerdict({ ...inquiry, listed, look });
-  }
-
-  async #inquiry(): Promise<Pick<CloneInquiry, 'isMoving' | 'recorded' | 'self'>> {
-    const { directory, identity } = this.#deps;
-    const cluster = (await directory.founding())?.cluster;
     const recorded = (await directory.cluster()) ?? [];
-    const isMoving = await directory.joining();
-    return { self: { ...identity, cluster, run: this.#run }, recorded, isMoving };
+    const members = recorded.filter((member) => member.id !== id);
+    const former = await this.#formerAddress();
+    const formerHost = former && hostOf(former);
+    if (formerHost)
+      await dial.resolver?.resolve(formerHost, within(lookupTimeoutMs)).catch(() => {});
+    // The list may lead to clones, whose word must not count against a server that stayed in place.
+    const needsList =
+      former !== undefined || (recorded.length === 0 && milestones.own !== undefined);
+    const list = needsList ? (config.join ?? config.cluster) : [];
+    const { entries } = await listedServers({ address, cluster: list });
+    const listed = entries.filter((entry) => entry !== address);
+    const own = [config.listen === undefined ? [] : address, former ?? []].flat();
+    const sightings = new Map<string, Sighting>();
+    const addresses = new Set([...own, ...members.map((member) => member.address), ...listed]);
+    await Promise.all(
+      [...addresses].map(async (at) => {
+        if (!(await isListening(at, within(connectTimeoutMs)).catch(() => false))) return;
+        // A member that accepts connections gets more time, because it has to dial too.
+        const found = await this.#look(at, within(connectTimeoutMs + askTimeoutMs));
+        if (found !== undefined) sightings.set(at, found);
+      }),
+    );
+    stopping?.throwIfAborted();
+    const cluster = (await directory.founding())?.cluster;
+    const self = { address, id, cluster, run: this.#run, arrival: milestones.report.arrival };
+    const wasDialed = this.#verdict.kind === 'unsure' && (await raft.status()).wasDialed;
+    const { hasNewHost } = milestones;
+    const verdict = cloneVerdict({
+      self,
+      members,
+      former,
+      listed,
+      sightings,
+      hasNewHost,
+      wasDialed,
+    });
+    if (verdict.kind !== 'unsure' || !verdict.expires) return verdict;
+    this.#doubtEndsAt ??= performance.now() + companionsMs;
+    return performance.now() < this.#doubtEndsAt ? verdict : { kind: 'genuine' };
   }
 
-  async #look(address: string, timeoutMs: number): Promise<Sighting | undefined> {
-    const { dial } = this.#deps;
-    const signal = AbortSignal.timeout(timeoutMs);
-    if (!(await isListening(address, signal).catch(() => false))) return undefined;
-    const inTime = AbortSignal.timeout(askTimeoutMs);
-    const [report, members] = await Promise.all([
-      reportOf(address, undefined, inTime, dial).catch(() => undefined),
-      membersKnownBy(address, inTime, dial).catch(() => undefined),
-    ]);
-    return (report ?? members) !== undefined || inTime.aborted ? { report, members } : undefined;
+  async #look(address: string, signal: AbortSignal): Promise<Sighting | undefined> {
+    const { dial, identity } = this.#deps;
+    const report = await reportOf(address, undefined, signal, dial).catch(() => undefined);
+    if (report === undefined) {
+      const members = await membersKnownBy(address, signal, dial).catch(() => undefined);
+      return members !== undefined || signal.aborted ? { isStalled: !members } : undefined;
+    }
+    const reaches = await memberReportVia(address, identity.id, signal, dial).catch((error) => {
+      const { message } = errorTable.memberUnreachable;
+      const hasFailed = error instanceof ClientError && error.message.includes(message);
+      return hasFailed || signal.aborted ? ('nobody' as const) : undefined;
+    });
+    return { report, reaches };
   }
 
   async #adopt(verdict: CloneVerdict): Promise<void> {

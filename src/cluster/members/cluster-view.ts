@@ -15,6 +15,7 @@ import { DataAge } from './data-age.ts';
 import { logsOfMembers } from './follower-monitor.ts';
 import { LeaderInquiry } from './leader-inquiry.ts';
 import { memberRequests } from './member-requests.ts';
+import type { MilestoneTracker } from './milestone-tracker.ts';
 import { NewestEntryQueries } from './newest-entry.ts';
 
 /** The timeout for asking a server to identify itself. */
@@ -30,6 +31,7 @@ export interface ClusterViewDependencies
   /** This server's address. */
   readonly address: string;
   readonly raft: RaftThread;
+  readonly milestones: Pick<MilestoneTracker, 'learn'>;
   readonly machine: SqlStateMachine;
   /** Connects to the other servers. */
   readonly dial: Dial;
@@ -54,7 +56,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   const age = watchDataAge(deps);
   return {
     report,
-    members: memberRequests(dial),
+    members: memberRequests(dial, (found) => deps.milestones.learn(found)),
     currentAt: () => age.currentAt,
     backupSnapshot: deps.backupSnapshot,
     archiveHeartbeat: deps.archiveHeartbeat,

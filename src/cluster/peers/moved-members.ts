@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
+import { isOutdated, type Milestones } from '../../protocol/milestones.ts';
 import type { Sender, Transition } from '../../raft/events.ts';
 import type { Server } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
@@ -26,6 +27,7 @@ export interface MovedMembersDependencies {
 export class MovedMembers {
   /** The cluster name, or undefined until it is known. */
   cluster: string | undefined;
+  milestones: Milestones = {};
   readonly #deps: MovedMembersDependencies;
   /**
    * The members that have been found at an address other than the one in the Raft configuration. A
@@ -75,7 +77,7 @@ export class MovedMembers {
 
   /**
    * Checks that a member has really changed its address: it must respond at the address that
-   * `sender` claims, and no longer at its old one.
+   * `sender` claims, with all its data, and no longer at its old one.
    */
   async hasMoved(sender: Introduction): Promise<boolean> {
     const { address, cluster, id } = sender;
@@ -85,6 +87,7 @@ export class MovedMembers {
     if (this.#clones.get(id) === address) return false;
     const [here, there] = await Promise.all([this.#ask(address), this.#stateOf(member)]);
     if (here?.id !== id || here.cluster !== cluster) return false;
+    if (isOutdated(here.arrival, this.milestones[String(id)])) return false;
     // The old address must no longer respond. If both do, two servers are running on copies of one
     // data directory, and would vote under the same id.
     if (there === 'running' && address !== member.address) this.#clones.set(id, address);

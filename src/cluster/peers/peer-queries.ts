@@ -64,7 +64,12 @@ export function peerQueriesWith(dial: Dial): PeerQueries {
     identity: async (address, signal) => {
       const report = await reportOf(address, undefined, signal, dial);
       if (report.isClone) throw new Error(`${address} is a clone`);
-      return { id: report.id, address: report.address, cluster: report.cluster };
+      return {
+        id: report.id,
+        address: report.address,
+        cluster: report.cluster,
+        arrival: report.arrival,
+      };
     },
     listens: isListening,
   };

@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
+import type { Milestones } from '../../protocol/milestones.ts';
 import type { ContactFailure } from '../../protocol/report.ts';
 import { keepaliveOffer } from '../../protocol/snapshot-messages.ts';
 import type { Outbound, Sender, Transition } from '../../raft/events.ts';
@@ -68,6 +69,10 @@ export interface PeerStatus {
  * peer opened.
  */
 export class Peers implements Transport {
+  /** Whether another server has ever connected in order to reach this one. */
+  wasDialed = false;
+  /** The address that each member gave as its own on its latest connection. */
+  readonly origins = new Map<ServerId, string>();
   readonly #deps: PeersDependencies;
   readonly #linkParts: LinkDependencies;
   readonly #warnings: WarningLimit;
@@ -161,6 +166,7 @@ export class Peers implements Transport {
   adopt(stream: Readable, sender: Introduction, leftover: Buffer): void {
     const why = this.#closed ? undefined : this.#rejectionReason(sender);
     if (why !== undefined) this.#warn(sender, why, 'refused a server', 0n);
+    else this.wasDialed = true;
     if (this.#closed || why !== undefined) stream.destroy();
     else this.#admission.arrived({ stream, sender, leftover });
   }
@@ -187,11 +193,19 @@ export class Peers implements Transport {
     this.#moved.cluster = name;
   }
 
+  /** Updates the evidence by which outdated copies of members are refused. */
+  useMilestones(milestones: Milestones): void {
+    this.#moved.milestones = milestones;
+  }
+
   /** Call this whenever the membership or the leader changes. */
   raftStateChanged(raftState: Transition): void {
     this.#leader = raftState.leader?.id;
     this.#moved.raftStateChanged(raftState);
     this.#admission.raftStateChanged(raftState);
+    // A link between followers carries no messages, but `status` must not show a former address.
+    for (const member of raftState.configuration.servers)
+      this.#links.get(member.id)?.moveTo(this.#moved.addressOf(member));
     for (const connection of this.#inbound.values()) connection.abortSnapshotBefore(raftState.term);
   }
 
@@ -263,10 +277,11 @@ export class Peers implements Transport {
    * Starts reading a member's messages. Responses are sent to `address`, which has been verified.
    */
   #admit(
-    { stream, sender: { comparesPages, id, isWitness }, leftover }: Newcomer,
+    { stream, sender: { address: origin, comparesPages, id, isWitness }, leftover }: Newcomer,
     address: string,
   ): void {
     this.#moved.found(id, address);
+    this.origins.set(id, origin);
     if (comparesPages === true) this.#comparing.add(id);
     else this.#comparing.delete(id);
     const older = this.#inbound.get(id);

@@ -3,6 +3,7 @@ import type { Worker } from 'node:worker_threads';
 import { needsRestart } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { Milestones } from '../../protocol/milestones.ts';
 import type { Transition } from '../../raft/events.ts';
 import type { Proposer } from '../../replica/proposer.ts';
 import { resolver } from '../../runtime/native/resolver.ts';
@@ -146,6 +147,11 @@ export class RaftThread {
    */
   useCluster(name: string): void {
     this.#thread.tell('useCluster', name);
+  }
+
+  /** Updates the evidence by which outdated copies of members are refused. */
+  useMilestones(milestones: Milestones): void {
+    this.#thread.tell('useMilestones', milestones);
   }
 
   /** Shares the answer to a lookup. So does the Raft thread, since DNS may answer only one. */

@@ -4,6 +4,7 @@ import { loadHashing } from '../../base/hashing.ts';
 import type { Index, ServerId } from '../../base/ids.ts';
 import { openTrace } from '../../observe/trace-writer.ts';
 import type { Server } from '../../protocol/log.ts';
+import type { Milestones } from '../../protocol/milestones.ts';
 import type { Ticket } from '../../raft/events.ts';
 import { loadNativeAddon } from '../../runtime/native/addon.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
@@ -21,6 +22,7 @@ import { Channel } from '../../runtime/rpc/channel.ts';
 import { packError } from '../../runtime/rpc/packed-error.ts';
 import type { Address, Remote } from '../../runtime/rpc/remote.ts';
 import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
+import { milestoneTrailer } from '../../storage/directory/milestone-file.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
 import type { Damage, DamageAtStart, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
@@ -166,6 +168,11 @@ class RaftWorker implements RaftThreadService {
 
   useCluster(name: string): void {
     this.#node.useCluster(name);
+  }
+
+  useMilestones(milestones: Milestones): void {
+    this.#node.useMilestones(milestones);
+    if (Object.keys(milestones).length > 0) this.#note.trailer = milestoneTrailer(milestones);
   }
 
   useAddresses(host: string, ips: readonly string[]): void {

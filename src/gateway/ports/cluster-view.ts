@@ -11,7 +11,7 @@ import type { Transition } from '../../raft/events.ts';
 export type Leader = NonNullable<Transition['leader']>;
 
 /**
- * The state of a server that has seen its id alive elsewhere. The clone of a cluster's only member
+ * The state of a server that runs on a copied data directory. The clone of a cluster's only member
  * is `isolated`: it has no peers to disturb, so it serves its own data. Any other is `excluded`.
  */
 export type CloneState = 'excluded' | 'isolated';
@@ -61,7 +61,9 @@ export interface ClusterView {
   serverAt(
     address: string,
   ): Promise<
-    (Pick<Report, 'id' | 'address' | 'version'> & CapabilityReport) | 'stalled' | undefined
+    | (Pick<Report, 'id' | 'address' | 'arrival' | 'version'> & CapabilityReport)
+    | 'stalled'
+    | undefined
   >;
   /**
    * Returns whether the member `id` currently has a connection open to this server. A follower

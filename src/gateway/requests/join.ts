@@ -2,6 +2,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { supports } from '../../protocol/capabilities.ts';
 import type { Server } from '../../protocol/log.ts';
+import { isOutdated } from '../../protocol/milestones.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Change } from '../../raft/events.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
@@ -68,6 +69,10 @@ async function changeFor(
     }
     if (there?.id === id && there.address === known.address) {
       throw DqliteError.of('duplicateServerId', `it is responding at ${there.address}`);
+    }
+    const seen = here.arrival && (await cluster.report(undefined)).milestones?.[String(id)];
+    if (isOutdated(here.arrival, seen)) {
+      throw DqliteError.of('duplicateServerId', `its data at ${known.address} is newer`);
     }
     return { kind: 'move', id, address };
   }

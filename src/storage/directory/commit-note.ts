@@ -50,9 +50,14 @@ export function readCommitNote(directory: string): EntryName | undefined {
   return readCheckedNote(directory) ?? parseNote(textOf(join(directory, plainName)));
 }
 
+/** Returns what follows the note in each copy (see `CommitNote.trailer`). */
+export function readNoteTrailers(directory: string): string[] {
+  return copyNames.map((name) => textOf(join(directory, name)).split('\n').slice(2).join('\n'));
+}
+
 function textOf(path: string): string {
   try {
-    return readFileSync(path, 'latin1');
+    return readFileSync(path, 'utf8');
   } catch {
     return '';
   }
@@ -66,8 +71,13 @@ export function encodeCommitNote({ index, term }: EntryName): [string, Buffer][]
 }
 
 /** Never fails. A full or failing disk is reported when a write to the Raft log fails. */
-export async function writeCommitNote(directory: string, entry: EntryName): Promise<void> {
-  for (const [name, bytes] of encodeCommitNote(entry)) {
+export async function writeCommitNote(
+  directory: string,
+  entry: EntryName,
+  trailer?: Buffer,
+): Promise<void> {
+  for (const [name, note] of encodeCommitNote(entry)) {
+    const bytes = trailer && name !== plainName ? Buffer.concat([note, trailer]) : note;
     await overwrite(join(directory, name), bytes).catch(() => {});
   }
 }
@@ -80,6 +90,8 @@ async function overwrite(path: string, bytes: Buffer): Promise<void> {
 
 /** Keeps a data directory's commit note up to date in the background. */
 export class CommitNote {
+  /** Another record to store after the note, whenever that is written anyway. */
+  trailer: Buffer | undefined;
   readonly #directory: string;
   readonly #clock: Clock;
   #unwritten: EntryName | undefined;
@@ -119,6 +131,6 @@ export class CommitNote {
   async #write(): Promise<void> {
     const entry = this.#unwritten;
     this.#unwritten = undefined;
-    if (entry !== undefined) await writeCommitNote(this.#directory, entry);
+    if (entry !== undefined) await writeCommitNote(this.#directory, entry, this.trailer);
   }
 }

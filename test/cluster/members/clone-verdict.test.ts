@@ -1,88 +1,84 @@
 import t from 'tap';
-import { cloneVerdict, hasNamesake } from '../../../src/cluster/members/clone-verdict.ts';
+import { cloneVerdict } from '../../../src/cluster/members/clone-verdict.ts';
 
-const ids = [1n, 2n, 3n];
-const recorded = ids.map((id) => ({ id, address: `old${id}`, role: 'voter' }));
-const newList = ids.map((id) => `new${id}`);
+const members = [2n, 3n].map((id) => ({ id, address: `old${id}`, role: 'voter' }));
+const reportOf = (id, address, more) => ({
+  id,
+  address,
+  cluster: 'c',
+  state: 'member',
+  run: address,
+  ...more,
+});
+const running = (id, address, more, reaches) => ({
+  [address]: { report: reportOf(id, address, more), reaches },
+});
 
-function running(id, address, { members = recorded, ...more } = {}) {
-  const report = { id, address, cluster: 'c', state: 'member', run: address, ...more };
-  return { [address]: { report, members } };
+/** Returns the verdict of server 1, whose directory was at `old1` until its fifth start. */
+function verdictIn(world, { address = 'new1', ...more } = {}) {
+  const arrival = { address, starts: 5, index: 100 };
+  return cloneVerdict({
+    self: { id: 1n, address, arrival, cluster: 'c', run: 'self' },
+    former: address === 'old1' ? undefined : 'old1',
+    sightings: new Map(Object.entries(world)),
+    members,
+    listed: [],
+    ...more,
+  });
 }
 
-/** Returns the verdict of server 1. */
-function verdictIn(world, listed = newList, address = 'new1', isMoving = true) {
-  const self = { id: 1n, address, cluster: 'c', run: 'self' };
-  const all = { ...running(1n, address, { run: 'self' }), ...world };
-  return cloneVerdict({ self, recorded, listed, isMoving, look: async (at) => all[at] });
-}
-
-t.test('with its own list, a server starts only among moved servers alone', async (t) => {
-  for (let up = 0; up < 8; up++) {
-    for (let states = 0; states < 9; states++) {
-      const originals = ids.filter((_, at) => up & (1 << at));
-      const siblings = [states % 3, Math.floor(states / 3)].map((n) => ['down', 'up', 'clone'][n]);
-      const world = Object.assign(
-        {},
-        ...originals.map((id) => running(id, `old${id}`)),
-        ...siblings.map(
-          (state, at) =>
-            state !== 'down' &&
-            running(ids[at + 1], newList[at + 1], { members: [], isClone: state === 'clone' }),
-        ),
+t.test('a directory is a copy if any member has seen its id get further elsewhere', async (t) => {
+  const earlier = [undefined, [4, 900], [5, 99], [5, 100]];
+  const later = [
+    [5, 101],
+    [6, 0],
+  ];
+  const knowing = (id, seen) =>
+    running(id, `old${id}`, {
+      milestones: seen && { 1: { address: 'old1', starts: seen[0], index: seen[1] } },
+    });
+  for (const second of [...earlier, ...later]) {
+    for (const third of [...earlier, ...later]) {
+      const world = { ...knowing(2n, second), ...knowing(3n, third) };
+      const kind = later.includes(second) || later.includes(third) ? 'clone' : 'genuine';
+      const kinds = [{}, { listed: ['old2'] }, { address: 'old1' }].map(
+        (how) => verdictIn(world, how).kind,
       );
-      const isMove = up === 0 && siblings.includes('up') && !siblings.includes('clone');
-      const expected = originals.includes(1n) ? 'clone' : isMove ? 'genuine' : 'unsure';
-      t.equal((await verdictIn(world)).kind, expected, `originals ${originals}; ${siblings}`);
+      t.same(kinds, [kind, kind, 'genuine'], `${second} and ${third}`);
     }
   }
 });
 
-t.test('a server has moved if its list leads to a member', async (t) => {
-  const second = running(2n, 'old2');
-  const grown = running(2n, 'old2', { members: [...recorded, { id: 4n, address: 'old4' }] });
-  for (const [world, listed, what] of [
-    [second, ['old2'], 'a running member'],
-    [second, ['old3'], 'a stopped member'],
-    [{ ...second, alias: second.old2 }, ['alias'], 'another name of a member'],
-    [{ ...second, ...running(3n, 'new3') }, ['new1', 'new3'], 'a majority that has moved'],
-    [grown, ['old4'], 'a later member'],
-    [running(2n, 'old1'), ['old1', 'old2'], 'exchanged addresses'],
-    [running(1n, 'old1', { cluster: 'other' }), ['old2'], 'another cluster at the old address'],
-    [running(1n, 'old1', { run: 'self' }), ['old2'], 'two names of this process'],
-  ]) {
-    t.same(await verdictIn(world, listed), { kind: 'genuine' }, what);
-  }
+t.test('only a twin at the old address is an original', async (t) => {
+  const beside = (old1) => verdictIn({ ...running(2n, 'old2'), old1 });
+  t.same(beside({ report: reportOf(1n, 'old1') }), { kind: 'clone', original: 'old1' });
+  for (const more of [{ id: 3n }, { cluster: 'other' }, { run: 'self' }, { isClone: true }])
+    t.same(beside({ report: reportOf(1n, 'old1', more) }), { kind: 'genuine' });
+  for (const isStalled of [true, false])
+    t.match(beside({ isStalled }), { kind: 'unsure', because: /a process at old1/ });
 });
 
-t.test('a server that was added under another name needs no list', async (t) => {
-  t.same(await verdictIn(running(2n, 'old2'), [], 'new1', false), { kind: 'genuine' });
+t.test('a moved server waits until it finds a member, or a member finds it', async (t) => {
+  t.equal(verdictIn({}).kind, 'unsure');
+  t.equal(verdictIn({}, { wasDialed: true }).kind, 'genuine');
+  t.equal(verdictIn({}, { members: [] }).kind, 'genuine');
+  t.equal(verdictIn(running(2n, 'new2'), { listed: ['new2', 'new3'] }).kind, 'genuine');
 });
 
-t.test('the members reveal an original that has the same name as its clone', async (t) => {
-  const self = { id: 1n, address: 'old1', cluster: 'c', run: 'self' };
-  const isRevealedBy = (more) =>
-    hasNamesake(self, ['old1', 'old2', 'old3'], async (member) => {
-      if (member !== 'old3') throw new Error('down');
-      return running(1n, 'old1', more).old1.report;
-    });
-  t.ok(await isRevealedBy({}));
-  for (const more of [{ run: 'self' }, { cluster: 'other' }, { isClone: true }, { address: 'far' }])
-    t.notOk(await isRevealedBy(more), JSON.stringify(more));
+t.test('servers that list only each other share their verdict', async (t) => {
+  const listed = ['new2', 'new3'];
+  t.match(verdictIn(running(2n, 'old2'), { listed }), { kind: 'unsure', expires: true });
+  const world = { ...running(2n, 'old2'), ...running(2n, 'new2', { isClone: true }) };
+  t.match(verdictIn(world, { listed }), { because: /new2, which is a clone/, expires: undefined });
+  t.equal(verdictIn(world, { listed: [...listed, 'old2'] }).kind, 'genuine');
 });
 
-t.test('a frozen process or a C server at the old address may be the original', async (t) => {
-  for (const old1 of [{}, { members: recorded }]) {
-    t.match(await verdictIn({ old1 }, ['old2']), { kind: 'unsure', because: /a process at old1/ });
-  }
-});
-
-t.test('the members with a leader decide which of two twins is the original', async (t) => {
-  const members = [{ id: 1n, address: 'far' }, ...recorded.slice(1)];
-  const leader = recorded[1];
-  const seenBy = (view) =>
-    verdictIn({ ...running(1n, 'far'), ...running(2n, 'old2', view) }, ['far'], 'old1');
-  t.same(await seenBy({ members, leader }), { kind: 'clone', original: 'far' });
-  t.same(await seenBy({ members }), { kind: 'genuine' });
-  t.same(await seenBy({ leader }), { kind: 'genuine' });
+t.test('a name belongs to the process that the members reach under it', async (t) => {
+  const kindIf = (reaches, hasNewHost = true) =>
+    verdictIn(running(2n, 'old2', {}, reaches), { address: 'old1', hasNewHost }).kind;
+  t.equal(kindIf(reportOf(1n, 'old1'), false), 'clone');
+  t.equal(kindIf(reportOf(1n, 'old1', { run: 'self' })), 'genuine');
+  t.equal(kindIf('nobody'), 'unsure');
+  t.equal(kindIf('nobody', false), 'genuine');
+  t.equal(kindIf(undefined), 'genuine', 'an older member cannot look');
 });

@@ -1,12 +1,13 @@
 // Plan: long 60s, covers src/cluster/members src/cluster/peers src/frontends/forwarding
 
-import { cp, readdir, rm } from 'node:fs/promises';
+import { cp, readdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import t from 'tap';
 import { Connection } from '../../../packages/client/src/internal.ts';
-import { membersKnownBy } from '../../../src/admin/cluster.ts';
+import { Cluster, membersKnownBy, reportOf } from '../../../src/admin/cluster.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { readFoundingFile } from '../../../src/storage/directory/app-files.ts';
-import { cloneMarkerPath, readOriginal } from '../../../src/storage/directory/clone-marker.ts';
+import { readOriginal } from '../../../src/storage/directory/clone-marker.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
@@ -70,7 +71,7 @@ t.test('a clone of three servers cannot touch its original', async (t) => {
   launchClone(2);
   await untilItSays(staging.directory(2), /no other member responds/);
   await production.startAll([0, 1]);
-  await untilItSays(staging.directory(2), /its cluster is running at/);
+  await untilItSays(staging.directory(2), /a moment to start/);
   for (const at of [0, 1]) launchClone(at);
   for (const at of [0, 1]) await untilItSays(staging.directory(at), /this server is a clone/);
   await Promise.all(
@@ -100,16 +101,17 @@ t.test('a clone of three servers cannot touch its original', async (t) => {
   t.same([await orders(staging.addresses[1]), await orders(production.addresses[1])], [2, 3]);
 
   await production.kill(0);
-  await rm(cloneMarkerPath(staging.directory(0)));
+  await staging.lose(0);
+  await copy(production.directory(0), staging.directory(0));
   await restartWithProductionList();
   await until(
     async () => {
       const status = await askControl(production.directory(1), 'status', 10_000);
       return status.servers.some(({ address }) => address === staging.addresses[0]);
     },
-    () => 'the clone replaces its original, as the operator has decided',
+    () => 'a complete copy replaces its original',
   );
-  await production.start(0);
+  await production.start(0).catch(() => {});
   await t.rejects(post(production.addresses[0], 'DELETE FROM orders'), 'the replaced server exits');
   t.equal(await readOriginal(production.directory(0)), staging.addresses[0]);
   t.equal(await orders(production.addresses[1]), 3);
@@ -156,4 +158,60 @@ t.test('servers that move together may all list just one of them', async (t) => 
   for (const at of [0, 1, 2]) servers.ownFlags.set(at, ['--cluster', servers.addresses[0]]);
   await servers.startAll();
   t.same(await Promise.all(servers.addresses.map(orders)), [1, 1, 1]);
+});
+
+t.test('the members refuse outdated copies that started while all were down', async (t) => {
+  const [production, staging] = [await Listed.of(t, 3), await Listed.of(t, 3)];
+  const startProduction = async (count) => {
+    await production.startAll();
+    for (const address of production.addresses) {
+      await until(
+        async () => {
+          const known = Object.values((await reportOf(address)).milestones);
+          return known.filter(({ starts }) => starts === count).length === 3;
+        },
+        () => `${address} knows of ${count} starts`,
+      );
+    }
+  };
+  const stopProduction = () => Promise.all(production.processes.map((one) => one.stop()));
+  await startProduction(1);
+  await post(production.addresses[0], 'CREATE TABLE orders AS VALUES (1), (2), (3)');
+  await stopProduction();
+  for (const at of [0, 1]) await copy(production.directory(at), staging.directory(at));
+  await startProduction(2);
+  await stopProduction();
+
+  await staging.startAll([0, 1]);
+  await post(staging.addresses[0], 'DELETE FROM orders');
+  await production.start(2);
+  await until(
+    () => /refused a server/.test(production.processes[2].log()),
+    () => "the copies' leader is refused",
+  );
+  await production.start(1);
+  const { id } = await reportOf(staging.addresses[0]);
+  await t.rejects(
+    new Cluster(production.addresses).join(id, staging.addresses[0], AbortSignal.timeout(60_000)),
+    /is newer/,
+  );
+  await production.start(0);
+  t.same(await Promise.all(production.addresses.map(orders)), [3, 3, 3]);
+});
+
+t.test('a server that waits for the members on a new host still repairs its files', async (t) => {
+  const servers = await Listed.of(t, 3);
+  await servers.startAll();
+  await post(servers.addresses[0], 'CREATE TABLE orders AS VALUES (1)');
+  await until(
+    async () => (await reportOf(servers.addresses[2])).arrival !== undefined,
+    () => 'the host is recorded',
+  );
+  await servers.kill(2);
+  for (const name of ['metadata1', 'metadata2'])
+    await writeFile(join(servers.directory(2), name), Buffer.alloc(32, 0xff));
+  servers.ownFlags.set(2, ['--listen', servers.addresses[2]]);
+  await servers.start(2);
+  await untilThreeVoters(servers);
+  t.equal(await orders(servers.addresses[2]), 1);
 });

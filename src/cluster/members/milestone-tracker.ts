@@ -1,0 +1,235 @@
+import { networkInterfaces } from 'node:os';
+import type { Dial } from '../../../packages/client/src/internal.ts';
+import { memberReportVia, reportOf } from '../../admin/cluster.ts';
+import type { Logger } from '../../base/logger.ts';
+import { anySignal } from '../../base/signals.ts';
+import { type Milestone, type Milestones, mergeMilestones } from '../../protocol/milestones.ts';
+import type { Report } from '../../protocol/report.ts';
+import type { Transition } from '../../raft/events.ts';
+import type { SqlStateMachine } from '../../replica/state-machine.ts';
+import type { Config } from '../../settings/config.ts';
+import type { Identity } from '../../storage/directory/app-files.ts';
+import { readCheckedNote } from '../../storage/directory/commit-note.ts';
+import type { DataDirectory } from '../../storage/directory/directory.ts';
+import {
+  type MilestoneRecord,
+  readMilestones,
+  writeMilestones,
+} from '../../storage/directory/milestone-file.ts';
+import type { Disk } from '../../storage/disk/disk.ts';
+import { inspectDirectory } from '../../storage/recovery/inspect.ts';
+import type { RaftNodeStatus } from '../consensus/raft-node.ts';
+import type { RaftThread } from '../raft-thread/raft-thread.ts';
+
+const askTimeoutMs = 5000;
+/** How long after a commit the milestones are refreshed. Later commits share that refresh. */
+const refreshDelayMs = 1000;
+
+export interface MilestoneTrackerDependencies {
+  readonly config: Config;
+  readonly identity: Identity;
+  readonly directory: DataDirectory;
+  readonly disk: Disk;
+  readonly dial: Dial;
+  readonly raft: Pick<RaftThread, 'consensus' | 'status' | 'useMilestones'>;
+  readonly machine: Pick<SqlStateMachine, 'commits' | 'listen'>;
+  readonly logger: Logger;
+}
+
+/** Returns whether a leader should be contacting the server `self`, but none is. */
+export function isLeftOut({ configuration, leader }: Transition, self: bigint): boolean {
+  return (
+    leader === undefined &&
+    configuration.servers.some(({ id, role }) => id === self && role !== 'spare')
+  );
+}
+
+/**
+ * Remembers how far each member's data directory has come, which is the evidence against outdated
+ * copies. Milestones are always fetched from a member's address, so a clone cannot supply any.
+ */
+export class MilestoneTracker {
+  readonly #deps: MilestoneTrackerDependencies;
+  readonly #host: string;
+  #record: MilestoneRecord;
+  /** The number of this start, once it is on disk. */
+  #starts: number | undefined;
+  #writing: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(deps: MilestoneTrackerDependencies) {
+    this.#deps = deps;
+    this.#host = [deps.config.listen ?? [], localIps()].flat().join(' ');
+    this.#record = { server: String(deps.identity.id), members: {} };
+  }
+
+  /** The milestone of this server's own directory. */
+  get own(): Milestone | undefined {
+    return this.#record.members[this.#record.server];
+  }
+
+  /** Whether the directory was last used with other IP addresses, or with another --listen. */
+  get hasNewHost(): boolean {
+    return this.#host !== (this.#record.host ?? this.#host);
+  }
+
+  get report(): Pick<Report, 'arrival' | 'milestones'> {
+    return { arrival: this.#record.arrival, milestones: this.#record.members };
+  }
+
+  /**
+   * Reads the record, and notes the arrival at a new address. Call this before Raft starts.
+   * @param isMoving whether the directory's other files show a new address
+   */
+  async load(isMoving: boolean): Promise<void> {
+    const { directory, disk, identity, raft } = this.#deps;
+    const [{ path }, { address }] = [directory, identity];
+    this.#record = await readMilestones(path, this.#record.server);
+    const { arrival, members } = this.#record;
+    raft.useMilestones(members);
+    if (arrival === undefined ? !isMoving : arrival.address === address) return;
+    // A log that has been damaged since is no sign of a copy.
+    const noted = [this.own?.index ?? 0, readCheckedNote(path)?.index ?? 0];
+    const index = Math.max((await inspectDirectory(disk, path)).lastIndex, ...noted);
+    this.#record = { ...this.#record, arrival: { address, starts: this.own?.starts ?? 0, index } };
+    await this.#save();
+  }
+
+  /** Keeps the milestones current. Call this once the members have accepted this server's address. */
+  start(signal: AbortSignal): void {
+    const { machine } = this.#deps;
+    const refresh = (): void => void this.#refresh(signal).catch(() => {});
+    let isScheduled = false;
+    const committed = (): void => {
+      if (isScheduled || this.#starts === undefined) return;
+      isScheduled = true;
+      setTimeout(() => {
+        isScheduled = false;
+        refresh();
+      }, refreshDelayMs).unref();
+    };
+    machine.commits.subscribe({ committed });
+    machine.listen({ transition: refresh });
+    refresh();
+  }
+
+  /**
+   * Adopts the milestones in a report from a member's address. Resolves to false if it has none for
+   * this cluster.
+   */
+  async learn({ cluster, milestones }: Report): Promise<boolean> {
+    if (milestones === undefined) return false;
+    if (cluster !== (await this.#deps.directory.founding())?.cluster) return false;
+    const before = this.#record.members;
+    // What the members have seen under this id says nothing about this directory.
+    const { [this.#record.server]: _, ...others } = milestones;
+    this.#merge(others);
+    const after = Object.entries(this.#record.members);
+    if (after.some(([id, { starts }]) => starts !== before[id]?.starts)) await this.#save();
+    return true;
+  }
+
+  /** Adopts the length of this server's log and, on a leader, what each follower has acknowledged. */
+  observe({ origins, raft }: RaftNodeStatus): void {
+    if (raft === undefined) return;
+    const logs = [
+      { ...this.#deps.identity, match: raft.durableIndex },
+      ...raft.peers.map(({ id, match }) => ({ id, match, address: origins.get(id) })),
+    ];
+    const reached = logs.flatMap(({ address, id, match }) => {
+      const known = this.#record.members[String(id)];
+      if (known === undefined || known.address !== address) return [];
+      // Entries that are not committed may still be truncated.
+      return [[String(id), { ...known, index: Math.min(match, raft.commitIndex) }] as const];
+    });
+    this.#merge(Object.fromEntries(reached));
+  }
+
+  /** Saves the latest milestones, and writes nothing afterwards. */
+  async close(): Promise<void> {
+    if (this.#starts !== undefined) void this.#save();
+    this.#isClosed = true;
+    await this.#writing;
+  }
+
+  async #refresh(signal: AbortSignal): Promise<void> {
+    const { config, dial, identity, raft } = this.#deps;
+    const { configuration, leader } = raft.consensus.latest;
+    if (signal.aborted || isLeftOut(raft.consensus.latest, identity.id)) return;
+    const inTime = () => anySignal([signal, AbortSignal.timeout(askTimeoutMs)]);
+    const exchange = async (address: string): Promise<void> => {
+      const report = await reportOf(address, undefined, inTime(), dial);
+      if (report.id === identity.id || report.isClone || !(await this.learn(report))) return;
+      const seen = report.milestones?.[this.#record.server]?.starts ?? 0;
+      if (seen === this.#starts) return;
+      await this.#countStart(seen);
+      // This makes the member fetch this server's report.
+      await memberReportVia(address, identity.id, inTime(), dial);
+    };
+    this.observe(await raft.status());
+    // A spare that has never had the log knows only its list.
+    const all =
+      configuration.servers.length > 0
+        ? configuration.servers.map(({ address }) => address)
+        : (config.join ?? config.cluster ?? []);
+    const source = leader && this.#record.members[String(leader.id)] ? [leader.address] : [];
+    const asked = this.#starts === undefined ? all : source;
+    await Promise.all(asked.filter((address) => address !== identity.address).map(exchange));
+  }
+
+  /**
+   * Gives this start a number above `seen`, which exceeds the directory's own count if a backup was
+   * put back. No member may hear of the number before it is on disk.
+   */
+  #countStart(seen: number): Promise<void> {
+    return this.#write(async () => {
+      if (this.#starts !== undefined && this.#starts >= seen) return;
+      const { directory, identity } = this.#deps;
+      const starts = Math.max(seen, this.own?.starts ?? 0) + 1;
+      const own = { address: identity.address, starts, index: 0 };
+      const counted = (record: MilestoneRecord): MilestoneRecord => ({
+        ...record,
+        host: this.#host,
+        arrival: record.arrival ?? own,
+        members: { ...record.members, [record.server]: own },
+      });
+      await writeMilestones(directory.path, counted(this.#record));
+      this.#record = counted(this.#record);
+      this.#starts = starts;
+    });
+  }
+
+  /** Also forgets the servers that are no longer members. */
+  #merge(milestones: Milestones): void {
+    const { raft } = this.#deps;
+    const { configuration, leader } = raft.consensus.latest;
+    const ids = [this.#record.server, ...configuration.servers.map(({ id }) => String(id))];
+    const merged = Object.entries(mergeMilestones(this.#record.members, milestones));
+    const members = Object.fromEntries(merged.filter(([id]) => !leader || ids.includes(id)));
+    this.#record = { ...this.#record, members };
+    raft.useMilestones(members);
+  }
+
+  #save(): Promise<void> {
+    return this.#write(() => writeMilestones(this.#deps.directory.path, this.#record));
+  }
+
+  /** Runs one write at a time. A failure only costs evidence, so it does not stop the server. */
+  async #write(write: () => Promise<void>): Promise<void> {
+    if (this.#isClosed) return;
+    this.#writing = this.#writing.then(write).catch((error: unknown) => {
+      this.#deps.logger.warn({ err: error }, 'cannot write the milestones to the data directory');
+    });
+    await this.#writing;
+  }
+}
+
+function localIps(): string[] {
+  try {
+    const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+    return all.flatMap(({ address, internal }) => (internal ? [] : address)).sort();
+  } catch {
+    // A sandbox may hide the interfaces.
+    return [];
+  }
+}
