@@ -1,3 +1,4 @@
+import type { Connection } from './connection.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import { type Deadline, pause, untilAborted } from './deadline.ts';
 import { ClientError } from './errors.ts';
@@ -57,12 +58,23 @@ export class ConnectionPool {
     }
   }
 
-  /** Closes all connections to servers other than `leader`. */
-  closeOthers(leader: string): void {
-    for (const connection of [...this.#idle, ...this.#inUse]) {
-      if (connection.address !== leader)
+  /**
+   * Closes all connections that do not lead to `leader`. One that knows the leader by an earlier
+   * address is kept if `responds` finds a server where it was dialed.
+   */
+  async closeOthers(
+    leader: Connection,
+    responds: (dialed: string) => Promise<boolean>,
+  ): Promise<void> {
+    const others = [...this.#idle, ...this.#inUse].filter(
+      ({ address }) => address !== leader.address,
+    );
+    await Promise.all(
+      others.map(async (connection) => {
+        if (connection.leaderId === leader.route?.id && (await responds(connection.dialed))) return;
         connection.giveUp('it is not responding, and another server is the leader');
-    }
+      }),
+    );
   }
 
   /** Returns a connection for the caller's exclusive use until it calls `release`. */

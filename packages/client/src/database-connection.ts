@@ -104,6 +104,15 @@ export class DatabaseConnection {
     return this.#connection.address;
   }
 
+  get dialed(): string {
+    return this.#connection.dialed;
+  }
+
+  /** The id of the leader to which the connection was opened. */
+  get leaderId(): bigint | undefined {
+    return this.#connection.route?.id;
+  }
+
   /** How long the connection has been waiting for a response, or 0 if no call is waiting. */
   get silentMs(): number {
     return this.#connection.silentMs;

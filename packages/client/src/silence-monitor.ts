@@ -77,30 +77,40 @@ async function leaveOldLeader(pool: ConnectionPool, servers: ServerList): Promis
   try {
     const leader = await connectToLeader(servers, AbortSignal.timeout(queryTimeoutMs));
     leader.close();
-    pool.closeOthers(leader.address);
+    await pool.closeOthers(leader, (dialed) =>
+      responds(servers, dialed, AbortSignal.timeout(probeMs)),
+    );
   } catch {
     // No leader has been elected yet; the next check asks again.
   }
 }
 
-/**
- * Probes a server and closes its connections if it is hung. The probe requests the member list,
- * which a healthy server returns immediately, even during an election.
- */
+/** Probes a server and closes its connections if it is hung. */
 async function leaveIfHung(
   pool: ConnectionPool,
   servers: ServerList,
   address: string,
 ): Promise<void> {
   const signal = AbortSignal.timeout(probeMs);
+  if (await responds(servers, address, signal)) return;
+  // Treat the server as hung only if the probe timed out. If it refused the connection, or
+  // responded to another call in the meantime, it is not hung.
+  if (signal.aborted && pool.silentServers(probeMs).includes(address)) pool.closeAllTo(address);
+}
+
+/** Requests the member list, which a healthy server returns immediately, even during an election. */
+async function responds(
+  servers: ServerList,
+  address: string,
+  signal: AbortSignal,
+): Promise<boolean> {
   try {
     const probe = await servers.connect(address, signal);
     await probe
       .ask({ kind: 'cluster', format: 1n }, 'servers', signal)
       .finally(() => probe.close());
+    return true;
   } catch {
-    // Treat the server as hung only if the probe timed out. If it refused the connection, or
-    // responded to another call in the meantime, it is not hung.
-    if (signal.aborted && pool.silentServers(probeMs).includes(address)) pool.closeAllTo(address);
+    return false;
   }
 }
