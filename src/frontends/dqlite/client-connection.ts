@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { assert } from '../../base/assert.ts';
-import type { DqliteError } from '../../base/errors.ts';
+import { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { accessDeniedError, hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
@@ -214,6 +214,16 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     if (this.#http !== undefined) return;
     this.#listening = false;
     this.#reading.pause();
+  }
+
+  /**
+   * Answers the client's next request in advance, after `stopReading`. That request may already be
+   * on its way, and a connection that just closed would leave its outcome unknown.
+   */
+  rejectUnread(): void {
+    const session = this.#requests?.session;
+    if (this.#relay !== undefined) this.#relay.rejectUnread();
+    else if (session !== undefined && !session.task.busy) session.end(DqliteError.of('notLeader'));
   }
 
   close(): void {

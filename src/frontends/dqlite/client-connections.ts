@@ -74,11 +74,14 @@ export class ClientConnections {
   }
 
   /**
-   * Stops reading requests. Resolves when those already read have been answered, or at `deadline`.
+   * Stops reading requests. Resolves when those already read have been answered and the
+   * clients know that no others were executed, or at `deadline`.
    */
   async finishRequests(deadline: number): Promise<void> {
     clearInterval(this.#timer);
     for (const connection of this.#open) connection.stopReading();
+    await until(() => !this.#busy(), deadline);
+    for (const connection of this.#open) connection.rejectUnread();
     await until(() => !this.#busy(), deadline);
   }
 

@@ -108,6 +108,15 @@ export class Relay {
     if (this.#dismissal === 'sent') this.#writer.write(encoded({ kind: 'endRelay', format: 0n }));
   }
 
+  /**
+   * Has the leader send one more rejection, after its responses to all requests so far. Call this
+   * once no further requests will be passed on (see `ClientConnection.rejectUnread`).
+   */
+  rejectUnread(): void {
+    if (this.#dismissal === 'sent' && this.#requests.isBetweenMessages)
+      this.send(Buffer.from(encoded({ kind: 'endRelay', format: 0n })));
+  }
+
   close(): void {
     this.socket.destroy();
   }

@@ -149,6 +149,16 @@ t.test('a relayed session', async (t) => {
     await Promise.all([t.rejects(write(), { code: 10250 }), relay.process.stop()]);
     t.same(await (await open(t, leader)).query('SELECT count(*) FROM t'), [[count]]);
   });
+
+  await t.test('is told that a request crossing a shutdown was not executed', async (t) => {
+    for (const role of ['relay', 'leader']) {
+      const cluster = await TestCluster.of(t, 3, balanced);
+      const server = (await rolesOf(cluster))[role === 'leader' ? 0 : 1];
+      const client = await open(t, server);
+      await client.exec('CREATE TABLE t (v)');
+      await Promise.all([t.rejects(client.next(), { code: 10250 }, role), server.process.stop()]);
+    }
+  });
 });
 
 t.test("a relayed client has its own identity, and the leader's permissions for it", async (t) => {
