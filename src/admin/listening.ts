@@ -13,3 +13,15 @@ export async function isListening(address: string, signal: AbortSignal): Promise
   socket?.destroy();
   return socket !== undefined;
 }
+
+/** Reports whether the network says that no process is at `address`. Silence proves nothing. */
+export async function isVacant(address: string, signal: AbortSignal): Promise<boolean> {
+  const endpoint = parsePinnedAddress(address);
+  try {
+    if (endpoint !== undefined) (await connectTo(endpoint, { signal })).destroy();
+    return false;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    return code === 'ECONNREFUSED' || code === 'EHOSTUNREACH';
+  }
+}

@@ -1,6 +1,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/internal.ts';
 import { reportOf } from '../admin/cluster.ts';
+import { isVacant } from '../admin/listening.ts';
 import type { Archive } from '../archive/format/archive.ts';
 import { type ArchiveLocation, openLocation, readKey } from '../archive/format/archive-location.ts';
 import { encodeHeartbeat, type Heartbeat } from '../archive/lease/heartbeat.ts';
@@ -28,6 +29,8 @@ import { garbageBytes } from './daemon-options.ts';
 
 /** The timeout for asking a member for its report. */
 const reportTimeoutMs = 2000;
+/** Linux takes three seconds to report that a host on its network is gone. */
+const vacancyTimeoutMs = 4000;
 
 export interface ArchiveDependencies {
   readonly config: Config;
@@ -82,6 +85,7 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
       await recordLoss(new NodeDisk(), deps.directory, what);
     },
     otherAddresses: async () => otherMembers(deps).map(({ address }) => address),
+    isVacant: (address: string) => isVacant(address, AbortSignal.timeout(vacancyTimeoutMs)),
     membersKnowFormat: () => membersKnowFormat(deps),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };

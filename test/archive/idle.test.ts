@@ -51,7 +51,7 @@ async function requestsIn(site, forMs) {
 }
 
 /** Starts a second cluster with a copy of the first one's log. */
-function cloneOf(site, ids, { cluster = 'cluster', host = 'clone' } = {}) {
+function cloneOf(site, ids, { cluster = 'cluster', host = 'clone', isVacant = false } = {}) {
   const log = new SimulatedLog(site.clock, site.random);
   log.entries = [...site.log.entries];
   return ids.map((id) => {
@@ -62,6 +62,7 @@ function cloneOf(site, ids, { cluster = 'cluster', host = 'clone' } = {}) {
       log,
       self,
       otherAddresses,
+      isVacant: async () => isVacant,
       leads: id === 0,
     });
     server.source.members = ids.map(BigInt);
@@ -287,11 +288,13 @@ t.test(
 );
 
 t.test('a cluster that has crashed and moved continues its archive', async (t) => {
-  const site = await idleCluster();
-  for (const server of site.servers) server.isAlive = false;
-  const [moved] = cloneOf(site, [0, 1, 2]);
-  await Promise.all([moved.log.grow(), site.run(leaseOf(site).restMs + 30_000)]);
-  t.match(moved.writer.progress, { writer: /^clone/, problem: undefined, timeline: 1 });
+  for (const isVacant of [true, false]) {
+    const site = await idleCluster();
+    for (const server of site.servers) server.isAlive = false;
+    const [moved] = cloneOf(site, [0, 1, 2], { isVacant });
+    await Promise.all([moved.log.grow(), site.run((isVacant ? 0 : leaseOf(site).restMs) + 30_000)]);
+    t.match(moved.writer.progress, { writer: /^clone/, problem: undefined, timeline: 1 });
+  }
 });
 
 t.test('two idle clones of a cluster do not take the lease from each other', async (t) => {

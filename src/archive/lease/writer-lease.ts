@@ -82,6 +82,8 @@ export interface LeaseDependencies {
   readonly self: Pick<Holder, 'server' | 'address' | 'cluster'>;
   /** Returns the addresses of the other members. */
   readonly otherAddresses: () => Promise<readonly string[]>;
+  /** Checks whether the network says that no process is at an address. */
+  readonly isVacant: (address: string) => Promise<boolean>;
   readonly clock: Clock;
   /** Returns the wall-clock time, in milliseconds since the Unix epoch. */
   readonly wallClockMs: () => number;
@@ -160,6 +162,8 @@ export class WriterLease {
    * since, or this cluster is a clone that shares nothing but the archive with its original.
    */
   #isElsewhere = false;
+  /** Whether such a holder is known to be gone, so that its rest need not be waited out. */
+  #hasLeft = false;
   #original: string | undefined;
   /** Set while a non-member holds the lease. `since` is when this server first saw that. */
   #outsider: (Outsider & { readonly since: Instant }) | undefined;
@@ -382,6 +386,7 @@ export class WriterLease {
       this.watermark = this.hasClone ? undefined : this.#watermarkIn(holder, clock.now());
       this.begun = holder?.begun;
     }
+    if (this.#isElsewhere) this.#hasLeft = await this.#isGone(holder, candidate);
     const unchangedMs = clock.now() - this.#seen.at;
     if (!candidate.canWrite || unchangedMs < this.#waitMs(candidate)) return false;
     const heldMs = holder?.released === false ? expiryMs + this.#rivalRestMs() : 0;
@@ -435,6 +440,12 @@ export class WriterLease {
     if (this.#isElsewhere && this.#seen !== undefined) this.#original = address;
   }
 
+  /** A holder that has archived entries which this cluster lacks may be an original behind a firewall. */
+  async #isGone(holder: Holder | undefined, { commitIndex }: Candidate): Promise<boolean> {
+    if (holder?.restMs === undefined || this.#original !== undefined) return false;
+    return (holder.end?.index ?? 0) < commitIndex && this.#deps.isVacant(holder.address);
+  }
+
   #noteOutsider({ canWrite }: Candidate, holder: Holder | undefined): void {
     // Treat the lease holder as a non-member only if this server is in contact with the leader
     // (`canWrite`). Otherwise, this server's member list may be missing new members.
@@ -466,7 +477,8 @@ export class WriterLease {
     const holder = this.#holder;
     if (this.held || holder?.restMs === undefined) return 0;
     const wasMember = holder.run === this.#heartbeats.latest?.holder.run;
-    const isRival = this.hasClone || this.#isElsewhere || !(wasMember || this.#isMember());
+    const isRival =
+      this.hasClone || (this.#isElsewhere && !this.#hasLeft) || !(wasMember || this.#isMember());
     return isRival ? holder.restMs : 0;
   }
 

@@ -42,6 +42,7 @@ export type MainThreadQueries = Pick<
   | 'recordLoss'
   | 'sendHeartbeat'
   | 'otherAddresses'
+  | 'isVacant'
 >;
 
 /** The calls that the archive thread makes to the main thread. */

@@ -35,6 +35,7 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     ...data,
     newestEntry: () => main.call('newestEntry'),
     otherAddresses: () => main.call('otherAddresses'),
+    isVacant: (address) => main.call('isVacant', address),
     membersKnowFormat: () => main.call('membersKnowFormat'),
     digestDatabases: () => main.call('digestDatabases'),
     sendHeartbeat: (heartbeat) => main.call('sendHeartbeat', heartbeat),

@@ -15,6 +15,8 @@ export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUplo
   readonly newestEntry: () => Promise<Index>;
   /** Returns the addresses of the other members. */
   readonly otherAddresses: () => Promise<readonly string[]>;
+  /** Checks whether the network says that no process is at an address. */
+  readonly isVacant: (address: string) => Promise<boolean>;
   /** Checks whether all members support archive format 2. */
   readonly membersKnowFormat: () => Promise<boolean>;
   /** Called when this server starts a timeline other than the first. */
