@@ -16,6 +16,7 @@ import { quotedName } from './own-sql.ts';
 
 const sqliteDelete = 9;
 const sqliteUpdate = 23;
+const sqliteStatusReprepare = 5;
 
 /** A table that a step writes. */
 interface Table {
@@ -40,8 +41,10 @@ export class WatchedWrite implements RowListener {
   readonly #deletesFrom: readonly string[];
   readonly #onlyDeletes: boolean;
   readonly #sql: () => Uint8Array;
-  /** See `ConnectionUses.updates`. */
-  #updates: readonly string[];
+  /** See `ConnectionUses.updates`. A recompiled statement may have new triggers that update others. */
+  readonly #updates: readonly string[];
+  #statement = 0;
+  #recompilations = 0;
   /** Whether the statement uses `sameRowAlias`, once that has mattered. */
   #keepsRows: boolean | undefined;
   /** By the address of the name, which is valid for one step. */
@@ -65,16 +68,17 @@ export class WatchedWrite implements RowListener {
     const { core, file, pointer, uses } = this.#connection;
     const deletes = this.#deletesFrom.length > 0;
     const watcher = this.#onlyDeletes || core.broken ? undefined : core.build.rowWatcher;
+    this.#statement = statement;
     this.#tables = undefined;
     watcher?.begin(pointer, this, deletes || file.transaction?.reuse !== undefined);
     const code = core.step(statement, this.#connection);
     if ((watcher?.end(pointer) ?? true) || deletes) uses.wasDestructive = true;
-    this.#recordUses();
+    if (deletes) this.#recordDeletes();
     return code;
   }
 
   onRow(op: number, schema: number, name: number, oldRowid: bigint, newRowid: bigint): void {
-    if (this.#tables === undefined) this.#recordUses();
+    if (this.#tables === undefined) this.#recordDeletes();
     const { isMain, name: table } = this.#tableAt(schema, name);
     if (!isMain) return;
     if (op === sqliteDelete) {
@@ -98,13 +102,8 @@ export class WatchedWrite implements RowListener {
     if (!this.#keepsRows) recorder.insert(table, this.#idsOf(table, rowid, 'new'));
   }
 
-  /** Records what the authorizer has reported. It reports again if a step recompiles the statement. */
-  #recordUses(): void {
+  #recordDeletes(): void {
     for (const table of this.#deletesFrom) this.#recorder()?.remove(table, allIds);
-    const { updates, writesMain } = this.#connection.uses;
-    if (!writesMain) return;
-    this.#updates = [...new Set([...this.#updates, ...updates])];
-    this.#keys = undefined;
   }
 
   #recorder(): ReuseRecorder | undefined {
@@ -139,7 +138,10 @@ export class WatchedWrite implements RowListener {
   }
 
   #keyOf(table: string): Key | undefined {
-    this.#keys ??= new Map();
+    const { api } = this.#connection.core.build;
+    const recompilations = api.sqlite3_stmt_status(this.#statement, sqliteStatusReprepare, 0);
+    if (this.#keys === undefined || recompilations !== this.#recompilations) this.#keys = new Map();
+    this.#recompilations = recompilations;
     const key =
       this.#keys.get(table) ??
       this.#withResult((result) => this.#connection.forServer(() => this.#readKey(table, result)));
@@ -167,7 +169,7 @@ export class WatchedWrite implements RowListener {
     if (code !== resultCode.ok) return undefined;
     const statement = memory.readUint32(result);
     const columns = new Set<number>();
-    let isUpdated = false;
+    let isUpdated = this.#recompilations > 0;
     for (
       code = api.sqlite3_step(statement);
       code === resultCode.row;
