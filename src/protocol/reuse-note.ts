@@ -13,6 +13,7 @@
  * The absence of a note proves something only if the leader has watched the transaction's rows. The
  * command then says so (see `isWatchedCommand`), or, if it has several parts, gets an empty note.
  */
+import type { TransactionControl } from '../base/sql-kinds.ts';
 import { type Allocate, encodeCommand } from './commands.ts';
 import { padded, wordBytes } from './words.ts';
 
@@ -23,7 +24,7 @@ export interface TableReuse {
   readonly name: string;
   /** True if there were too many ids to list, so that the range includes others too. */
   readonly isSpanned: boolean;
-  /** In any order, and possibly overlapping. They can include inserts that were rolled back. */
+  /** In any order, and possibly overlapping. */
   readonly ranges: readonly IdRange[];
 }
 
@@ -53,9 +54,14 @@ interface Draft {
   isSpanned: boolean;
 }
 
+/** How far each table's draft had got. Only the last range of a draft can still change. */
+export type ReuseMark = ReadonlyMap<string, Draft & { count: number; last: IdRange }>;
+
 /** Collects the note of one transaction. */
 export class ReuseRecorder {
   readonly #tables = new Map<string, Draft>();
+  /** The open savepoints, except those that are older than this recorder. */
+  readonly #savepoints: { name: string; mark: ReuseMark }[] = [];
   #rangeCount = 0;
 
   get isEmpty(): boolean {
@@ -88,8 +94,44 @@ export class ReuseRecorder {
     draft.ranges.push([...ids]);
     if (++this.#rangeCount <= maxNotedRanges) return;
     this.#rangeCount -= draft.ranges.length - 1;
-    draft.ranges = [draft.ranges.reduce(widen)];
+    draft.ranges = [draft.ranges.reduce(widen, [...ids])];
     draft.isSpanned = true;
+  }
+
+  mark(): ReuseMark {
+    const mark = new Map();
+    for (const [table, draft] of this.#tables) {
+      const last = draft.ranges.at(-1);
+      if (last) mark.set(table, { ...draft, count: draft.ranges.length, last: [...last] });
+    }
+    return mark;
+  }
+
+  /** Forgets the inserts since `mark`, or all of them. */
+  rollBack(mark: ReuseMark | undefined): void {
+    this.#rangeCount = 0;
+    for (const [table, draft] of this.#tables) {
+      const earlier = mark?.get(table);
+      draft.ranges = earlier
+        ? [...earlier.ranges.slice(0, earlier.count - 1), [...earlier.last]]
+        : [];
+      draft.isSpanned = earlier?.isSpanned ?? false;
+      this.#rangeCount += draft.ranges.length;
+    }
+  }
+
+  /** Call this when a statement that controls the transaction has succeeded. */
+  follow(control: TransactionControl): void {
+    if (!('name' in control)) return;
+    const { action, name } = control;
+    const open = this.#savepoints;
+    const at = open.findLastIndex((savepoint) => savepoint.name === name);
+    if (action === 'savepoint') open.push({ name, mark: this.mark() });
+    else if (action === 'release') open.length = Math.max(at, 0);
+    else {
+      open.length = at + 1;
+      this.rollBack(open[at]?.mark);
+    }
   }
 
   text(): string {

@@ -350,6 +350,7 @@ export class SqliteStatement implements Statement {
     const more = this.#step();
     if (commits) connection.dropReports.push(...schemaLog.history.reports);
     schemaLog.after(control, !autocommit);
+    connection.file.transaction?.reuse?.follow(control);
     return more;
   }
 

@@ -70,10 +70,14 @@ export class WatchedWrite implements RowListener {
     const watcher = this.#onlyDeletes || core.broken ? undefined : core.build.rowWatcher;
     this.#statement = statement;
     this.#tables = undefined;
-    watcher?.begin(pointer, this, deletes || file.transaction?.reuse !== undefined);
+    const mark = file.transaction?.reuse?.mark();
+    watcher?.begin(pointer, this, deletes || mark !== undefined);
     const code = core.step(statement, this.#connection);
     if ((watcher?.end(pointer) ?? true) || deletes) uses.wasDestructive = true;
     if (deletes) this.#recordDeletes();
+    const hasFailed = code !== resultCode.done && code !== resultCode.row && !core.broken;
+    // A statement that fails is rolled back, unless OR FAIL keeps the changes that it counts.
+    if (hasFailed && core.build.changes(pointer) === 0n) file.transaction?.reuse?.rollBack(mark);
     return code;
   }
 

@@ -43,12 +43,20 @@ export function* linksOf(tables: readonly TableReversal[], file: RowFile): Gener
   for (const table of tables) {
     for (const change of table.changes()) {
       const id = table.firstId + change.id;
-      const group = groups[id] ?? 0;
+      const group = groups[id] || unpairedGroupOf(change);
       const leads = group > 0 || change.op === 'delete';
-      const follows = group > 0 || (change.op === 'insert' && !change.isReplacement);
+      const follows = group > 0 || change.op === 'insert';
       if (leads || follows) yield { id, group, leads, follows };
     }
   }
+}
+
+/**
+ * A skipped replacement must not hold back all other replacements. Group -1 therefore has the inserts
+ * of replacements, and only plain deletes lead it. They also lead group 0, which has the rest.
+ */
+function unpairedGroupOf({ isReplacement, op }: NetChange): number {
+  return isReplacement === (op === 'insert') ? -1 : 0;
 }
 
 /** Returns whether these changes can include a move. */

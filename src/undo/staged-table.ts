@@ -463,7 +463,8 @@ export const checkLinks = finding(
   "iif(s.leads, 'it is part of a move that cannot be reversed', 'it may be the only copy of a row that cannot be restored')",
   phase.move,
   `${links} s WHERE s.follows AND ${isUndisputed} AND s.grouped IN (
-    SELECT l.grouped FROM ${findings} f CROSS JOIN ${links} l ON l.id = f.id WHERE l.leads)`,
+    WITH led AS (SELECT l.grouped FROM ${findings} f CROSS JOIN ${links} l ON l.id = f.id WHERE l.leads)
+    SELECT grouped FROM led UNION SELECT max(grouped, 0) FROM led)`,
 );
 
 /** The value that a column of the live row `t` has once the change `s` is reversed. */

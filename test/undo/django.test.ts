@@ -51,4 +51,16 @@ Ticket.objects.create(number=1)`;
   t.match(await site.undo('app', `${commits[0].id}..${commits.at(-1).id}`, '--yes'), { code: 0 });
   const linesOf = (file) => sqlite(file, '.dump').split('\n').sort();
   t.strictSame(linesOf(await site.dump('app')), linesOf(expected));
+
+  const [{ id }] = await site.commits('app', "UPDATE auth_user SET email = 'wrong'");
+  await manage(
+    'shell',
+    '-c',
+    "from django.contrib.auth.models import *; User.objects.update(username='eve')",
+  );
+  t.match(
+    await site.undo('app', id, '--yes'),
+    { code: 0, err: /cannot tell.*auth_user \(id = 1\)/ },
+    'the writes of `dqlited run` do not show whether a row is the same',
+  );
 });

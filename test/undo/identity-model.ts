@@ -47,6 +47,7 @@ export function familyOf(seed: number) {
       `UPDATE ${table} SET ${isNamed ? 'w' : pick(['v', 'w'])} = ${int(0, 1)} WHERE ${where}`,
       `UPDATE ${table} SET ref = ${refOf(table, 5)} WHERE id = ${key}`,
       move('UPDATE OR REPLACE', id()),
+      `SAVEPOINT s; REPLACE ${into(table)}; ${pick(['ROLLBACK TO', 'RELEASE'])} s`,
       `${move('UPDATE', int(5, 6))}; INSERT ${into(table, key)}`,
     ]);
   };

@@ -162,6 +162,7 @@ t.test('skipping neither loses nor doubles a moved row', async (t) => {
     [move('*'), 'UPDATE old SET v = 11 WHERE id = 1', '2|20', '1|11', 2],
     ['UPDATE t SET id = id + 10', reuse, '1|99 2|20 11|10', '', 2],
     ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 3],
+    ['UPDATE OR REPLACE t SET id = 2, v = 11 WHERE id = 1', reuse, '1|99 2|11', '', 2],
   ];
   for (const [at, [mistake, later, rows, old, left]] of cases.entries()) {
     const name = `moved${at}`;
@@ -386,6 +387,29 @@ t.test('an undo brings back the very row that it restores or updates', async (t)
   t.match(await site.history('stack', ...period), [
     { tables: { t: { inserted: 1, updated: 0, deleted: 1 } } },
     { tables: { t: { inserted: 0, updated: 1, deleted: 0 } } },
+  ]);
+});
+
+t.test('a REPLACE that is rolled back recreates no row', async (t) => {
+  await sql(
+    'reverted',
+    'CREATE TABLE t (id INTEGER PRIMARY KEY, v CHECK (v)); INSERT INTO t SELECT value, 1 FROM generate_series(1, 5)',
+  );
+  const client = await connect({
+    servers: [site.daemon.address],
+    database: 'reverted',
+    connections: 1,
+  });
+  t.teardown(() => client.close());
+  const replace = (id) => `REPLACE INTO t VALUES (${id}, 1)`;
+  const period = await site.period(async () => {
+    await client.exec('BEGIN');
+    await client.exec(`SAVEPOINT a; ${replace(1)}; ROLLBACK TO a; ${replace(2)}`);
+    await t.rejects(client.exec(`${replace(3)}, (4, 0)`), /CHECK/);
+    await client.exec(`SAVEPOINT a; ${replace(5)}; ROLLBACK TO a; UPDATE t SET v = 2; COMMIT`);
+  });
+  t.match(await site.history('reverted', ...period), [
+    { tables: { t: { inserted: 1, updated: 4, deleted: 1 } } },
   ]);
 });
 
