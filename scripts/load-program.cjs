@@ -5,12 +5,12 @@
  */
 'use strict';
 
-const { existsSync, readFileSync, renameSync, unlinkSync, writeFileSync } = require('node:fs');
+const { existsSync, openSync, readFileSync, renameSync, unlinkSync, writeFileSync } = require('node:fs');
 const { createRequire } = require('node:module');
-const { join } = require('node:path');
+const { basename, join } = require('node:path');
 const { pathToFileURL } = require('node:url');
 const { Script } = require('node:vm');
-const { crc32 } = require('node:zlib');
+const { crc32, gunzipSync } = require('node:zlib');
 
 /**
  * systemd provides a directory that only the server can write to. This matters because anyone who
@@ -27,20 +27,39 @@ const ending = `.${process.version}-${process.arch}.compiled`;
  */
 const parts = new Map();
 
+/** The descriptor of a file with a copy of every chunk, and the chunks once it has been read. */
+const held = { descriptor: undefined, sources: undefined };
+
+/** Keeps every chunk loadable, even after an upgrade has removed the program's files. */
+load.holdAll = () => {
+  held.descriptor ??= openSync(join(__dirname, 'main.parts'));
+};
+
+/** A chunk's name contains a hash, so a file of that name is never from a different build. */
+function sourceOf(file) {
+  try {
+    // The build output is pure ASCII.
+    return readFileSync(file, 'latin1');
+  } catch (error) {
+    if (held.descriptor === undefined) throw error;
+    held.sources ??= JSON.parse(gunzipSync(readFileSync(held.descriptor)));
+    return held.sources[basename(file)];
+  }
+}
+
 function load(name) {
   const known = parts.get(name);
   if (known !== undefined) return known.exports;
   const file = join(__dirname, name);
   const part = { exports: undefined, file: join(folder, name + ending), isKept: true };
-  const run = process.sourceMapsEnabled ? require(file) : compile(part, file);
+  const run = process.sourceMapsEnabled && existsSync(file) ? require(file) : compile(part, file);
   part.exports = run(load, createRequire(file), pathToFileURL(file).href, __dirname, keepCompiled);
   parts.set(name, part);
   return part.exports;
 }
 
 function compile(part, file) {
-  // The build output is pure ASCII.
-  const source = readFileSync(file, 'latin1');
+  const source = sourceOf(file);
   part.sum = crc32(source);
   const cachedData = read(part);
   part.script = new Script(source, { filename: file, cachedData });

@@ -5,6 +5,7 @@
  */
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { build, transform } from 'esbuild';
 
 /** `import.meta` is replaced by parameters of each chunk's wrapper function. */
@@ -47,16 +48,20 @@ async function buildProgram({ absWorkingDir: root, ...options }, name, source) {
   const described = new Map(
     Object.entries(metafile.outputs).map(([path, output]) => [basename(path), output]),
   );
+  const sources = {};
   await Promise.all(
     outputFiles.map(async ({ path, text }) => {
       const file = join(options.outdir, partName(basename(path)));
       const isCode = path.endsWith('.js');
-      writeFileSync(
-        file,
-        isCode ? inAscii(await asPart(text, described.get(basename(path)))) : text,
-      );
+      const contents = isCode ? inAscii(await asPart(text, described.get(basename(path)))) : text;
+      if (isCode) sources[basename(file)] = contents;
+      writeFileSync(file, contents);
     }),
   );
+  if (name === 'main') {
+    const text = JSON.stringify(sources, Object.keys(sources).sort());
+    writeFileSync(join(options.outdir, 'main.parts'), gzipSync(text, { level: 3 }));
+  }
   const [entry] = [...described].find(([, { entryPoint }]) => entryPoint === source);
   writeFileSync(
     join(options.outdir, `${name}.cjs`),

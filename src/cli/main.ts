@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { withoutSecrets } from '../base/secrets.ts';
-import { disableMimallocPurgeDelay } from '../runtime/process/mimalloc.ts';
+import { tuneMimalloc } from '../runtime/process/mimalloc.ts';
 import { packageVersion } from '../runtime/process/package-version.ts';
 import { exitCode, explain } from './failure.ts';
 import { processTerminal, say, serverTerminal, type Terminal } from './output/terminal.ts';
@@ -18,7 +18,7 @@ export async function main(args: readonly string[]): Promise<void> {
   // Catches unhandled rejections and errors thrown outside the command's promise. A server installs
   // its own handler ahead of this one.
   process.on('uncaughtException', (error) => process.exit(reportFailure(error, terminal)));
-  if (isServer) disableMimallocPurgeDelay();
+  if (isServer) tuneMimalloc();
   // Let the Raft thread load its code while this thread loads the rest of the server.
   if (isServer) (await import('../cluster/raft-thread/raft-program.ts')).loadRaftProgram();
   process.exitCode = await run(args, terminal);

@@ -1,3 +1,5 @@
+import type { Timer } from '../base/clock.ts';
+import { checkEvery } from '../runtime/process/node-clock.ts';
 import type { Load } from './load.ts';
 import { type LoadRates, ratesBetween } from './load-rates.ts';
 
@@ -19,14 +21,14 @@ const maxKept = 180;
 export class LoadHistory {
   readonly #moments: LoadSample[] = [];
   readonly #read: () => Load;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Timer;
   #before: Load;
 
   /** @param read returns the server's cumulative counters */
   constructor(read: () => Load) {
     this.#read = read;
     this.#before = read();
-    this.#timer = setInterval(() => this.#sample(), intervalMs).unref();
+    this.#timer = checkEvery(intervalMs, () => this.#sample());
   }
 
   /** The samples, oldest first. */
@@ -35,7 +37,7 @@ export class LoadHistory {
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    this.#timer.cancel();
   }
 
   #sample(): void {

@@ -12,11 +12,16 @@ import {
 } from './core.ts';
 import { Progress } from './progress.ts';
 import { reachedByVoters } from './quorum.ts';
-import { appendBarrier } from './replication.ts';
+import { appendBarrier, replicationTargets } from './replication.ts';
 import { Rounds } from './rounds.ts';
 import { lastAliveAt } from './snapshots.ts';
 import { leaderHeartbeatMs } from './timing.ts';
 import type { Index, Instant, ServerId } from './types.ts';
+
+/** A cluster is idle after this many rounds without a new entry or a read that had to wait. */
+const idleRounds = 20;
+/** An idle leader's lease must outlast the next heartbeat by this many round trips. */
+const spareRoundTrips = 3;
 
 /**
  * Makes this server the leader. Its term begins with a barrier, which is a no-op entry. Committing
@@ -91,9 +96,33 @@ export function scheduleHeartbeats(core: Core, leader: Leader): boolean {
     leader.beatAt = forever;
     return false;
   }
+  const usualAt = after(core.now, leaderHeartbeatMs(core.options));
+  // The next heartbeat tells the followers that a new entry is committed, so it must not be slow.
+  if (core.commitIndex < core.log.lastIndex && usualAt < leader.beatAt) leader.beatAt = usualAt;
   if (core.now < leader.beatAt) return false;
-  leader.beatAt = after(core.now, leaderHeartbeatMs(core.options));
+  leader.beatAt = idleBeatAt(core, leader) ?? usualAt;
   for (const progress of leader.progress.values())
     progress.checkProgress(core.now, core.log.lastIndex);
   return true;
+}
+
+/**
+ * Returns the time of the next heartbeats if they may be slower than usual: nothing is happening,
+ * and every follower responds quickly enough to keep the lease unbroken.
+ */
+function idleBeatAt(core: Core, leader: Leader): Instant | undefined {
+  const { log, now, options } = core;
+  const { quick } = options;
+  if (quick?.idleHeartbeatMs === undefined || now >= leader.leaseUntil) return undefined;
+  const { reads, rounds } = leader;
+  const activeRound = Math.max(reads.round, rounds.newestBefore(log.lastIndex));
+  if (rounds.current - activeRound < idleRounds) return undefined;
+  const slackMs = quick.promiseMs - options.leaseMarginMs - quick.idleHeartbeatMs;
+  const keepUp = replicationTargets(core, leader).every(
+    ({ progress: { match, promisedUntil, roundTripMs = 0 } }) =>
+      match === log.lastIndex &&
+      now + core.suspendedMs < promisedUntil &&
+      spareRoundTrips * roundTripMs < slackMs,
+  );
+  return keepUp ? after(now, quick.idleHeartbeatMs) : undefined;
 }

@@ -16,6 +16,8 @@ export interface QuickTiming {
    */
   readonly promiseMs: number;
   readonly heartbeatMs: number;
+  /** The interval while the cluster is idle. It must be well below `promiseMs`, to keep the lease. */
+  readonly idleHeartbeatMs?: number;
 }
 
 export interface RaftOptions {

@@ -96,7 +96,12 @@ function earlyCheckpoints({ maxLogSize }: Config): EarlyCheckpoints {
  * promises not to vote for another candidate. Treat these values as part of the peer protocol: a
  * leader that runs 0.3.0 computes its lease on the assumption that its followers use them too.
  */
-const quickTiming: QuickTiming = { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 };
+const quickTiming: QuickTiming = {
+  electionTimeoutMs: 1000,
+  promiseMs: 300,
+  heartbeatMs: 100,
+  idleHeartbeatMs: 200,
+};
 
 /** See `RaftOptions.maxPromiseMs`. Lowering it would break the promises made before an upgrade. */
 const maxPromiseMs = 1000;

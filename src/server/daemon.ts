@@ -221,6 +221,10 @@ export class Daemon {
     return this.#resources.identity.address;
   }
 
+  get appliedIndex(): number {
+    return this.#replication.machine.appliedIndex;
+  }
+
   /** The URL of the console, or undefined if HTTP is disabled. */
   get consoleUrl(): string | undefined {
     return this.#frontEnds.consoleUrl;

@@ -15,6 +15,7 @@ import { RelayedSessions } from '../frontends/relay/relayed-sessions.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import { serveControl } from '../observe/control.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
+import { holdCode } from '../runtime/process/compiled-code.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientReading } from '../runtime/sockets/client-reading.ts';
 import { probeSockets } from '../runtime/sockets/probes.ts';
@@ -135,12 +136,13 @@ export class FrontEnds {
   }
 
   /**
-   * Preloads the HTTP server, if HTTP is enabled, so that the first client doesn't have to wait for
-   * it.
+   * Loads the HTTP server if it has a port of its own, or if its code might be gone later. Otherwise,
+   * the first client loads it, which saves memory on servers that never see one.
    */
   async loadHttp(): Promise<void> {
     const { http, httpOnMainPort } = this.#deps.config;
-    if (httpOnMainPort || http !== undefined) await this.#http.load();
+    if (http !== undefined || (httpOnMainPort && !holdCode())) await this.#http.load();
+    else if (httpOnMainPort) this.#deps.logger.debug({}, 'HTTP is loaded on demand');
   }
 
   /**

@@ -5,7 +5,7 @@ import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { system } from '../runtime/native/system.ts';
 import { collectGarbage } from '../runtime/process/idle-garbage.ts';
 import { MemoryGuard } from '../runtime/process/memory-guard.ts';
-import { nodeClock } from '../runtime/process/node-clock.ts';
+import { nodeClock, passiveClock } from '../runtime/process/node-clock.ts';
 import { takeDemand } from '../runtime/process/shared-headroom.ts';
 import { enforcedMemoryLimit, memoryBudget } from '../settings/config.ts';
 import type { PageStore } from '../vfs/page-store.ts';
@@ -41,6 +41,8 @@ export function guardMemory(
   const { addon } = loadNativeAddon();
   const guard = new MemoryGuard({
     clock: nodeClock,
+    // An SQL thread can allocate quickly while the main thread sleeps.
+    relaxedClock: () => (threads.isBusy ? nodeClock : passiveClock),
     limitBytes,
     residentBytes: () => system.residentBytes(),
     reclaim: async (isAwaited) => {

@@ -6,7 +6,7 @@ import { markDamaged } from '../cluster/members/divergence.ts';
 import { MismatchRepair } from '../cluster/members/mismatch-repair.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import type { Report } from '../protocol/report.ts';
-import { nodeClock } from '../runtime/process/node-clock.ts';
+import { coarseClock } from '../runtime/process/node-clock.ts';
 import { markUnadmitted } from '../storage/directory/unadmitted.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
@@ -82,7 +82,7 @@ export class PageDeltas {
     } catch (error) {
       if (!this.#isStopped) fatal(error);
     }
-    if (!this.#isStopped) this.#timer = nodeClock.after(tickMs, () => void this.#tick());
+    if (!this.#isStopped) this.#timer = coarseClock.after(tickMs, () => void this.#tick());
   }
 
   /**

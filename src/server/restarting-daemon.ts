@@ -57,6 +57,10 @@ export class RestartingDaemon {
     return this.#daemon.address;
   }
 
+  get appliedIndex(): number {
+    return this.#daemon.appliedIndex;
+  }
+
   get consoleUrl(): string | undefined {
     return this.#daemon.consoleUrl;
   }

@@ -2,6 +2,7 @@ import type { Logger } from '../base/logger.ts';
 import { createLogger } from '../observe/logging.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { cgroupMemoryLimit } from '../runtime/process/cgroup-memory.ts';
+import { holdCode } from '../runtime/process/compiled-code.ts';
 import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
 import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
@@ -49,11 +50,13 @@ const maxRetainedBytes = 4 * 1024 ** 2;
  * @throws the same errors as `Daemon.start`
  */
 export async function runDaemon(given: Config, options: RunOptions): Promise<void> {
+  holdCode();
   const cgroupMemory = cgroupMemoryLimit();
   const config = { ...given, cgroupMemory };
   // Trim the native heap, because the C allocator doesn't return freed memory to the OS on its own.
   const releaseFreeMemory = (): void => void loadNativeAddon().addon?.releaseFreeMemory();
-  collectWhenIdle({ after: releaseFreeMemory });
+  let running: RestartingDaemon | undefined;
+  collectWhenIdle({ after: releaseFreeMemory, version: () => running?.appliedIndex });
   const maxGarbageBytes = garbageBytes(config);
   if (maxGarbageBytes !== undefined) {
     keepYoungHeapSmall();
@@ -80,7 +83,6 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
   process.prependListener('uncaughtException', fatal);
   process.prependListener('unhandledRejection', fatal);
   const stopped = stopSignal();
-  let running: RestartingDaemon | undefined;
   // Install the handler early, because SIGHUP would otherwise kill a server that is still starting.
   process.on('SIGHUP', () => {
     logger.info(

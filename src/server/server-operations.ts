@@ -100,6 +100,7 @@ export class ServerOperations implements Operations {
   close(): void {
     this.#history.close();
     this.#turns.close();
+    this.#meter?.close();
   }
 
   async status(): Promise<Status> {

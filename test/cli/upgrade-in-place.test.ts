@@ -1,12 +1,11 @@
 // Plan: long 10s, covers src/admin
 
-import { cpSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { until } from '../support/until.ts';
 
 const root = join(import.meta.dirname, '../..');
 
@@ -26,14 +25,10 @@ t.test('a server does everything after an upgrade has replaced its files', async
   const daemon = await startDaemon({
     directory,
     command: join(installed, 'bin/dqlited'),
-    flags: ['--access', access, '--log-level', 'debug'],
+    flags: ['--access', access],
   });
   t.teardown(() => daemon.kill());
-  await until(
-    () => daemon.log().includes('HTTP is loaded'),
-    () => 'HTTP is loaded before anybody needs it',
-  );
-  rmSync(join(installed, 'dist'), { recursive: true });
+  renameSync(join(installed, 'dist'), join(installed, 'gone'));
 
   const user = { user: 'grafana', password: 'secret' };
   const database = await connect({ servers: [daemon.address], database: 'app', ...user });

@@ -5,6 +5,7 @@ import type { Logger } from '../../base/logger.ts';
 import { lossConditions } from '../../observe/archive-conditions.ts';
 import type { ArchiveContents, ArchiveStatus } from '../../observe/status.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import { coarseClock } from '../../runtime/process/node-clock.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
 import { decodeHeartbeat } from '../lease/heartbeat.ts';
 import type { ArchiveProgress } from '../writer/archive-writer.ts';
@@ -190,7 +191,7 @@ export class ArchiveThread {
       if (!this.#loggedLosses.includes(name)) this.#logger.warn({ to, next }, cause);
     }
     this.#loggedLosses = losses.map(({ name }) => name);
-    this.#timer = this.#clock.after(checkMs, () => this.#watch());
+    this.#timer = coarseClock.after(checkMs, () => this.#watch());
   }
 }
 

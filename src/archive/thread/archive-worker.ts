@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { RemoteLog } from '../../cluster/raft-thread/remote-log.ts';
 import { system } from '../../runtime/native/system.ts';
 import { collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
-import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { checkEvery, coarseClock, nodeClock } from '../../runtime/process/node-clock.ts';
 import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
 import { Archive } from '../format/archive.ts';
@@ -17,7 +17,8 @@ import { type ArchiveThreadData, services } from './archive-messages.ts';
  * The thread's nice value. Linux priorities are per thread, so requests and Raft take precedence.
  */
 const priority = 10;
-const progressMs = 500;
+/** The progress also depends on the time, so it is checked this often even if nothing happens. */
+const progressMs = 5000;
 
 /**
  * Runs the archive thread, which compresses, encrypts and stores the log off the critical path of
@@ -25,12 +26,20 @@ const progressMs = 500;
  */
 async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   system.setThreadPriority(priority);
-  collectWhenIdle();
+  const source = new RemoteLog(data.log);
+  collectWhenIdle({ version: () => source.commitIndex });
   if (data.garbageBytes !== undefined) collectEarly(data.garbageBytes);
   const store = await openLocation(data.location);
   const channel = new Channel(port, nodeClock);
   const main = channel.remote(services.mainThread);
   const archive = new Archive(store, data.cluster, readKey(data.location.keyFile));
+  let reported = '';
+  const reportProgress = (): void => {
+    const { progress } = writer;
+    const text = JSON.stringify(progress);
+    if (text !== reported) main.tell('progress', progress);
+    reported = text;
+  };
   const writer = new ArchiveWriter({
     ...data,
     newestEntry: () => main.call('newestEntry'),
@@ -45,15 +54,21 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
       main.tell('timeline', timeline, reasonFor(start), start.cause !== 'upgrade'),
     onDamage: (what) => main.tell('damage', what),
     archive,
-    source: new RemoteLog(data.log),
+    source,
     clock: nodeClock,
+    tickClock: coarseClock,
+    onProgress: reportProgress,
     wallClockMs: () => Date.now(),
   });
   channel.serve(services.archive, {
-    hear: (heartbeat) => writer.hear(heartbeat),
+    hear(heartbeat) {
+      const mayRest = writer.hear(heartbeat);
+      reportProgress();
+      return mayRest;
+    },
     snapshot(request) {
       const progress = writer.snapshot(request);
-      main.tell('progress', writer.progress);
+      reportProgress();
       return progress;
     },
     flush: () => writer.flush(),
@@ -63,7 +78,7 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     }),
     stop: () => writer.stop(),
   });
-  setInterval(() => main.tell('progress', writer.progress), progressMs);
+  checkEvery(progressMs, reportProgress);
 }
 
 assert(parentPort !== null, 'this file runs as a thread');

@@ -117,13 +117,26 @@ export class ArchiveWriter {
     const waitMs = intervalMs - Math.min(partForStoring * intervalMs, maxStoringMs);
     const pauseMs = Math.min(readingMs, waitMs);
     this.#pace = { pauseMs, waitMs };
-    const repeat = (everyMs: number, work: () => Promise<void>): PeriodicTask =>
-      new PeriodicTask(clock, everyMs, work);
+    const { onProgress, tickClock = clock } = deps;
+    // Only the lease holder has work. On the other servers, these tasks wait for `#renewOnce`.
+    const repeat = (everyMs: number, work: () => Promise<void>, on = tickClock): PeriodicTask =>
+      new PeriodicTask(on, everyMs, work, () => {
+        onProgress?.();
+        return this.#lease.held;
+      });
     // These are separate tasks, because each may block on the store for a long time and must not
     // delay the others.
     this.#storing = repeat(readingMs, () => this.#store());
-    this.#renewing = repeat(renewalMs, () => this.#renewOnce());
-    this.#collecting = repeat(pauseMs, () => this.#collect());
+    this.#renewing = new PeriodicTask(
+      clock,
+      renewalMs,
+      () => this.#renewOnce(),
+      () => {
+        onProgress?.();
+        return true;
+      },
+    );
+    this.#collecting = repeat(pauseMs, () => this.#collect(), clock);
     this.#works = [
       this.#storing,
       this.#renewing,
@@ -248,6 +261,7 @@ export class ArchiveWriter {
   #renewOnce(): Promise<void> {
     this.#renewal ??= this.#renew().finally(() => {
       this.#renewal = undefined;
+      if (this.#lease.held) for (const work of this.#works) work.resume();
     });
     return this.#renewal;
   }

@@ -13,6 +13,8 @@ export class PeriodicTask {
   readonly #clock: Clock;
   readonly #pauseMs: number;
   readonly #work: () => Promise<void>;
+  readonly #onRun: () => boolean;
+  #isSuspended = false;
   #problem: string | undefined;
   #timer: Timer | undefined;
   #running = Promise.resolve();
@@ -22,8 +24,15 @@ export class PeriodicTask {
   /**
    * Starts the first run immediately.
    * @param pauseMs the delay between the end of one run and the start of the next
+   * @param onRun called after each run. If it returns false after a success, the task is suspended
    */
-  constructor(clock: Clock, pauseMs: number, work: () => Promise<void>) {
+  constructor(
+    clock: Clock,
+    pauseMs: number,
+    work: () => Promise<void>,
+    onRun = (): boolean => true,
+  ) {
+    this.#onRun = onRun;
     this.#clock = clock;
     this.#pauseMs = pauseMs;
     this.#work = work;
@@ -38,9 +47,14 @@ export class PeriodicTask {
   /** Skips the delay, so that the task runs now or as soon as the current run completes. */
   runSoon(): void {
     this.#isUrgent = true;
-    if (this.#timer === undefined || this.#isStopped) return;
-    this.#timer.cancel();
+    if ((this.#timer === undefined && !this.#isSuspended) || this.#isStopped) return;
+    this.#timer?.cancel();
     this.#begin();
+  }
+
+  /** Runs the task now if it is suspended. */
+  resume(): void {
+    if (this.#isSuspended) this.runSoon();
   }
 
   /** Cancels future runs, and resolves once the current one has completed. */
@@ -51,6 +65,7 @@ export class PeriodicTask {
   }
 
   #begin(): void {
+    this.#isSuspended = false;
     this.#timer = undefined;
     this.#running = this.#run();
   }
@@ -67,6 +82,7 @@ export class PeriodicTask {
       nextMs = Math.max(nextMs, retryMs);
     }
     if (this.#isStopped) return;
-    this.#timer = this.#clock.after(nextMs, () => this.#begin());
+    this.#isSuspended = !this.#onRun() && this.#problem === undefined;
+    if (!this.#isSuspended) this.#timer = this.#clock.after(nextMs, () => this.#begin());
   }
 }

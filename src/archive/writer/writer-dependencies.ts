@@ -1,3 +1,4 @@
+import type { Clock } from '../../base/clock.ts';
 import type { Index, Instant } from '../../base/ids.ts';
 import type { TimelineStart } from '../format/timeline.ts';
 import type { LeaseDependencies } from '../lease/writer-lease.ts';
@@ -46,4 +47,8 @@ export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUplo
    * implementation of dqlite.
    */
   readonly latencyMs: number;
+  /** Times the tasks that need not be punctual. The default is `clock`. */
+  readonly tickClock?: Clock;
+  /** Called when `ArchiveWriter.progress` may have changed. */
+  readonly onProgress?: () => void;
 }

@@ -7,7 +7,7 @@ import { anySignal } from '../../base/signals.ts';
 import type { ClusterView } from '../../gateway/ports/cluster-view.ts';
 import type { MemberLog } from '../../protocol/responses.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
-import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { coarseClock, nodeClock } from '../../runtime/process/node-clock.ts';
 import { type Config, electionTimeoutMs } from '../../settings/config.ts';
 import type { RaftNodeStatus } from '../consensus/raft-node.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
@@ -91,7 +91,7 @@ function watchDataAge({ dial, machine, raft, signal }: ClusterViewDependencies):
   // same connection, so sharing a connection would cancel other callers' requests.
   const queries = new NewestEntryQueries({ consensus, dial, signal });
   const newestEntry = () => queries.ask();
-  const age = new DataAge({ clock: nodeClock, consensus, machine, newestEntry });
+  const age = new DataAge({ clock: coarseClock, consensus, machine, newestEntry });
   const stopListening = machine.listen({ transition: () => age.refresh() });
   signal.addEventListener('abort', () => {
     stopListening();

@@ -40,6 +40,8 @@ export interface DiskHealthDependencies {
   readonly consensus: Pick<Consensus, 'latest' | 'transfer'>;
   /** Returns the local Raft status. Rejects if Raft has stopped. */
   readonly status: () => Promise<RaftNodeStatus>;
+  /** If given, the disk is measured only while this index advances. */
+  readonly appliedIndex?: () => number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -90,6 +92,7 @@ export class DiskHealth {
   /** The number of consecutive slow measurements. */
   #slowCount = 0;
   #lastAppendMs: number | undefined;
+  #measuredIndex: number | undefined;
   #pausedUntil = Number.NEGATIVE_INFINITY;
   #stopped = false;
   #wake: (() => void) | undefined;
@@ -119,6 +122,9 @@ export class DiskHealth {
 
   async #measure(): Promise<void> {
     const { clock, electionTimeoutMs, logger, status } = this.#deps;
+    const index = this.#deps.appliedIndex?.();
+    if (index !== undefined && index === this.#measuredIndex) return;
+    this.#measuredIndex = index;
     try {
       const { raft, appendMs } = await status();
       if (raft === undefined || !this.#leads()) return;

@@ -3,7 +3,7 @@ import { describeServer } from '../../admin/cluster.ts';
 import { presentsExpiredCertificate, reportIfSupported } from '../../admin/member-reports.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
-import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { coarseClock } from '../../runtime/process/node-clock.ts';
 import { type Config, electionTimeoutMs } from '../../settings/config.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { DataComparison, type DataComparisonDependencies } from './data-comparison.ts';
@@ -29,6 +29,7 @@ export interface LeaderDutiesDependencies {
   readonly fatal: DataComparisonDependencies['fatal'];
   /** The state machine that holds the databases. */
   readonly machine: DataComparisonDependencies['machine'] & {
+    readonly appliedIndex: number;
     readonly stopped: string | undefined;
   };
   /** The database store. This class keeps it informed of what the members support. */
@@ -58,12 +59,13 @@ export class LeaderDuties {
     this.#raftState = deps.raftState;
     const timeoutMs = electionTimeoutMs(config);
     const common = {
-      clock: nodeClock,
+      clock: coarseClock,
       consensus: raft.consensus,
       electionTimeoutMs: timeoutMs,
       logger,
     };
-    const raftStatus = async () => (await raft.status()).raft;
+    const raftStatus = async () =>
+      raft.consensus.latest.state === 'leader' ? (await raft.status()).raft : undefined;
     if (config.roleManagement) {
       this.#roles = new RoleManager({
         ...common,
@@ -80,6 +82,7 @@ export class LeaderDuties {
       ...common,
       slowForMs: config.slowDiskHandover,
       status: () => raft.status(),
+      appliedIndex: () => machine.appliedIndex,
     });
     this.#unfitLeader = new UnfitLeader({ ...common, stoppedBecause: () => machine.stopped });
     this.#expiredLeader = new ExpiredLeader({
@@ -91,9 +94,10 @@ export class LeaderDuties {
     this.#capabilities = new MemberCapabilities({
       self,
       acceptsDeltas: config.pageDeltas === 'on',
-      clock: nodeClock,
+      clock: coarseClock,
       latest: () => raft.consensus.latest,
       report: (address) => reportIfSupported(address, dial),
+      eventCount: () => machine.appliedIndex + raft.peerConnections,
       features: store,
       onMismatch: (index) => void ensureSnapshotCovers(raft, index),
     });

@@ -6,6 +6,8 @@ import type { Transition } from '../../raft/events.ts';
 
 /** The delay between two polls of a member. It starts short, and doubles while there is no response. */
 const pollDelayMs = { first: 1000, max: 10_000 };
+/** The delay while nothing happens that could change a member's report. */
+const quietDelayMs = 60_000;
 
 /** A follower stops polling a member once it has seen all of these. */
 const tracked: readonly Capability[] = ['parts', 'pageAccess', 'leases'];
@@ -29,6 +31,8 @@ export interface MemberCapabilitiesDependencies {
    * rejects if it does not respond.
    */
   readonly report: (address: string) => Promise<Report | undefined>;
+  /** Returns a number that grows when an entry is applied or a member restarts. */
+  readonly eventCount?: () => number;
   readonly features: SupportedFeatures;
   /** Called on the leader when a member needs a snapshot that covers this delta. */
   readonly onMismatch: (index: number) => void;
@@ -41,6 +45,10 @@ interface Member {
   /** Set while a new leader asks again, because a restart may have changed `acceptsDeltas`. */
   isUnconfirmed?: boolean;
   isAsked?: boolean;
+  /** The value of `eventCount` before the last poll. */
+  askedCount?: number | undefined;
+  /** The same, if that poll left nothing to follow up. */
+  settledCount?: number | undefined;
   askAt: number;
   delayMs: number;
 }
@@ -95,18 +103,23 @@ export class MemberCapabilities {
     const { acceptsDeltas, clock, latest, self } = this.#deps;
     const { configuration, state } = latest();
     const others = configuration.servers.filter(({ id }) => id !== self);
+    const count = this.#deps.eventCount?.();
     const isNewLeader = state === 'leader' && !this.#leads;
     this.#leads = state === 'leader';
     // An id may come back with another release.
     for (const id of this.#members.keys()) {
       if (!others.some((one) => one.id === id)) this.#members.delete(id);
     }
-    for (const { address, id } of others) {
+    for (const { address, id, role } of others) {
       const member = this.#members.get(id) ?? { askAt: 0, delayMs: 0 };
       this.#members.set(id, member);
       member.isUnconfirmed ||= isNewLeader;
       const isWanted = this.#leads || !hasAll(member) || (acceptsDeltas && !member.acceptsDeltas);
-      const isDue = clock.now() >= member.askAt || member.isUnconfirmed;
+      // Only a leader notices a restart, and not that of a spare.
+      const isQuiet =
+        this.#leads && role !== 'spare' && count !== undefined && count === member.settledCount;
+      const dueAt = member.askAt + (isQuiet ? quietDelayMs - member.delayMs : 0);
+      const isDue = clock.now() >= dueAt || member.isUnconfirmed;
       if (isWanted && isDue && !member.isAsked) void this.#ask(id, address, member);
     }
     if (clock.now() >= this.#publishAt) this.#publish();
@@ -128,11 +141,18 @@ export class MemberCapabilities {
   }
 
   async #ask(id: ServerId, address: string, member: Member): Promise<void> {
+    const count = this.#deps.eventCount?.();
+    // The member may lag behind an event, so it takes a second poll to settle.
+    const isRepeat = count === member.askedCount;
+    member.askedCount = count;
+    member.settledCount = undefined;
     member.isAsked = true;
     member.delayMs = Math.min(Math.max(pollDelayMs.first, 2 * member.delayMs), pollDelayMs.max);
     try {
       const report = await this.#deps.report(address);
       if ((report?.id ?? id) === id && !this.#isStopped) this.#record(id, member, report);
+      if (isRepeat && report?.member && !report.member.deltas?.mismatchIndex)
+        member.settledCount = count;
     } catch {
       // The member is asked again after the delay.
     }

@@ -60,6 +60,9 @@ const pollTimeoutMs = 2000;
  */
 const retryAfterMs = 10_000;
 
+/** Members that acknowledge heartbeats are polled only this often, for a changed failure domain. */
+const settledPollMs = 60_000;
+
 /** The polling state of one member. */
 interface Poll {
   description: MemberDescription;
@@ -79,6 +82,8 @@ export class RoleManager {
   readonly #polls = new Map<ServerId, Poll>();
   #stopped = false;
   #woken = false;
+  /** Set while the last poll has reached every member, and has found nothing to change. */
+  #settledAt: Instant | undefined;
   #wake: (() => void) | undefined;
   /**
    * The last role change that was skipped because it would have left too few responsive voters. It
@@ -101,6 +106,7 @@ export class RoleManager {
   /** Triggers an immediate poll. Call it whenever something in the cluster has changed. */
   wake(): void {
     this.#woken = true;
+    this.#settledAt = undefined;
     this.#wake?.();
   }
 
@@ -123,16 +129,36 @@ export class RoleManager {
     const { servers } = consensus.latest.configuration;
     this.#forgetOthersThan(servers);
     try {
+      if (await this.#isStillSettled(servers)) return false;
+      this.#settledAt = undefined;
       await Promise.all(servers.map((server) => this.#poll(server)));
       const raft = await this.#deps.status();
       if (raft === undefined || !this.#leads()) return false;
       const members = raft.configuration.servers.map((server) => this.#view(server, raft));
       const change = nextRoleChange(members, self, targets);
+      if (change === undefined && !this.#woken && members.every(({ responds }) => responds)) {
+        this.#settledAt = this.#deps.clock.now();
+      }
       return change === undefined ? await this.#forget(members) : await this.#make(change);
     } catch (error) {
       if (!this.#stopped) logger.warn({ err: error }, 'cannot check the roles of the members');
       return false;
     }
+  }
+
+  /** Returns whether a poll, which costs a connection to each member, could change nothing. */
+  async #isStillSettled(servers: readonly Server[]): Promise<boolean> {
+    const { clock, forgetAfterMs, intervalMs, self, status } = this.#deps;
+    if (this.#settledAt === undefined || clock.now() - this.#settledAt >= settledPollMs)
+      return false;
+    // In such a cluster, a lost voter keeps its role, because nobody could replace it.
+    const isFixed = servers.length % 2 === 1 && servers.every(({ role }) => role === 'voter');
+    if (isFixed && forgetAfterMs === 0) return true;
+    const heardSince = clock.now() - intervalMs / 4;
+    const heard = (await status())?.peers.filter(
+      ({ heardAt, state }) => state !== 'idle' && heardAt > heardSince,
+    );
+    return servers.every(({ id }) => id === self || heard?.some((peer) => peer.id === id));
   }
 
   async #make(change: RoleChange): Promise<boolean> {
@@ -199,7 +225,8 @@ export class RoleManager {
       lost:
         !acknowledges &&
         failures >= lostAfterPolls &&
-        silentMs >= (lostAfterPolls - 1) * intervalMs,
+        // Timers are inexact, so round to whole intervals.
+        Math.round(silentMs / intervalMs) >= lostAfterPolls - 1,
       silentMs,
       isWitness: (server.id === self ? consensus.latest : follower)?.isWitness === true,
       failureDomain,

@@ -199,8 +199,11 @@ export class PeerOutlet {
       this.fail(new Error(`no response for ${silenceTimeoutMs} ms`));
       return;
     }
-    const period = Math.min(writeTimeoutMs, silenceTimeoutMs) / 4;
-    this.#watch = this.#clock.after(period, () => this.#check());
+    const dueAt = Math.min(
+      (this.#writingSince ?? now) + writeTimeoutMs,
+      Math.min(silentSince, now) + silenceTimeoutMs,
+    );
+    this.#watch = this.#clock.after(Math.ceil(dueAt - now), () => this.#check());
   }
 }
 

@@ -25,6 +25,7 @@ export class MachineEnd implements MachineService {
   readonly #channel: Channel;
   readonly #node: Remote<NodeService>;
   readonly #machine: DrivenByRaft;
+  readonly #minReportBytes: number;
   #restoring = 0;
   /**
    * The size of the entries that the state machine is holding until a snapshot restore completes.
@@ -38,7 +39,9 @@ export class MachineEnd implements MachineService {
     return bytes;
   };
 
-  constructor(channel: Channel, machine: DrivenByRaft) {
+  /** @param minReportBytes less than this is not worth waking the Raft thread for */
+  constructor(channel: Channel, machine: DrivenByRaft, minReportBytes = 0) {
+    this.#minReportBytes = minReportBytes;
     this.#channel = channel;
     this.#node = channel.remote(services.node);
     this.#machine = machine;
@@ -97,6 +100,7 @@ export class MachineEnd implements MachineService {
   #report(bytes: number): void {
     if (bytes === 0) return;
     this.#unreportedBytes += bytes;
+    if (this.#unreportedBytes < this.#minReportBytes) return;
     this.#node.tellLater('applied', this.#takeUnreported, reportWithinMs);
   }
 }

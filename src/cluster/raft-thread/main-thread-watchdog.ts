@@ -3,6 +3,8 @@ import type { ThreadActivity } from '../../runtime/native/operating-system.ts';
 
 export interface MainThreadWatchdogDependencies {
   readonly clock: Clock;
+  /** Times the pings, so that they find the main thread awake for its own periodic checks. */
+  readonly tickClock: Clock;
   /** The main thread counts as hung after this long without a response. */
   readonly limitMs: number;
   /**
@@ -17,7 +19,8 @@ export interface MainThreadWatchdogDependencies {
   readonly hangs: () => void;
 }
 
-/** How many times the main thread is checked within the hang timeout (`limitMs`). */
+const pingMs = 1000;
+/** How many times a silent main thread is checked within the hang timeout (`limitMs`). */
 const checksPerLimit = 10;
 
 /**
@@ -37,51 +40,49 @@ const sleepingShare = 1 / 5;
  */
 export class MainThreadWatchdog {
   readonly #deps: MainThreadWatchdogDependencies;
-  readonly #everyMs: number;
   #timer: Timer | undefined;
-  #awaitsResponse = false;
-  #silentMs = 0;
-  #before: ThreadActivity | undefined;
+  #isClosed = false;
 
   constructor(deps: MainThreadWatchdogDependencies) {
     this.#deps = deps;
-    this.#everyMs = deps.limitMs / checksPerLimit;
-    this.#wait();
+    this.#rest();
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#timer?.cancel();
   }
 
-  #wait(): void {
-    this.#timer = this.#deps.clock.after(this.#everyMs, () => this.#check());
+  /** Schedules the next ping. */
+  #rest(): void {
+    this.#timer?.cancel();
+    if (!this.#isClosed) this.#timer = this.#deps.tickClock.after(pingMs, () => this.#ping());
   }
 
-  #ask(): void {
-    this.#awaitsResponse = true;
-    this.#deps.ask(() => {
-      this.#awaitsResponse = false;
-    });
-  }
-
-  #check(): void {
-    const { activity, hangs, leads, limitMs } = this.#deps;
-    if (!leads() || !this.#awaitsResponse) {
-      this.#silentMs = 0;
-      this.#before = undefined;
-      if (leads()) this.#ask();
-    } else {
-      const now = activity();
-      const ranMs = now.processorMs - (this.#before ?? now).processorMs;
-      // Add to the time for which the main thread has been unresponsive. One check adds at most the
-      // check interval, even if the check itself was delayed for much longer.
-      this.#silentMs += now.sleeps ? this.#everyMs * sleepingShare : Math.min(ranMs, this.#everyMs);
-      this.#before = now;
-      if (this.#silentMs >= limitMs) {
-        hangs();
-        return;
-      }
+  #ping(): void {
+    if (!this.#deps.leads()) {
+      this.#rest();
+      return;
     }
-    this.#wait();
+    this.#watch(0, undefined);
+    this.#deps.ask(() => this.#rest());
+  }
+
+  /** Measures the main thread's silence until it responds. */
+  #watch(silentMs: number, before: ThreadActivity | undefined): void {
+    const { activity, clock, hangs, leads, limitMs } = this.#deps;
+    const everyMs = limitMs / checksPerLimit;
+    this.#timer = clock.after(everyMs, () => {
+      const now = activity();
+      // One check adds at most the check interval, even if the check itself was delayed for longer.
+      const ranMs = before ? Math.min(now.processorMs - before.processorMs, everyMs) : everyMs;
+      const totalMs = silentMs + (now.sleeps ? everyMs * sleepingShare : ranMs);
+      if (!leads()) this.#rest();
+      else if (totalMs < limitMs) this.#watch(totalMs, now);
+      else {
+        this.close();
+        hangs();
+      }
+    });
   }
 }

@@ -51,6 +51,8 @@ export interface RaftThreadDependencies {
  * from another server.
  */
 const rescueMs = 1000;
+/** Applied entries may still count toward the Raft thread's backlog, up to this share of its limit. */
+const unreportedShare = 1 / 32;
 
 /**
  * Runs Raft on a dedicated thread, so that a long SQL statement on the main thread cannot keep it
@@ -69,6 +71,7 @@ export class RaftThread {
   readonly #thread: Remote<RaftThreadService>;
   readonly #descriptors = new DescriptorSender();
   #lastSocket = 0;
+  #peerConnections = 0;
   #isStarting = false;
   #isStopping = false;
 
@@ -107,7 +110,8 @@ export class RaftThread {
       requests,
       onTransition: deps.onTransition,
     });
-    channel.serve(services.machine, new MachineEnd(channel, this.consensus));
+    const minReportBytes = options.node.backlogBytes * unreportedShare;
+    channel.serve(services.machine, new MachineEnd(channel, this.consensus, minReportBytes));
     channel.serve(services.logger, deps.logger);
     channel.serve(services.mainThread, {
       ping: () => {},
@@ -120,12 +124,18 @@ export class RaftThread {
     this.#worker.on('exit', (code) => this.#exited(code));
   }
 
+  /** The number of connections that peers have opened. It grows when a peer restarts. */
+  get peerConnections(): number {
+    return this.#peerConnections;
+  }
+
   /**
    * Hands the Raft thread a connection on which a peer has sent CONNECT. The caller must have
    * removed its own listeners.
    * @param leftover bytes already read after CONNECT
    */
   adoptPeer(socket: Socket, sender: Introduction, leftover: Buffer): void {
+    this.#peerConnections++;
     // An established TLS session cannot be moved between threads, so its bytes are relayed instead.
     if (!('encrypted' in socket) && this.#move(socket, leftover, sender)) return;
     const relayed = lendSocket(this.#channel, socket);
@@ -138,6 +148,7 @@ export class RaftThread {
    * it.
    */
   adoptTls(socket: Socket, first: Buffer): boolean {
+    this.#peerConnections++;
     return this.#move(socket, first, undefined);
   }
 

@@ -12,7 +12,7 @@ import { resolver } from '../../runtime/native/resolver.ts';
 import { system } from '../../runtime/native/system.ts';
 import { keepCompiledCode } from '../../runtime/process/compiled-code.ts';
 import { collectGarbage, collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
-import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { coarseClock, nodeClock } from '../../runtime/process/node-clock.ts';
 import { keepNodeWarnings, logNodeWarnings } from '../../runtime/process/node-warnings.ts';
 import { randomFromSystem } from '../../runtime/process/raft-random.ts';
 import { collectEarly } from '../../runtime/process/small-heap.ts';
@@ -59,6 +59,7 @@ const handoverCheckMs = 20;
 
 /** The Raft thread, which runs Raft and serves the main thread's requests. */
 class RaftWorker implements RaftThreadService {
+  appliedIndex = 0;
   readonly #channel: Channel;
   readonly #main: Remote<MainThreadService>;
   readonly #node: RaftNode;
@@ -116,7 +117,10 @@ class RaftWorker implements RaftThreadService {
           { ...data.node, raft },
           {
             ...deps,
-            onApplied: ({ index, term }) => this.#note.committed({ index, term }),
+            onApplied: ({ index, term }) => {
+              this.appliedIndex = index;
+              this.#note.committed({ index, term });
+            },
             watchSnapshot: (snapshot) => readRepair.watch(snapshot),
             store,
             clock: nodeClock,
@@ -138,6 +142,7 @@ class RaftWorker implements RaftThreadService {
     if (limitMs === undefined) return;
     this.#watch = new MainThreadWatchdog({
       clock: nodeClock,
+      tickClock: coarseClock,
       limitMs,
       leads: () => this.#leads(),
       ask: (responded) => void this.#main.call('ping').then(responded),
@@ -321,7 +326,7 @@ async function run(parent: MessagePort, { data: port }: RaftProgramData): Promis
   const loaded = tls === undefined ? undefined : await import('../peers/peer-tls.ts');
   const createTls = tls && loaded && ((events: PeerTlsEvents) => new loaded.PeerTls(tls, events));
   const worker = new RaftWorker(parent, data, createTls);
-  collectWhenIdle({ before: () => worker.rest() });
+  collectWhenIdle({ before: () => worker.rest(), version: () => worker.appliedIndex });
   if (data.garbageBytes !== undefined) collectEarly(data.garbageBytes);
 }
 

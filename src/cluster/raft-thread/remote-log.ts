@@ -76,6 +76,8 @@ export function serveLog(
 
 /** The client side of `serveLog`. */
 export class RemoteLog {
+  /** The commit index as of the latest read. */
+  commitIndex = 0;
   readonly #channel: Channel;
   readonly #log: Remote<LogService>;
 
@@ -90,6 +92,7 @@ export class RemoteLog {
    */
   async read(from: Index, maxBytes: number): Promise<CommittedRange> {
     const { entries, ...range } = await this.#log.call('read', from, maxBytes);
+    this.commitIndex = range.commitIndex;
     return { ...range, entries: entries && unpackEntries(entries).map(({ entry }) => entry) };
   }
 

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
-import { nodeClock } from '../../runtime/process/node-clock.ts';
+import type { Timer } from '../../base/clock.ts';
+import { checkEvery, nodeClock } from '../../runtime/process/node-clock.ts';
 import { ClientConnection, type ClientConnectionDependencies } from './client-connection.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
 import { OtherProtocols, type OtherProtocolsDependencies } from './other-protocols.ts';
@@ -22,7 +23,7 @@ export type ClientConnectionsDependencies = Omit<
 export class ClientConnections {
   readonly #deps: ClientConnectionDependencies;
   readonly #open = new Set<ClientConnection>();
-  readonly #timer: NodeJS.Timeout | undefined;
+  readonly #timer: Timer | undefined;
 
   constructor(deps: ClientConnectionsDependencies) {
     const accept = (socket: Socket, origin: ClientOrigin) => this.accept(socket, origin);
@@ -36,8 +37,7 @@ export class ClientConnections {
     };
     // If no users are configured, certificates are the only credentials, and `TlsAcceptor` already
     // monitors those.
-    if (deps.hasUsers)
-      this.#timer = setInterval(() => this.#checkCredentials(), credentialCheckMs).unref();
+    if (deps.hasUsers) this.#timer = checkEvery(credentialCheckMs, () => this.#checkCredentials());
   }
 
   /** Serves a socket that was accepted with `pauseOnConnect`. */
@@ -78,7 +78,7 @@ export class ClientConnections {
    * clients know that no others were executed, or at `deadline`.
    */
   async finishRequests(deadline: number): Promise<void> {
-    clearInterval(this.#timer);
+    this.#timer?.cancel();
     for (const connection of this.#open) connection.stopReading();
     await until(() => !this.#busy(), deadline);
     for (const connection of this.#open) connection.rejectUnread();

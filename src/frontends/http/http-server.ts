@@ -1,11 +1,13 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Timer } from '../../base/clock.ts';
 import { errorTable } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { unauthenticated } from '../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
+import { checkEvery } from '../../runtime/process/node-clock.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';
 import type { HttpClient, HttpInput } from '../dqlite/http-client.ts';
 import { watchDroppedInput } from './dropped-input.ts';
@@ -92,7 +94,7 @@ export class HttpServer {
   };
   /** The request of the fast path that `node:http` is parsing again. */
   #replayed: RoundTrip | undefined;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Timer;
   #stopping = false;
   /** If false, a connection is closed after a declined upgrade. See `watchDroppedInput`. */
   #seesDroppedInput = true;
@@ -129,7 +131,7 @@ export class HttpServer {
       fallBack('http-parser');
       deps.logger.warn({}, 'HTTP has no fast path on this Node.js release, and will be slower');
     }
-    this.#timer = setInterval(() => this.#checkConnections(), checkMs).unref();
+    this.#timer = checkEvery(checkMs, () => this.#checkConnections());
   }
 
   /** Serves a connection, on the fast path where possible. */
@@ -188,7 +190,7 @@ export class HttpServer {
     while (hasWork() && performance.now() < deadline) {
       await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
-    clearInterval(this.#timer);
+    this.#timer.cancel();
     for (const [socket, { requests }] of this.#connections) {
       if (requests.current?.response.headersSent !== false) socket.end();
       else requests.abort(aborted('the server is stopping'));

@@ -30,11 +30,7 @@ export class LazyHttpServer {
     return entryFor(reading.socket);
   };
 
-  /**
-   * Loads the HTTP server's code, unless loading has already begun. Call this shortly after
-   * startup. Loading it any earlier would delay startup, and loading it much later could pick up
-   * mismatched files if the package has been upgraded on disk in the meantime.
-   */
+  /** Loads the HTTP server's code, unless loading has already begun. */
   load(): Promise<void> {
     this.#loading ??= this.#loadServer();
     return this.#loading;

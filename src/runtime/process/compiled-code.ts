@@ -3,6 +3,17 @@
  * from source.
  */
 declare const keepCompiled: (() => void) | undefined;
+declare const loadPart: { holdAll(): void } | undefined;
+
+/**
+ * Ensures that this program's code can be imported later, even if an upgrade replaces its files.
+ * Returns false if that is not possible, as in an embedded server.
+ */
+export function holdCode(): boolean {
+  if (typeof loadPart === 'undefined') return false;
+  loadPart.holdAll();
+  return true;
+}
 
 /**
  * Saves this thread's V8 code cache for the next startup, unless this startup already used one.

@@ -1,4 +1,6 @@
 import { stat } from 'node:fs/promises';
+import type { Timer } from '../../base/clock.ts';
+import { checkEvery } from './node-clock.ts';
 
 /** The polling interval. */
 const periodMs = 1000;
@@ -11,19 +13,19 @@ const periodMs = 1000;
 export class FileWatcher {
   readonly #paths: readonly string[];
   readonly #changed: () => void;
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Timer;
   #known: string | undefined;
   #latest: string | undefined;
 
   constructor(paths: readonly string[], changed: () => void) {
     this.#paths = paths;
     this.#changed = changed;
-    this.#timer = setInterval(() => void this.#poll(), periodMs).unref();
+    this.#timer = checkEvery(periodMs, () => void this.#poll());
     void this.#poll();
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    this.#timer.cancel();
   }
 
   async #poll(): Promise<void> {

@@ -1,6 +1,7 @@
 import { performance } from 'node:perf_hooks';
 import { measureMemory } from 'node:vm';
 import { system } from '../native/system.ts';
+import { checkEvery } from './node-clock.ts';
 
 /** The interval at which a thread checks whether it is idle. */
 const checkIntervalMs = 5000;
@@ -11,22 +12,32 @@ const idleShare = 0.02;
  * its last one. After less work, there is too little garbage to be worth collecting.
  */
 const minWorkMs = 300;
+/** The same while writes keep trickling in, when frequent collections would cost more than they do. */
+const minTrickleWorkMs = 3000;
 /**
  * The number of idle checks, following a garbage collection, at which the `IdleWork.after` hook is
  * called.
  */
 const callsAfterCollection = 6;
 
+/** After a change that took little work, a collection follows this many idle checks later. */
+const checksAfterChange = 6;
+
 /** Hooks that release additional memory when a thread is idle. */
 export interface IdleWork {
   /** Called before the collection, to drop whatever an idle thread does not need. */
   readonly before?: () => void;
   /**
-   * Called several times in the 30 seconds after this thread's garbage collection. One call is not
-   * enough, because other threads run their own collections during that time and may free more
-   * memory.
+   * Called several times in the 30 seconds after this thread's garbage collection, and ever more
+   * rarely after that. One call is not enough, because other threads and the compiler free more
+   * memory later.
    */
   readonly after?: () => void;
+  /**
+   * Returns a value that changes with the data, such as the log's last index. If it is given, the
+   * background work of an idle thread never adds up to a collection.
+   */
+  readonly version?: () => unknown;
 }
 
 /**
@@ -37,29 +48,37 @@ export interface IdleWork {
  * A second collection follows half a minute later. Some memory, such as that of a dropped table, is
  * let go after a delay, and on a fast machine that takes too little work to trigger a collection.
  */
-export function collectWhenIdle({ after, before }: IdleWork = {}): void {
+export function collectWhenIdle({ after, before, version }: IdleWork = {}): void {
   let workedMs = 0;
-  let callsLeft = 0;
+  /** The number of idle checks since the last collection. */
+  let checksSince = callsAfterCollection;
   let needsFollowUp = false;
+  let lastVersion = version?.();
+  let unchangedChecks = Number.POSITIVE_INFINITY;
   const measureWork = workMeter();
   const checkIdle = (): void => {
     const { busyMs, elapsedMs } = measureWork();
-    workedMs += busyMs;
-    if (busyMs >= idleShare * elapsedMs) return;
-    if (callsLeft > 0) {
-      callsLeft--;
-      after?.();
-    }
-    const hasWorked = workedMs >= minWorkMs;
-    if (!hasWorked && !(needsFollowUp && callsLeft === 0)) return;
+    const isIdle = busyMs < idleShare * elapsedMs;
+    const current = version?.();
+    if (current !== lastVersion) unchangedChecks = 0;
+    else if (isIdle) unchangedChecks++;
+    lastVersion = current;
+    if (!isIdle || version === undefined || unchangedChecks === 0) workedMs += busyMs;
+    if (!isIdle) return;
+    checksSince++;
+    if (checksSince <= callsAfterCollection || Number.isInteger(Math.log2(checksSince))) after?.();
+    const hasWorked = workedMs >= (unchangedChecks === 0 ? minTrickleWorkMs : minWorkMs);
+    const isFollowUp = needsFollowUp && checksSince >= callsAfterCollection;
+    if (!hasWorked && !isFollowUp && unchangedChecks !== checksAfterChange) return;
     before?.();
     void collectGarbage();
     needsFollowUp = hasWorked;
-    callsLeft = callsAfterCollection;
+    checksSince = 0;
     workedMs = 0;
+    if (hasWorked) unchangedChecks = Number.POSITIVE_INFINITY;
     measureWork();
   };
-  setInterval(checkIdle, checkIntervalMs).unref();
+  checkEvery(checkIntervalMs, checkIdle);
 }
 
 /**

@@ -44,6 +44,8 @@ interface GuardedQueue {
 
 export interface MemoryGuardDependencies {
   readonly clock: Clock;
+  /** Returns the clock for the next reading while memory is plentiful. The default is `clock`. */
+  readonly relaxedClock?: () => Clock;
   readonly limitBytes: number;
   readonly residentBytes: () => number;
   /**
@@ -104,10 +106,11 @@ export class MemoryGuard {
   }
 
   #check(): void {
-    const { clock, hasDemand, limitBytes, onThrottle, queue } = this.#deps;
-    this.#timer = clock.after(guardIntervalMs, () => this.#check());
+    const { clock, hasDemand, limitBytes, onThrottle, queue, relaxedClock } = this.#deps;
     const bytes = this.#resident();
     const share = (bytes + this.reservations.reservedBytes) / limitBytes;
+    const next = share < memoryMarks.reclaim && relaxedClock ? relaxedClock() : clock;
+    this.#timer = next.after(guardIntervalMs, () => this.#check());
     // Rate-limit reclaiming, because a server may stay above the `reclaim` threshold permanently
     // and should not spend all its time on garbage collection.
     const pauseMs = share >= memoryMarks.throttle ? reclaimPauseMs.urgent : reclaimPauseMs.usual;

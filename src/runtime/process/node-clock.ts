@@ -1,7 +1,12 @@
-import type { Clock } from '../../base/clock.ts';
+import { channel } from 'node:diagnostics_channel';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { coarsen } from '../../base/coarse-clock.ts';
 import type { Instant } from '../../base/ids.ts';
+import { type EventLoop, passive } from '../../base/passive-clock.ts';
 
 const offsetSamples = 16;
+/** From this delay on, one more millisecond does not matter. */
+const longDelayMs = 50;
 
 /**
  * The offset between `hrtime`, which counts from boot, and `performance.now`, which counts from the
@@ -15,13 +20,54 @@ export const nodeClock: Clock = {
   now: () => (sinceHostStartMs + performance.now()) as Instant,
   wallMs: () => Date.now(),
   after(delayMs, run) {
-    const timer = setTimeout(run, delayMs);
+    const timer = setTimeout(run, neverEarly(delayMs));
     return { cancel: () => clearTimeout(timer) };
   },
   nextTurn(run) {
     setImmediate(run);
   },
 };
+
+/** Like `nodeClock`, but its timers do not keep the thread alive. */
+export const backgroundClock: Clock = {
+  ...nodeClock,
+  after(delayMs, run) {
+    const timer = setTimeout(run, delayMs).unref();
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
+
+/** Lets a test or a profiler count the checks, which Node.js sees as one timer. */
+const checks = channel('dqlited:check');
+
+/** The clock of this thread's periodic checks. See `coarsen`. */
+export const coarseClock: Clock = coarsen(backgroundClock, () => checks.publish(undefined));
+
+/** The event loop of this thread. */
+export const eventLoop: EventLoop = {
+  activeMs: () => performance.now() - performance.nodeTiming.idleTime,
+  afterTurn(run) {
+    const immediate = setImmediate(run).unref();
+    return { cancel: () => clearImmediate(immediate) };
+  },
+};
+
+/** The clock of the checks that follow this thread's work. See `passive`. */
+export const passiveClock: Clock = passive(backgroundClock, eventLoop);
+
+/** Calls `check` about every `intervalMs`, together with the thread's other checks. */
+export function checkEvery(intervalMs: number, check: () => void): Timer {
+  let timer = coarseClock.after(intervalMs, function run() {
+    timer = coarseClock.after(intervalMs, run);
+    check();
+  });
+  return { cancel: () => timer.cancel() };
+}
+
+/** Node.js rounds times down, and a timer that fires before its deadline costs a second wakeup. */
+function neverEarly(delayMs: number): number {
+  return delayMs < longDelayMs || Number.isInteger(delayMs) ? delayMs : Math.ceil(delayMs) + 1;
+}
 
 /** Returns the host's monotonic time in milliseconds. */
 export function hostMs(): number {

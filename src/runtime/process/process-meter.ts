@@ -1,6 +1,8 @@
-import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
+import { createHistogram, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
+import { sampleDelays } from '../../base/passive-clock.ts';
 import { system } from '../native/system.ts';
+import { backgroundClock, eventLoop } from './node-clock.ts';
 
 /** Statistics on the main thread's event loop delay. */
 export interface DelaySample {
@@ -30,12 +32,13 @@ export interface ProcessSample {
 /** The sampling interval for the event loop delay. */
 const resolutionMs = 20;
 
-/**
- * Collects process metrics. Event loop monitoring does not start until the first sample, because it
- * keeps waking an idle server.
- */
+/** Collects process metrics. The event loop's delay is measured from the first sample on. */
 export class ProcessMeter {
-  #delays: IntervalHistogram | undefined;
+  /** In nanoseconds. A histogram cannot record 0. */
+  readonly #delays = createHistogram();
+  readonly #timer = sampleDelays(backgroundClock, eventLoop, resolutionMs, (ms) =>
+    this.#delays.record(Math.max(1, Math.round(ms * 1e6))),
+  );
   #sumSeconds = 0;
   #count = 0;
 
@@ -53,14 +56,13 @@ export class ProcessMeter {
     };
   }
 
+  close(): void {
+    this.#timer.cancel();
+  }
+
   #delay(): DelaySample {
-    if (this.#delays === undefined) {
-      this.#delays = monitorEventLoopDelay({ resolution: resolutionMs });
-      this.#delays.enable();
-    }
     const delays = this.#delays;
-    // The histogram records the full time between wakeups, so subtract the nominal interval.
-    const seconds = (ns: number): number => Math.max(0, ns / 1e9 - resolutionMs / 1000);
+    const seconds = (ns: number): number => ns / 1e9;
     const { count } = delays;
     const isEmpty = count === 0;
     this.#count += count;

@@ -1,8 +1,9 @@
 import { getHeapStatistics } from 'node:v8';
 import { collectGarbage } from './idle-garbage.ts';
+import { passiveClock } from './node-clock.ts';
 import { setV8Flag } from './v8-flags.ts';
 
-/** The interval at which a thread checks its external buffer memory. */
+/** The interval at which a busy thread checks its external buffer memory. */
 const checkIntervalMs = 50;
 
 /**
@@ -42,7 +43,7 @@ export function collectEarly(maxNewBytes: number, after?: () => void): void {
       after?.();
       minBytes = Number.POSITIVE_INFINITY;
     }
-    setTimeout(checkGrowth, checkIntervalMs).unref();
+    passiveClock.after(checkIntervalMs, () => void checkGrowth());
   };
   void checkGrowth();
 }

@@ -1,9 +1,9 @@
 import { PerformanceObserver } from 'node:perf_hooks';
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Instant } from '../../base/ids.ts';
+import { type EventLoop, sampleDelays } from '../../base/passive-clock.ts';
 import type { ThreadTimes } from '../native/operating-system.ts';
 import { system } from '../native/system.ts';
-import { nodeClock } from './node-clock.ts';
+import { backgroundClock, eventLoop, nodeClock } from './node-clock.ts';
 
 /**
  * The main cause of a long event loop turn. `blocked` means that the thread was waiting for the
@@ -20,7 +20,8 @@ export type LongTurn = {
 };
 
 export interface TurnMonitorDependencies {
-  readonly clock: Pick<Clock, 'after' | 'now'>;
+  readonly clock: Clock;
+  readonly loop: EventLoop;
   /** Returns the thread's scheduler times, or undefined if they are unavailable. */
   readonly times: () => ThreadTimes | undefined;
   readonly onClose?: () => void;
@@ -31,15 +32,12 @@ export interface TurnMonitorDependencies {
  * may go unnoticed.
  */
 const sampleIntervalMs = 20;
-/** The sampling interval for an idle thread, which is longer so that an idle server can sleep. */
-const idleSampleIntervalMs = 250;
-/** A thread counts as idle if it runs for less than this fraction of the time. */
-const idleShare = 0.02;
+/** Reading a thread's times is slow, so it is done only after this much activity. */
+const minActiveMs = 10;
 /** How long an event loop stall is remembered for reporting. */
 const rememberedMs = 60_000;
 
 interface Turn {
-  /** When the sampling timer was due. */
   readonly from: number;
   readonly until: number;
   readonly spent: ThreadTimes | undefined;
@@ -61,15 +59,15 @@ export class TurnMonitor {
    */
   readonly #turns: Turn[] = [];
   readonly #collections: Collection[] = [];
-  #timer: Timer | undefined;
-  #dueAt: Instant;
+  readonly #timer: Timer;
+  #sampledActiveMs: number;
   #before: ThreadTimes | undefined;
 
   constructor(deps: TurnMonitorDependencies) {
     this.#deps = deps;
-    this.#dueAt = deps.clock.now();
+    this.#sampledActiveMs = deps.loop.activeMs();
     this.#before = deps.times();
-    this.#scheduleSample(sampleIntervalMs);
+    this.#timer = sampleDelays(deps.clock, deps.loop, sampleIntervalMs, (ms) => this.#sample(ms));
   }
 
   /** The longest turn of the last minute. */
@@ -86,30 +84,24 @@ export class TurnMonitor {
   }
 
   close(): void {
-    this.#timer?.cancel();
+    this.#timer.cancel();
     this.#deps.onClose?.();
   }
 
-  #scheduleSample(ms: number): void {
-    const { clock } = this.#deps;
-    this.#dueAt = (clock.now() + ms) as Instant;
-    this.#timer = clock.after(ms, () => this.#sample(ms));
-  }
-
-  #sample(everyMs: number): void {
-    const { clock, times } = this.#deps;
+  #sample(delayMs: number): void {
+    const { clock, loop, times } = this.#deps;
+    const activeMs = loop.activeMs();
+    if (activeMs - this.#sampledActiveMs < minActiveMs) return;
+    this.#sampledActiveMs = activeMs;
     const until = clock.now();
     const now = times();
     const spent = now && this.#before && difference(now, this.#before);
     this.#before = now;
-    // Timers can fire a fraction of a millisecond early, so clamp the duration at zero.
-    const turn = { from: Math.min(this.#dueAt, until), until, spent };
+    const turn = { from: until - delayMs, until, spent };
     const shorter = this.#turns.findIndex((one) => lengthOf(one) <= lengthOf(turn));
     if (shorter >= 0) this.#turns.length = shorter;
     this.#turns.push(turn);
     this.#forget();
-    const isIdle = spent !== undefined && spent.ranMs < idleShare * everyMs;
-    this.#scheduleSample(isIdle ? idleSampleIntervalMs : sampleIntervalMs);
   }
 
   #forget(): void {
@@ -143,16 +135,10 @@ function difference(now: ThreadTimes, before: ThreadTimes): ThreadTimes {
 
 /** Starts watching the calling thread. The watch does not keep the thread alive. */
 export function watchTurns(): TurnMonitor {
-  const clock: TurnMonitorDependencies['clock'] = {
-    now: nodeClock.now,
-    after(delayMs, run) {
-      const timer = setTimeout(run, delayMs).unref();
-      return { cancel: () => clearTimeout(timer) };
-    },
-  };
   const times = system.openThreadTimes();
   const watch = new TurnMonitor({
-    clock,
+    clock: backgroundClock,
+    loop: eventLoop,
     times: () => times?.read(),
     onClose: () => times?.close(),
   });

@@ -18,6 +18,8 @@ export class Outbox<Message> {
    */
   #later: { readonly key: unknown; readonly make: () => Message | undefined } | undefined;
   #timer: Timer | undefined;
+  /** When the last deferred message was created. */
+  #madeAt: number;
   #isScheduled = false;
   readonly #flushInTurn = (): void => {
     this.#isScheduled = false;
@@ -27,6 +29,7 @@ export class Outbox<Message> {
   constructor(send: SendBatch<Message>, clock: Clock) {
     this.#send = send;
     this.#clock = clock;
+    this.#madeAt = clock.now();
   }
 
   /**
@@ -55,13 +58,15 @@ export class Outbox<Message> {
 
   /**
    * Defers a message: `make` is called just before another message is added, or after `withinMs` at
-   * the latest. Repeated calls with the same `key` until then are coalesced.
+   * the latest. Repeated calls with the same `key` until then are coalesced. After a pause of that
+   * length, nothing is likely to follow, so the message is sent at once.
    */
   addLater(key: unknown, make: () => Message | undefined, withinMs: number): void {
     if (this.#later?.key !== key) this.#makeLater();
     this.#later = { key, make };
     if (this.#isScheduled || this.#timer !== undefined) return;
-    this.#timer = this.#clock.after(withinMs, () => this.flush());
+    if (this.#clock.now() - this.#madeAt >= withinMs) this.flush();
+    else this.#timer = this.#clock.after(withinMs, () => this.flush());
   }
 
   /** Sends the batch now. */
@@ -78,8 +83,10 @@ export class Outbox<Message> {
 
   #makeLater(): void {
     const later = this.#later;
+    if (later === undefined) return;
     this.#later = undefined;
-    const message = later?.make();
+    this.#madeAt = this.#clock.now();
+    const message = later.make();
     if (message !== undefined) this.#batch.push(message);
   }
 }

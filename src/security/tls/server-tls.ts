@@ -1,10 +1,12 @@
 import { resolve } from 'node:path';
 import type { Dial } from '../../../packages/client/src/internal.ts';
+import type { Timer } from '../../base/clock.ts';
 import { UsageError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { FileWatcher } from '../../runtime/process/file-watcher.ts';
+import { checkEvery } from '../../runtime/process/node-clock.ts';
 import type { TlsFiles } from '../../settings/tls-files.ts';
 import { commonNameIn, describeCertificates } from '../certificates/description.ts';
 import {
@@ -46,7 +48,7 @@ export class ServerTls {
   readonly #watch: FileWatcher;
   /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
   readonly #reloads = new SerialQueue();
-  readonly #timer: NodeJS.Timeout;
+  readonly #timer: Timer;
   #credentials: TlsCredentials;
   /**
    * Caches the expiry times of the certificate and the CA, because the leader asks each member for
@@ -68,7 +70,7 @@ export class ServerTls {
     this.#dialer = new TlsDialer(credentials, options);
     const { cert, key, ca } = options.files;
     this.#watch = new FileWatcher([cert, key, ...ca], () => void this.reload());
-    this.#timer = setInterval(() => this.#checkDates(), checkMs).unref();
+    this.#timer = checkEvery(checkMs, () => this.#checkDates());
     this.#checkDates();
   }
 
@@ -144,7 +146,7 @@ export class ServerTls {
 
   close(): void {
     this.#watch.close();
-    clearInterval(this.#timer);
+    this.#timer.cancel();
   }
 
   /** Logs a warning or an error if this server's certificate is about to expire or has expired. */

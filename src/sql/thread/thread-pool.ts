@@ -127,8 +127,12 @@ export class ThreadPool implements SqlThreads {
     this.#deps = deps;
     const { clock, hasRequests = () => false, processors = Number.POSITIVE_INFINITY } = deps;
     this.#slices = new TimeSlices(clock, processors, hasRequests);
-    deps.store.memory.isReadElsewhere = () =>
-      [...this.#threads].some(({ job }) => job !== undefined);
+    deps.store.memory.isReadElsewhere = () => this.isBusy;
+  }
+
+  /** Whether any thread has a statement. */
+  get isBusy(): boolean {
+    return [...this.#threads].some(({ job }) => job !== undefined);
   }
 
   /** The number of live threads. */

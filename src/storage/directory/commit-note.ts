@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Index, Term } from '../../base/ids.ts';
@@ -24,6 +24,10 @@ export const commitNoteNames: readonly string[] = [...copyNames, plainName];
 
 /** The minimum interval between writes of the note. */
 const pauseMs = 100;
+/** The same for all files but the first, which matter only if that one is damaged. */
+const sparePauseMs = 1000;
+/** The files are reopened this often, which replaces any that have been removed. */
+const reopenMs = 30_000;
 
 export function formatNote({ index, term }: EntryName): string {
   return `${[index, term].map((value) => String(value).padStart(16, '0')).join(' ')}\n`;
@@ -76,61 +80,124 @@ export async function writeCommitNote(
   entry: EntryName,
   trailer?: Buffer,
 ): Promise<void> {
-  for (const [name, note] of encodeCommitNote(entry)) {
-    const bytes = trailer && name !== plainName ? Buffer.concat([note, trailer]) : note;
-    await overwrite(join(directory, name), bytes).catch(() => {});
+  const files = new NoteFiles(directory, commitNoteNames, () => trailer);
+  await files.write(entry);
+  await files.close();
+}
+
+/** The note's files, which stay open between writes, because each operation wakes two threads. */
+class NoteFiles {
+  readonly #directory: string;
+  readonly #names: readonly string[];
+  readonly #trailer: () => Buffer | undefined;
+  readonly #open = new Map<string, FileHandle>();
+
+  constructor(directory: string, names: readonly string[], trailer: () => Buffer | undefined) {
+    this.#trailer = trailer;
+    this.#names = names;
+    this.#directory = directory;
+  }
+
+  async write(entry: EntryName): Promise<void> {
+    const files = encodeCommitNote(entry).filter(([name]) => this.#names.includes(name));
+    await Promise.allSettled(files.map((file) => this.#overwrite(...file)));
+  }
+
+  async close(): Promise<void> {
+    const files = [...this.#open.values()];
+    this.#open.clear();
+    await Promise.allSettled(files.map((file) => file.close()));
+  }
+
+  /** Writes in place, because some file systems flush a file that is truncated and rewritten. */
+  async #overwrite(name: string, note: Buffer): Promise<void> {
+    const trailer = name === plainName ? undefined : this.#trailer();
+    const bytes = trailer ? Buffer.concat([note, trailer]) : note;
+    const file = this.#open.get(name) ?? (await openOrCreate(join(this.#directory, name)));
+    this.#open.set(name, file);
+    await file.write(bytes, 0, bytes.length, 0);
   }
 }
 
-/** Writes in place, because some file systems flush a file that is truncated and rewritten. */
-async function overwrite(path: string, bytes: Buffer): Promise<void> {
-  const file = await open(path, 'r+').catch(() => touch(path).then(() => open(path, 'r+')));
-  await file.write(bytes, 0, bytes.length, 0).finally(() => file.close());
+function openOrCreate(path: string): Promise<FileHandle> {
+  return open(path, 'r+').catch(() => touch(path).then(() => open(path, 'r+')));
 }
 
 /** Keeps a data directory's commit note up to date in the background. */
 export class CommitNote {
   /** Another record to store after the note, whenever that is written anyway. */
   trailer: Buffer | undefined;
-  readonly #directory: string;
-  readonly #clock: Clock;
-  #unwritten: EntryName | undefined;
-  /**
-   * The latest write of the file. It stays set during the `pauseMs` interval after that write, and
-   * is undefined when a new write may start immediately.
-   */
-  #writing: Promise<void> | undefined;
-  #pause: Timer | undefined;
+  readonly #writers: readonly PacedWriter[];
 
   constructor(directory: string, clock: Clock) {
-    this.#directory = directory;
-    this.#clock = clock;
+    const files = (names: string[]): NoteFiles =>
+      new NoteFiles(directory, names, () => this.trailer);
+    this.#writers = [
+      new PacedWriter(files(commitNoteNames.slice(0, 1)), clock, pauseMs),
+      new PacedWriter(files(commitNoteNames.slice(1)), clock, sparePauseMs),
+    ];
   }
 
   /** Records that all entries up to this one are committed. */
   committed(entry: EntryName): void {
-    this.#unwritten = entry;
-    if (this.#writing === undefined) this.#writeNext();
+    for (const writer of this.#writers) writer.update(entry);
   }
 
-  /** Writes any pending update to the file immediately, and resolves when that is done. */
+  /** Writes any pending update immediately, and resolves when that is done. */
   async close(): Promise<void> {
-    await this.#writing;
-    this.#pause?.cancel();
-    await this.#write();
+    await Promise.all(this.#writers.map((writer) => writer.close()));
+  }
+}
+
+/** Writes the latest entry to some of the note's files, at most once per interval. */
+class PacedWriter {
+  readonly #intervalMs: number;
+  readonly #files: NoteFiles;
+  readonly #clock: Clock;
+  #unwritten: EntryName | undefined;
+  #writing: Promise<void> | undefined;
+  #pause: Timer | undefined;
+  #writtenAt = Number.NEGATIVE_INFINITY;
+  #openedAt = Number.NEGATIVE_INFINITY;
+  #isClosed = false;
+
+  constructor(files: NoteFiles, clock: Clock, intervalMs: number) {
+    this.#files = files;
+    this.#intervalMs = intervalMs;
+    this.#clock = clock;
   }
 
-  #writeNext(): void {
+  update(entry: EntryName): void {
+    this.#unwritten = entry;
+    if (this.#writing === undefined && this.#pause === undefined) this.#writeWhenDue();
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#pause?.cancel();
+    await this.#writing;
+    await this.#write();
+    await this.#files.close();
+  }
+
+  #writeWhenDue(): void {
     this.#writing = undefined;
-    if (this.#unwritten === undefined) return;
-    this.#writing = this.#write().then(() => {
-      this.#pause = this.#clock.after(pauseMs, () => this.#writeNext());
-    });
+    this.#pause = undefined;
+    if (this.#unwritten === undefined || this.#isClosed) return;
+    const waitMs = this.#writtenAt + this.#intervalMs - this.#clock.now();
+    if (waitMs > 0) this.#pause = this.#clock.after(waitMs, () => this.#writeWhenDue());
+    else this.#writing = this.#write().then(() => this.#writeWhenDue());
   }
 
   async #write(): Promise<void> {
     const entry = this.#unwritten;
     this.#unwritten = undefined;
-    if (entry !== undefined) await writeCommitNote(this.#directory, entry, this.trailer);
+    if (entry === undefined) return;
+    this.#writtenAt = this.#clock.now();
+    if (this.#writtenAt - this.#openedAt >= reopenMs) {
+      this.#openedAt = this.#writtenAt;
+      await this.#files.close();
+    }
+    await this.#files.write(entry);
   }
 }

@@ -18,7 +18,7 @@ const reports = {
 };
 
 /** Runs server 1 of a cluster. The other members are down until `after` gives them a kind. */
-function setUp(count: number, state = 'follower') {
+function setUp(count: number, state = 'follower', eventCount?) {
   const clock = new VirtualClock();
   const servers = Array.from({ length: count }, (_, at) => server(at + 1));
   const latest = { state, configuration: { servers } };
@@ -31,6 +31,7 @@ function setUp(count: number, state = 'follower') {
     clock,
     latest: () => latest,
     features,
+    eventCount,
     onMismatch: (index) => mismatches.push(index),
     report: async (address) => {
       asked.push(address);
@@ -60,6 +61,18 @@ t.test('a server alone uses every feature', async (t) => {
   t.ok(features.takesDeltas());
   features.takesParts = false;
   t.ok((await after({})).takesParts, 'also after a failed attempt to add a member');
+});
+
+t.test('a quiet leader stops polling until something happens', async (t) => {
+  let events = 0;
+  const { after, asked } = setUp(2, 'leader', () => events);
+  await after({ 2: 'current' });
+  await after({});
+  asked.length = 0;
+  await after({});
+  t.same(asked, []);
+  events++;
+  t.notOk((await after({ 2: 'deltas off' })).takesDeltas());
 });
 
 t.test('parts wait for the last member', async (t) => {

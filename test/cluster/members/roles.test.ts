@@ -233,7 +233,7 @@ t.test(
     const world = managed(t, ['voter', 'voter', 'voter', 'standby']);
     await world.round();
     world.silent.add(3);
-    await world.round();
+    world.manager.wake();
     await world.round();
     t.strictSame(world.changes, [], 'only two questions are unanswered');
     await world.round();
@@ -284,6 +284,12 @@ t.test('when a member cannot be promoted, another member is promoted', async (t)
   for (let i = 0; i < 5; i++) await world.round();
   await world.until(() => world.roles() === 'voter spare voter standby voter');
   t.strictSame(world.changes, ['4 voter refused', '5 voter', '2 spare']);
+});
+
+t.test('members that acknowledge heartbeats are not polled', async (t) => {
+  const world = managed(t, ['voter', 'voter', 'voter', 'standby']);
+  for (let i = 0; i < 20; i++) await world.round();
+  t.equal(world.asked, 3);
 });
 
 t.test('a follower changes nothing', async (t) => {

@@ -12,6 +12,7 @@ function watched(responses: boolean, per100Ms: number, sleeps = false, leadsFrom
   const seen = { hangs: 0, asked: 0 };
   const watch = new MainThreadWatchdog({
     clock,
+    tickClock: clock,
     limitMs: 1000,
     leads: () => clock.now() >= leadsFromMs,
     ask: (responded) => {
@@ -31,21 +32,21 @@ function watched(responses: boolean, per100Ms: number, sleeps = false, leadsFrom
 t.test('a main thread that responds does not hang', (t) => {
   const { until, watch } = watched(true, 100);
   t.equal(until(60_000).hangs, 0);
-  t.ok(until(60_000).asked > 100);
+  t.ok(until(60_000).asked > 50);
   watch.close();
   t.end();
 });
 
 t.test('it is asked when its server begins to lead', (t) => {
   t.equal(watched(true, 0, true, 5000).until(60_000).hangs, 0);
-  t.equal(watched(false, 100, false, 5000).until(6000).hangs, 0);
+  t.equal(watched(false, 100, false, 5000).until(5900).hangs, 0);
   t.equal(watched(false, 100, false, 5000).until(6300).hangs, 1);
   t.end();
 });
 
 t.test('one that runs or sleeps without a response hangs', (t) => {
-  t.equal(watched(false, 100).until(1000).hangs, 0);
-  t.equal(watched(false, 100).until(1300).hangs, 1);
+  t.equal(watched(false, 100).until(1900).hangs, 0);
+  t.equal(watched(false, 100).until(2100).hangs, 1);
   t.equal(watched(false, 0, true).until(4000).hangs, 0, 'it may wait for another thread');
   t.equal(watched(false, 0, true).until(6000).hangs, 1);
   t.end();

@@ -3,12 +3,13 @@
 import t from 'tap';
 import { system } from '../../../src/runtime/native/system.ts';
 import { collectWhenIdle } from '../../../src/runtime/process/idle-garbage.ts';
+import { coarseClock } from '../../../src/runtime/process/node-clock.ts';
 
 /**
  * Simulates a thread through consecutive five-second intervals, each given as the event loop's
  * active time and the CPU time. Returns the indexes of the intervals that end with a collection.
  */
-function collectionsIn(t, intervals, { knowsCpuTime = true } = {}) {
+function collectionsIn(t, intervals, { knowsCpuTime = true, versionAt } = {}) {
   const loop = { active: 0, idle: 0 };
   let ranMs = 1;
   let check = () => {};
@@ -20,13 +21,15 @@ function collectionsIn(t, intervals, { knowsCpuTime = true } = {}) {
   t.capture(system, 'openThreadTimes', () =>
     knowsCpuTime ? { read: () => ({ ranMs }), close() {} } : undefined,
   );
-  t.capture(globalThis, 'setInterval', (run) => {
+  t.capture(coarseClock, 'after', (_, run) => {
     check = run;
-    return { unref() {} };
   });
   const collections = [];
   let index = 0;
-  collectWhenIdle({ before: () => collections.push(index) });
+  collectWhenIdle({
+    before: () => collections.push(index),
+    version: versionAt && (() => versionAt(index)),
+  });
   for (const [activeMs, cpuMs] of intervals) {
     loop.active += activeMs;
     loop.idle += 5000 - activeMs;
@@ -47,6 +50,12 @@ t.test('a thread collects when it becomes idle, and once more half a minute late
 
 t.test('a thread that only waits for a CPU is idle', async (t) => {
   t.strictSame(collectionsIn(t, [busy, ...Array(30).fill(preempted)]), [1, 7]);
+});
+
+t.test('heartbeats never add up to a collection, and one write causes one', async (t) => {
+  const hour = Array(720).fill([30, 30]);
+  t.strictSame(collectionsIn(t, hour, { versionAt: () => 1 }), []);
+  t.equal(collectionsIn(t, hour, { versionAt: (index) => index > 100 }).length, 1);
 });
 
 t.test('without CPU times, the event loop decides whether a thread is idle', async (t) => {

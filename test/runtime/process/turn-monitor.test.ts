@@ -16,6 +16,8 @@ class PlayedThread {
   #ranMs = 0;
   #waitedMs = 0;
   #due: { readonly at: number; readonly run: () => void } | undefined;
+  #idleMs = 0;
+  #afterTurn;
   looks = 0;
 
   constructor(hasTimes = true) {
@@ -25,6 +27,13 @@ class PlayedThread {
         after: (delayMs, run) => {
           this.#due = { at: this.#nowMs + delayMs, run };
           return { cancel: () => (this.#due = undefined) };
+        },
+      },
+      loop: {
+        activeMs: () => this.#nowMs - this.#idleMs,
+        afterTurn: (run) => {
+          this.#afterTurn = run;
+          return { cancel: () => (this.#afterTurn = undefined) };
         },
       },
       times: () => (hasTimes ? { ranMs: this.#ranMs, waitedMs: this.#waitedMs } : undefined),
@@ -40,9 +49,13 @@ class PlayedThread {
     this.#ranMs += ran;
     this.#waitedMs += waited;
     this.#nowMs += ran + waited + slept;
-    if (this.#due === undefined || this.#due.at > this.#nowMs) return;
+    const [afterTurn, due] = [this.#afterTurn, this.#due];
+    this.#afterTurn = undefined;
+    afterTurn?.();
+    if (due === undefined || due.at > this.#nowMs) return;
     this.looks++;
-    this.#due.run();
+    this.#due = undefined;
+    due.run();
   }
 
   /** Simulates many short turns of a busy thread. */
@@ -51,7 +64,10 @@ class PlayedThread {
   }
 
   idles(ms: number): void {
-    for (const end = this.#nowMs + ms; this.#nowMs < end; ) this.turn({ slept: 1 });
+    for (const end = this.#nowMs + ms; this.#nowMs < end; ) {
+      this.#idleMs++;
+      this.turn({ slept: 1 });
+    }
   }
 }
 
@@ -106,7 +122,9 @@ t.test('a garbage collection is a reason, also when it is reported after the tur
 t.test('an idle thread is left asleep', (t) => {
   const thread = new PlayedThread();
   thread.idles(10_000);
-  t.ok(thread.looks < 50, `${thread.looks} looks`);
+  t.equal(thread.looks, 0);
+  thread.turn({ slept: 60 });
+  t.strictSame(thread.watch.longest, { ms: 40, because: 'blocked' }, 'and still sees a stall');
   t.end();
 });
 
@@ -132,8 +150,16 @@ t.test('a timer that fires early makes a turn of no length', (t) => {
         return { cancel: () => {} };
       },
     },
+    loop: {
+      activeMs: () => nowMs,
+      afterTurn: (run) => {
+        fire = run;
+      },
+    },
     times: () => ({ ranMs: nowMs, waitedMs: 0 }),
   });
+  nowMs += 5;
+  fire();
   fire();
   t.strictSame(watch.longest, { ms: 0, because: 'running' });
   t.end();

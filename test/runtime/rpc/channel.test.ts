@@ -112,6 +112,9 @@ t.test('a request for later grows until its time is over', async (t) => {
   t.notOk(clock.runNext(clock.now() + 99));
   t.ok(clock.runNext(clock.now() + 100));
   t.same(shop.heard, [6]);
+  clock.after(100, () => remote.tellLater('hear', () => 7, 100));
+  clock.runNext(clock.now() + 100);
+  t.same(shop.heard, [6, 7], 'but a lone one needs no timer');
 });
 
 t.test('own memory moves, and a view of other memory is copied', async (t) => {
