@@ -110,7 +110,7 @@ export class ParentHistory {
       const [key, since, isCurrent] = this.#references.at(number) as Reference;
       if (isCurrent) newest.set(key, Math.max(since, newest.get(key) ?? 0));
     }
-    for (const change of parents.undisputedChanges()) {
+    for (const change of parents.effectiveChanges()) {
       const key = this.#reusedKeyOf(change, this.#parentKey);
       if (key === undefined) continue;
       const [row = ''] = this.#holders.rowsBetween(key, change.commit - 1);
@@ -127,7 +127,7 @@ export class ParentHistory {
     restored: RowMap,
     nameOf: (commit: number) => string,
   ): void {
-    for (const change of children.undisputedChanges()) {
+    for (const change of children.effectiveChanges()) {
       const key = this.#reusedKeyOf(change, this.#childKey);
       if (key === undefined) continue;
       const [row] = restored.get(key) ?? this.#holders.rowsBetween(key, present);

@@ -28,7 +28,7 @@ export const phase = { beforeWrite: 0, constraint: 1, move: 2, foreignKey: 3 } a
 /** Has one value for both halves of a replacement among the findings `f`, which count as one row. */
 export const foundRow = '(f.id + 1) / 2';
 
-const otherHalf = "'it is part of a replacement that cannot be reversed'";
+const otherHalf = quotedText(reasons.half);
 
 /** The temporary table of the changes that must be skipped together. See `Link`. */
 export const links = 'temp.dqlited_undo_links';

@@ -10,6 +10,7 @@ export const reasons = {
   changed: 'the row has changed since',
   deleted: 'the row has been deleted since',
   reused: 'its id has been reused',
+  half: 'it is part of a replacement that cannot be reversed',
 } as const;
 
 const recreated = 'the row has been deleted and created again since';
@@ -81,6 +82,8 @@ export class TableHistory {
   readonly #deleted = new Map<number, number>();
   /** Those of them whose key another row has taken, each with the id of that commit. */
   readonly #usurped = new Map<number, string>();
+  /** The commit of the last kept delete of each key within the range. */
+  readonly #vacated: RowMap;
   /** The runs that follow an interrupted one. */
   readonly #successors = new Set<number>();
   readonly #disputed = new Set<number>();
@@ -89,6 +92,7 @@ export class TableHistory {
     this.table = table;
     this.#file = file;
     this.#runs = new RowMap(file);
+    this.#vacated = new RowMap(file);
   }
 
   get idLimit(): number {
@@ -112,12 +116,15 @@ export class TableHistory {
       this.#successors.add(this.#runs.size);
     }
     const run = { commit, hasGap: false, old, new: now, oldRowid: rowid, newRowid: rowid };
-    this.#runs.put(key, rowOfRun(run));
+    const added = this.#runs.put(key, rowOfRun(run));
+    // To reverse only the insert of a REPLACE would leave neither of its rows.
+    if (this.#vacated.get(key)?.[0] === commit) this.#dispute(added, reasons.half);
   }
 
   /** Adds a change that must be kept. Returns whether it concerns a row that the undo writes. */
-  keep(change: RowChange, { id, isUndo }: Origin): boolean {
+  keep(change: RowChange, { commit, id, isInRange, isUndo }: Origin): boolean {
     const { old, new: now } = change;
+    if (isInRange && now === undefined) this.#vacated.put(keyOf(change), [commit]);
     if (old === undefined && this.lastOldRowid !== undefined) {
       const previous = (rowidOf(change) as bigint) - 1n;
       if (previous < this.lastOldRowid) this.lastOldRowid = previous;
@@ -177,8 +184,12 @@ export class TableHistory {
     for (let number = 0; number < this.#runs.size; number++) yield* this.#changesAt(number);
   }
 
-  *undisputedChanges(): Generator<NetChange> {
-    for (const change of this.changes()) if (!this.#disputed.has(change.id >>> 1)) yield change;
+  /** Yields the changes without a conflict, except those that only gave a row another hidden rowid. */
+  *effectiveChanges(): Generator<NetChange> {
+    for (let number = 0; number < this.#runs.size; number++) {
+      const changes = this.#disputed.has(number) ? [] : this.#changesAt(number);
+      if (!isSameRow(changes[0]?.old, changes.at(-1)?.new)) yield* changes;
+    }
   }
 
   #disputeIfUsurped(number: number): void {

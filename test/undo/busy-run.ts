@@ -74,7 +74,7 @@ export class BusyRun {
     const isInRange = ({ commit, kind, table }) =>
       table === 'a' && kind === this.kind && commit >= first && commit <= last;
     const selected = isNarrowed
-      ? this.events.filter((one) => isInRange(one) && !one.isUnlisted && !this.#isMerged(one))
+      ? this.events.filter((one) => isInRange(one) && !this.#isMerged(one))
       : this.mistakes;
     if (this.skips) flags.push('--skip-conflicts');
     const { code, err } = await this.#beside(() => command(`${first}..${last}`, flags), 300);
@@ -201,14 +201,12 @@ export class BusyRun {
     const [row] = await client.query(`SELECT ${rowid} AS r, * FROM ${table} WHERE id = ${id}`);
     if (row !== undefined) {
       const values = `${row.r}, ${id}, '${row.plan}', ${changesCredit ? 500 + row.credit : row.credit}`;
-      const [deleted] = await this.#record(client, table, `DELETE FROM ${table} WHERE id = ${id}`);
-      const [created] = await this.#record(
+      await this.#record(client, table, `DELETE FROM ${table} WHERE id = ${id}`);
+      await this.#record(
         client,
         table,
         `INSERT INTO ${table} (${rowid}, id, plan, credit) VALUES (${values})`,
       );
-      // The history lists neither half if the values are the same, so no range selects them.
-      deleted.isUnlisted = created.isUnlisted = !changesCredit;
       this.recreatedCount++;
     }
     await client.exec('COMMIT');

@@ -74,7 +74,10 @@ async function runBatch({ addresses }, runs) {
     totals['rows recreated in one transaction'] += run.recreatedCount;
     totals.writes += run.events.length;
     totals['shared commits'] += commits.filter(({ transactions }) => transactions > 1).length;
-    if (problems.length > 0) wrong.push({ seed: run.seed, err, problem: problems[0] });
+    if (problems.length > 0) {
+      wrong.push({ seed: run.seed, err, problem: problems[0] });
+      process.stdout.write(`# wrong: ${JSON.stringify(wrong.at(-1))}\n`);
+    }
     await run.own.exec('BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT');
     run.close();
   };

@@ -390,6 +390,19 @@ t.test('an undo brings back the very row that it restores or updates', async (t)
   ]);
 });
 
+t.test('--kind reverses no half of a REPLACE alone', async (t) => {
+  const mistake =
+    'INSERT INTO t VALUES (3, 30); REPLACE INTO t VALUES (1, 11); DELETE FROM t WHERE id = 2';
+  const range = await mistaken('halves', accounts, mistake);
+  for (const kind of ['insert', 'delete']) {
+    t.match(await undo('halves', range, '--yes', '--kind', kind, '--skip-conflicts'), {
+      code: 0,
+      err: /skipped: t \(id = 1\)/,
+    });
+  }
+  t.equal(await rowsOf('halves'), '1|11 2|20');
+});
+
 t.test('a REPLACE that is rolled back recreates no row', async (t) => {
   await sql(
     'reverted',
