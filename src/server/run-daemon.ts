@@ -4,6 +4,7 @@ import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { cgroupMemoryLimit } from '../runtime/process/cgroup-memory.ts';
 import { holdCode } from '../runtime/process/compiled-code.ts';
 import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
+import { discountInterruptedWait } from '../runtime/process/node-clock.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
 import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
 import { ShutdownWatchdog } from '../runtime/process/shutdown-watchdog.ts';
@@ -83,6 +84,8 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
   process.prependListener('uncaughtException', fatal);
   process.prependListener('unhandledRejection', fatal);
   const stopped = stopSignal();
+  for (const signal of ['SIGCHLD', 'SIGHUP', 'SIGUSR1', 'SIGWINCH'])
+    process.on(signal, discountInterruptedWait);
   // Install the handler early, because SIGHUP would otherwise kill a server that is still starting.
   process.on('SIGHUP', () => {
     logger.info(

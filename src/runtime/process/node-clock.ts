@@ -43,14 +43,26 @@ const checks = channel('dqlited:check');
 /** The clock of this thread's periodic checks. See `coarsen`. */
 export const coarseClock: Clock = coarsen(backgroundClock, () => checks.publish(undefined));
 
+const activity = { lastMs: 0, discountedMs: 0 };
+
 /** The event loop of this thread. */
 export const eventLoop: EventLoop = {
-  activeMs: () => performance.now() - performance.nodeTiming.idleTime,
+  activeMs: () => {
+    activity.lastMs = performance.now() - performance.nodeTiming.idleTime - activity.discountedMs;
+    return activity.lastMs;
+  },
   afterTurn(run) {
     const immediate = setImmediate(run).unref();
     return { cancel: () => clearImmediate(immediate) };
   },
 };
+
+/** Call this on a signal. libuv counts the wait that it interrupts as work, which looks like a stall. */
+export function discountInterruptedWait(): void {
+  const { lastMs } = activity;
+  activity.discountedMs += eventLoop.activeMs() - lastMs;
+  activity.lastMs = lastMs;
+}
 
 /** The clock of the checks that follow this thread's work. See `passive`. */
 export const passiveClock: Clock = passive(backgroundClock, eventLoop);

@@ -9,6 +9,7 @@
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -88,4 +89,19 @@ int pthread_cond_clockwait(pthread_cond_t *condition, pthread_mutex_t *mutex, cl
   if (wait == NULL) wait = dlsym(RTLD_NEXT, __func__);
   struct timespec real = real_deadline(deadline);
   return wait(condition, mutex, id, &real);
+}
+
+/* libuv would wait again by itself, but would then count the first wait as time spent working. */
+int epoll_pwait(int poller, struct epoll_event *events, int capacity, int timeout_ms, const sigset_t *mask) {
+  static __typeof__(epoll_pwait) *_Atomic wait;
+  if (wait == NULL) wait = dlsym(RTLD_NEXT, __func__);
+  if (shared == NULL || timeout_ms <= 0) return wait(poller, events, capacity, timeout_ms, mask);
+  int64_t deadline = test_now() + timeout_ms * MILLISECOND;
+  for (;;) {
+    int count = wait(poller, events, capacity, timeout_ms, mask);
+    if (count != 0) return count;
+    int64_t remaining = deadline - test_now();
+    if (remaining <= 0) return 0;
+    timeout_ms = (remaining + MILLISECOND - 1) / MILLISECOND;
+  }
 }

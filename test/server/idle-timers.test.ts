@@ -1,0 +1,72 @@
+// Plan: long 100s, covers src
+
+import { readFileSync, truncateSync } from 'node:fs';
+import { get } from 'node:https';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import t from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
+import { TestAuthority } from '../support/certificates.ts';
+import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
+import { freePort } from '../support/ports.ts';
+import { startServer } from '../support/server-process.ts';
+
+/*
+ * Counts what three idle servers do in a minute of the test clock. A new poller that runs once a
+ * second adds 180 to a count. Prefer an event to raising a budget.
+ */
+const budgets = {
+  // A thread that waits for a CPU looks busy to its monitors. A poller this fast would add 3600.
+  'main short timers': 2400,
+  'raft short timers': 2400,
+  'other short timers': 2400,
+  'main timers': 560,
+  'main checks': 1800,
+  'main connections': 20,
+  'raft timers': 1200,
+  'raft checks': 350,
+  'other timers': 450,
+  'other checks': 550,
+};
+/** After the last write, the leader polls each member twice more. */
+const settleMs = 25_000;
+
+t.test('an idle cluster stays within its budget of timers', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const log = join(directory, 'timers');
+  const tls = await (await TestAuthority.create(directory)).issue('server', true);
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const servers = ports.map((port) => `127.0.0.1:${port}`);
+  const flags = [...tls.flags, '--cluster', servers.join(), '--memory-limit', '512MiB'];
+  flags.push('--backup-to', join(directory, 'archive'));
+  const preload = join(import.meta.dirname, 'count-timers.cjs');
+  const environment = { TIMER_LOG: log };
+  await Promise.all(
+    ports.map(async (port) => {
+      const place = { id: 'generated', port, directory: join(directory, String(port)) };
+      const usual = daemonCommand({ ...place, flags });
+      const args = ['--require', preload, usual.command, ...usual.args];
+      const server = await startServer({ ...usual, command: process.execPath, args, environment });
+      t.teardown(() => server.kill());
+    }),
+  );
+  for (let number = 0; number < 50; number++) {
+    const database = await connect({ servers, database: `d${number}`, tls: tls.texts });
+    await database.exec('CREATE TABLE t (a)');
+    database.close();
+  }
+  for (const server of servers) {
+    const options = { ...tls.texts, agent: false };
+    const response = await new Promise((done) => get(`https://${server}/metrics`, options, done));
+    t.equal(response.resume().statusCode, 200, 'a scrape starts the process metrics');
+  }
+  await pause(settleMs);
+  truncateSync(log);
+  await pause(60_000);
+  const lines = readFileSync(log, 'utf8').split('\n');
+  t.ok(['main checks', 'raft timers', 'other timers'].every((what) => lines.includes(what)));
+  for (const [what, budget] of Object.entries(budgets)) {
+    const count = lines.filter((line) => line === what).length;
+    t.ok(count <= budget, `${what}: ${count} of ${budget}`);
+  }
+});
