@@ -5,7 +5,14 @@
  */
 'use strict';
 
-const { existsSync, openSync, readFileSync, renameSync, unlinkSync, writeFileSync } = require('node:fs');
+const {
+  existsSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  unlinkSync,
+  writeFileSync,
+} = require('node:fs');
 const { createRequire } = require('node:module');
 const { basename, join } = require('node:path');
 const { pathToFileURL } = require('node:url');

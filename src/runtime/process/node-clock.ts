@@ -1,4 +1,5 @@
 import { channel } from 'node:diagnostics_channel';
+import { performance } from 'node:perf_hooks';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { coarsen } from '../../base/coarse-clock.ts';
 import type { Instant } from '../../base/ids.ts';
