@@ -7,6 +7,12 @@ export interface Milestone {
   readonly index: number;
 }
 
+/** The milestone at which a data directory came to its present address. */
+export interface Arrival extends Milestone {
+  /** The milestones at which it left its most recent addresses. */
+  readonly departures?: readonly Milestone[];
+}
+
 /** The latest known milestone of each member, by decimal id. */
 export type Milestones = { readonly [id: string]: Milestone };
 
@@ -17,12 +23,12 @@ function isBefore(a: Milestone, b: Milestone): boolean {
 /**
  * Tells a copy from a move. A directory that has moved brings along everything that its server did
  * elsewhere, and a copy lacks what the original did afterwards.
- * @param arrival the milestone at which the directory came to its present address
  * @param seen the latest milestone that the members know for its id
  */
-export function isOutdated(arrival: Milestone | undefined, seen: Milestone | undefined): boolean {
+export function isOutdated(arrival: Arrival | undefined, seen: Milestone | undefined): boolean {
   if (arrival === undefined || seen === undefined) return false;
-  return seen.address !== arrival.address && isBefore(arrival, seen);
+  const left = arrival.departures?.findLast(({ address }) => address === seen.address);
+  return seen.address !== arrival.address && isBefore(left ?? arrival, seen);
 }
 
 /** Returns the latest milestone for each id. */

@@ -1,7 +1,7 @@
 import { WireError } from '../base/errors.ts';
 import type { ServerId } from '../base/ids.ts';
 import type { Role, Server } from './log.ts';
-import type { Milestone, Milestones } from './milestones.ts';
+import type { Arrival, Milestone, Milestones } from './milestones.ts';
 
 /** The id of a server and the address at which its peers reach it. */
 export interface ServerName {
@@ -66,7 +66,7 @@ export interface Report {
   /** Whether the server stays out of its cluster because it runs on a copied data directory. */
   readonly isClone?: boolean | undefined;
   /** The milestone at which the server's data directory came to its present address. */
-  readonly arrival?: Milestone | undefined;
+  readonly arrival?: Arrival | undefined;
   /** What the server knows of each member's data directory. Releases up to 0.5.0 omit this. */
   readonly milestones?: Milestones | undefined;
   /** Details about a member, for `dqlited status`. */
@@ -219,7 +219,7 @@ export function readReport(text: string): Report {
     ...(found.isWitness === true && { isWitness: true }),
     ...(found.run !== undefined && { run: textOf(found.run) }),
     ...(found.isClone === true && { isClone: true }),
-    ...(found.arrival !== undefined && { arrival: milestoneOf(found.arrival) }),
+    ...(found.arrival !== undefined && { arrival: arrivalOf(found.arrival) }),
     ...(found.milestones !== undefined && { milestones: milestonesOf(found.milestones) }),
     ...(found.pageAccess === true && { pageAccess: true }),
     ...(found.leases === true && { leases: true }),
@@ -256,6 +256,11 @@ function memberReportOf(value: unknown): MemberReport {
 function milestonesOf(value: unknown): Milestones {
   const entries = Object.entries(objectOf(value));
   return Object.fromEntries(entries.map(([id, milestone]) => [id, milestoneOf(milestone)]));
+}
+
+function arrivalOf(value: unknown): Arrival {
+  const { departures = [] } = objectOf(value);
+  return { ...milestoneOf(value), departures: arrayOf(departures).map(milestoneOf) };
 }
 
 function milestoneOf(value: unknown): Milestone {

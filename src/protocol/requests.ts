@@ -321,7 +321,7 @@ export const requestTable = {
   inquire: {
     type: 18,
     schemas: [extensionSchema],
-    doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
+    doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. From 0.6.0 on, format 1 omits the health. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
     fields: { format: uint64, proposal: text },
   },
   statistics: {

@@ -74,7 +74,7 @@ export class ClusterEntry {
 
   private constructor(deps: ClusterEntryDependencies, search: ClusterSearch | undefined) {
     this.#deps = deps;
-    this.milestones = new MilestoneTracker(deps);
+    this.milestones = new MilestoneTracker({ ...deps, clusterName: () => this.clusterName });
     this.#guard = new CloneGuard({ ...deps, milestones: this.milestones });
     this.#search = search;
   }
@@ -97,6 +97,15 @@ export class ClusterEntry {
   /** Undefined if the cluster has no name, or this server has not learned it yet. */
   get clusterName(): string | undefined {
     return this.#founding?.cluster;
+  }
+
+  /** Builds the small report that followers fetch while the cluster is busy. */
+  async briefReport(): Promise<Report> {
+    const { identity, raft, version } = this.#deps;
+    const node = await raft.status().catch(() => undefined);
+    if (node !== undefined) this.milestones.observe(node);
+    const { milestones } = this.milestones.report;
+    return { ...identity, version, state: 'member', cluster: this.clusterName, milestones };
   }
 
   /** Builds the report that this server gives to other servers about itself. */

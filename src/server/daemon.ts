@@ -143,10 +143,12 @@ export class Daemon {
           : requestFlush(this.#archive, members, dial);
       },
       feedPiece: (request) => replication.feeds.piece(request),
-      report: async (proposal) =>
-        this.#operations.addTo(
-          this.#deltas.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
-        ),
+      report: async (proposal, isBrief) =>
+        isBrief
+          ? entry.briefReport()
+          : this.#operations.addTo(
+              this.#deltas.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
+            ),
     });
     const gateway = createGateway(deps, {
       resources,

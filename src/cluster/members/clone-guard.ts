@@ -82,10 +82,10 @@ export class CloneGuard {
     const limits = this.#isOnlyMember
       ? ', which serves no dqlite drivers and writes no archive'
       : '';
-    const replace = this.#isOnlyMember
-      ? `stop both, delete ${shellWord(cloneMarkerPath(path))}, and start only this one`
-      : "stop both, empty this directory, and copy the original's again. If that is lost, leave it empty to join as a new member";
-    return `server ID already in use: it was seen responding at ${this.#verdict.original} after this data was copied, so this server is a clone${limits}. To make it a separate cluster, stop it and run \`dqlited recover ${shellWord(path)} --new-archive\`. To let it replace the original, ${replace}`;
+    const otherwise = this.#isOnlyMember
+      ? `To let it replace the original, stop both, delete ${shellWord(cloneMarkerPath(path))}, and start only this one`
+      : 'Keep this directory: if it is the original and a copy took its place, it may hold writes that the cluster lacks, which you can read after that command. To join as a new member, start with another, empty directory';
+    return `server ID already in use: it was seen responding at ${this.#verdict.original} with another copy of this data, so this server is a clone${limits}. To make it a separate cluster, stop it and run \`dqlited recover ${shellWord(path)} --new-archive\`. ${otherwise}`;
   }
 
   /** What other servers need to know for their own checks. */

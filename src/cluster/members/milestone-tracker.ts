@@ -7,6 +7,7 @@ import { type Milestone, type Milestones, mergeMilestones } from '../../protocol
 import type { Report } from '../../protocol/report.ts';
 import type { Transition } from '../../raft/events.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
+import { coarseClock } from '../../runtime/process/node-clock.ts';
 import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { readCheckedNote } from '../../storage/directory/commit-note.ts';
@@ -20,10 +21,12 @@ import type { Disk } from '../../storage/disk/disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 import type { RaftNodeStatus } from '../consensus/raft-node.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
+import { NewestEntryQueries } from './newest-entry.ts';
 
 const askTimeoutMs = 5000;
-/** How long after a commit the milestones are refreshed. Later commits share that refresh. */
+/** The time from a commit to the refresh, which later commits share. */
 const refreshDelayMs = 1000;
+const maxDepartures = 16;
 
 export interface MilestoneTrackerDependencies {
   readonly config: Config;
@@ -33,6 +36,7 @@ export interface MilestoneTrackerDependencies {
   readonly dial: Dial;
   readonly raft: Pick<RaftThread, 'consensus' | 'status' | 'useMilestones'>;
   readonly machine: Pick<SqlStateMachine, 'commits' | 'listen'>;
+  readonly clusterName: () => string | undefined;
   readonly logger: Logger;
 }
 
@@ -91,22 +95,28 @@ export class MilestoneTracker {
     // A log that has been damaged since is no sign of a copy.
     const noted = [this.own?.index ?? 0, readCheckedNote(path)?.index ?? 0];
     const index = Math.max((await inspectDirectory(disk, path)).lastIndex, ...noted);
-    this.#record = { ...this.#record, arrival: { address, starts: this.own?.starts ?? 0, index } };
+    const reached = { starts: this.own?.starts ?? 0, index };
+    const left = arrival
+      ? [...(arrival.departures ?? []), { ...reached, address: arrival.address }]
+      : [];
+    const departures = left.slice(-maxDepartures);
+    this.#record = { ...this.#record, arrival: { address, ...reached, departures } };
     await this.#save();
   }
 
   /** Keeps the milestones current. Call this once the members have accepted this server's address. */
   start(signal: AbortSignal): void {
-    const { machine } = this.#deps;
-    const refresh = (): void => void this.#refresh(signal).catch(() => {});
+    const { dial, machine, raft } = this.#deps;
+    const queries = new NewestEntryQueries({ consensus: raft.consensus, dial, signal });
+    const refresh = (): void => void this.#refresh(queries, signal).catch(() => {});
     let isScheduled = false;
     const committed = (): void => {
       if (isScheduled || this.#starts === undefined) return;
       isScheduled = true;
-      setTimeout(() => {
+      coarseClock.after(refreshDelayMs, () => {
         isScheduled = false;
         refresh();
-      }, refreshDelayMs).unref();
+      });
     };
     machine.commits.subscribe({ committed });
     machine.listen({ transition: refresh });
@@ -119,7 +129,7 @@ export class MilestoneTracker {
    */
   async learn({ cluster, milestones }: Report): Promise<boolean> {
     if (milestones === undefined) return false;
-    if (cluster !== (await this.#deps.directory.founding())?.cluster) return false;
+    if (cluster !== this.#deps.clusterName()) return false;
     const before = this.#record.members;
     // What the members have seen under this id says nothing about this directory.
     const { [this.#record.server]: _, ...others } = milestones;
@@ -152,13 +162,12 @@ export class MilestoneTracker {
     await this.#writing;
   }
 
-  async #refresh(signal: AbortSignal): Promise<void> {
+  async #refresh(queries: NewestEntryQueries, signal: AbortSignal): Promise<void> {
     const { config, dial, identity, raft } = this.#deps;
     const { configuration, leader } = raft.consensus.latest;
     if (signal.aborted || isLeftOut(raft.consensus.latest, identity.id)) return;
     const inTime = () => anySignal([signal, AbortSignal.timeout(askTimeoutMs)]);
-    const exchange = async (address: string): Promise<void> => {
-      const report = await reportOf(address, undefined, inTime(), dial);
+    const exchange = async (address: string, report: Report): Promise<void> => {
       if (report.id === identity.id || report.isClone || !(await this.learn(report))) return;
       const seen = report.milestones?.[this.#record.server]?.starts ?? 0;
       if (seen === this.#starts) return;
@@ -166,15 +175,20 @@ export class MilestoneTracker {
       // This makes the member fetch this server's report.
       await memberReportVia(address, identity.id, inTime(), dial);
     };
-    this.observe(await raft.status());
+    if (this.#starts !== undefined) {
+      // The leader updates its milestones when it is asked. One that has none runs an older release.
+      if (!leader || leader.id === identity.id || !this.#record.members[String(leader.id)]) return;
+      return exchange(leader.address, await queries.briefReport());
+    }
     // A spare that has never had the log knows only its list.
     const all =
       configuration.servers.length > 0
         ? configuration.servers.map(({ address }) => address)
         : (config.join ?? config.cluster ?? []);
-    const source = leader && this.#record.members[String(leader.id)] ? [leader.address] : [];
-    const asked = this.#starts === undefined ? all : source;
-    await Promise.all(asked.filter((address) => address !== identity.address).map(exchange));
+    const others = all.filter((address) => address !== identity.address);
+    await Promise.all(
+      others.map(async (at) => exchange(at, await reportOf(at, undefined, inTime(), dial))),
+    );
   }
 
   /**

@@ -1,6 +1,6 @@
 import { isLocal, parseAddress } from '../../base/address.ts';
 import type { ServerId } from '../../base/ids.ts';
-import type { Milestone } from '../../protocol/milestones.ts';
+import type { Arrival } from '../../protocol/milestones.ts';
 import { peerAbilities, type RequestOf } from '../../protocol/requests.ts';
 import type { Sender } from '../../raft/events.ts';
 
@@ -23,7 +23,7 @@ export interface Introduction extends Sender {
   /** Whether the peer can report which pages of a snapshot it is missing. */
   readonly comparesPages?: boolean | undefined;
   /** See `Report.arrival`. Known only if this server has asked the peer for its identity. */
-  readonly arrival?: Milestone | undefined;
+  readonly arrival?: Arrival | undefined;
 }
 
 /**

@@ -73,8 +73,9 @@ export interface ClusterView {
   /**
    * Returns this server's identity and state, in response to another server's `inquire` request.
    * @param proposal the new cluster that the other server proposes to create
+   * @param isBrief whether the identity and the milestones are enough
    */
-  report(proposal: Founding | undefined): Promise<Report>;
+  report(proposal: Founding | undefined, isBrief?: boolean): Promise<Report>;
   /** Passes a request for a snapshot to the server that writes the archive. */
   backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress>;
   /** Has the log archived now. Resolves to the last archived index, or undefined without an archive. */

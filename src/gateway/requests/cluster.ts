@@ -120,10 +120,10 @@ export function describe(session: Session, { format }: RequestOf<'describe'>): u
  * cluster.
  */
 export function* inquire(session: Session, { format, proposal }: RequestOf<'inquire'>): Steps {
-  if (format !== 0n) throw DqliteError.of('badFormatVersion');
+  if (format > 1n) throw DqliteError.of('badFormatVersion');
   const proposed = proposal === '' ? undefined : readFounding(proposal);
   let report = '';
-  const response = session.shared.cluster.report(proposed).then((found) => {
+  const response = session.shared.cluster.report(proposed, format === 1n).then((found) => {
     report = toWireJson({ ...found, ...ownCapabilities });
   });
   yield* session.task.pause((task) => waitForPromise(response, task), undefined);

@@ -1,6 +1,6 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Milestone, type Milestones, mergeMilestones } from '../../protocol/milestones.ts';
+import { type Arrival, type Milestones, mergeMilestones } from '../../protocol/milestones.ts';
 import { NodeDisk } from '../disk/node-disk.ts';
 import { replace } from './app-files.ts';
 import { decodeChecked, encodeChecked } from './checked-json.ts';
@@ -15,8 +15,7 @@ export interface MilestoneRecord {
   readonly server: string;
   /** Describes the machine from which that server last entered the cluster. */
   readonly host?: string | undefined;
-  /** The milestone at which the directory came to its present address. */
-  readonly arrival?: Milestone | undefined;
+  readonly arrival?: Arrival | undefined;
   readonly members: Milestones;
 }
 

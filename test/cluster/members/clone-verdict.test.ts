@@ -49,6 +49,15 @@ t.test('a directory is a copy if any member has seen its id get further elsewher
   }
 });
 
+t.test('a copy cannot catch up by restarting and moving again', async (t) => {
+  const left = { address: 'old1', starts: 5, index: 100 };
+  const arrival = { address: 'new1', starts: 9, index: 900, departures: [left] };
+  const self = { id: 1n, address: 'new1', arrival, cluster: 'c', run: 'self' };
+  const kindIf = (seen) =>
+    verdictIn(running(2n, 'old2', { milestones: { 1: seen } }), { self }).kind;
+  t.same([kindIf(left), kindIf({ ...left, starts: 6 })], ['genuine', 'clone']);
+});
+
 t.test('only a twin at the old address is an original', async (t) => {
   const beside = (old1) => verdictIn({ ...running(2n, 'old2'), old1 });
   t.same(beside({ report: reportOf(1n, 'old1') }), { kind: 'clone', original: 'old1' });

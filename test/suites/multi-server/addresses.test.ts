@@ -91,16 +91,13 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
   await servers.startAll();
   const before = await untilThreeVoters(servers);
   const directory = await temporaryDirectory(t);
-  await servers.kill(2);
-  const isFile = (path: string): boolean => !path.endsWith('.sock');
-  await cp(servers.directory(2), directory, { recursive: true, filter: isFile });
-  await servers.start(2);
-  await untilThreeVoters(servers);
   // Pause the original server while its copy starts. The copy must not take its place merely
   // because it is unresponsive, since on a busy machine a running server may respond just as
   // slowly.
   const original = servers.processes[2]?.processId as number;
   process.kill(original, 'SIGSTOP');
+  const isFile = (path: string): boolean => !path.endsWith('.sock');
+  await cp(servers.directory(2), directory, { recursive: true, filter: isFile });
   const flags = ['--cluster', servers.addresses.join()];
   const port = await lastingPort();
   const copy = launchServer(daemonCommand({ id: 'generated', directory, port, flags }));

@@ -1,4 +1,4 @@
-// Plan: long 60s, covers src/cluster/members src/cluster/peers src/frontends/forwarding
+// Plan: long 80s, covers src/cluster/members src/cluster/peers src/frontends/forwarding
 
 import { cp, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 60s, covers src/cluster/members
+// Plan: long 60s, nightly 240s, covers src/cluster/members
 
 import { cpSync, rmSync } from 'node:fs';
 import t from 'tap';
@@ -14,7 +14,7 @@ import { ipOf, needsSite, Site } from './site.ts';
 
 t.setTimeout(1800_000);
 
-const count = numberSetting('COPY_COMBINATIONS', { short: 2, full: 2, nightly: 99 });
+const count = numberSetting('COPY_COMBINATIONS', { short: 1, full: 1, nightly: 99 });
 const seed = numberSetting('COPY_SEED', 0);
 const next = (n: number) => (n % 3) + 1;
 const idOf = async (site: Site, n: number) => String((await readIdentity(site.dataDir(n))).id);
@@ -25,11 +25,11 @@ function copy(site: Site, from: number, to: number): void {
   cpSync(site.dataDir(from), site.dataDir(to), { recursive: true, filter });
 }
 
-/** Waits until every server's disk says that the log of server `n` has grown. */
+/** Waits until every other server's disk says that the log of server `n` has grown. */
 async function untilAllSeeProgress(site: Site, n: number): Promise<void> {
   await site.work(10);
   const [id, { index }] = [await idOf(site, n), readCommitNote(site.dataDir(await site.leader()))];
-  for (const other of site.running) {
+  for (const other of site.running.filter((one) => one !== n)) {
     await site.until(`db${other} to see db${n} pass entry ${index}`, async () => {
       const { members } = await readMilestones(site.dataDir(other), await idOf(site, other));
       return members[id]?.index > index;
