@@ -16,11 +16,9 @@ export class IdentityDoubts {
     if (this.#commits.size <= maxListed) this.#commits.add(id);
   }
 
-  /** Adds what looks like an update of a row that the undo writes. */
-  addRow({ key, keyColumns, table }: RowChange): void {
-    if (this.#rows.size > maxListed) return;
-    const values = key.map((value, at) => `${keyColumns[at]} = ${literalOf(value)}`);
-    this.#rows.add(`${table} (${values.join(', ').slice(0, maxKeyLength)})`);
+  /** Adds a row that may not be the one that the undo takes it for, as `labelOf` names it. */
+  addRow(label: string): void {
+    if (this.#rows.size <= maxListed) this.#rows.add(label);
   }
 
   /** Undefined if there is no doubt. */
@@ -30,6 +28,12 @@ export class IdentityDoubts {
     const rows = this.#rows.size > 0 ? listOf(this.#rows) : 'them with `dqlited history`';
     return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. The undo takes rows with the same id for the same row, so if ids were reused, check ${rows}`;
   }
+}
+
+/** Names the row of a change in a message. */
+export function labelOf({ key, keyColumns, table }: RowChange): string {
+  const values = key.map((value, at) => `${keyColumns[at]} = ${literalOf(value)}`);
+  return `${table} (${values.join(', ').slice(0, maxKeyLength)})`;
 }
 
 function listOf(items: ReadonlySet<string>): string {

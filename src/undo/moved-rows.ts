@@ -14,10 +14,8 @@ export interface Link {
   readonly follows: boolean;
 }
 
-/** One way to recognize the old rows of `source` among the new rows of `target`. */
+/** One way to recognize the old rows of one table among the new rows of the same or another. */
 interface Match {
-  readonly source: TableReversal;
-  readonly target: TableReversal;
   /** Both functions return undefined for a change that does not take part. */
   readonly oldValues: (change: NetChange) => Row | undefined;
   readonly newValues: (change: NetChange) => Row | undefined;
@@ -26,24 +24,25 @@ interface Match {
 /**
  * Finds the changes that must be skipped together, so that a row that has moved to another table or
  * key is neither lost nor doubled. The archive does not record moves, so rows are paired by their
- * values. A deleted row without a partner may have been transformed on the way. If it is skipped,
- * every inserted row without a partner therefore stays.
+ * values, with a partner in every table that has one. A deleted row without a partner may have been
+ * transformed on the way. If it is skipped, every inserted row without a partner therefore stays.
  */
 export function* linksOf(tables: readonly TableReversal[], file: RowFile): Generator<Link> {
-  const pairs = new Pairs(tables.reduce((sum, { history }) => sum + history.idLimit, 1));
-  for (const matchOf of [withKey, withoutKey]) {
-    for (const source of tables.filter(({ counts }) => counts.delete > 0)) {
-      for (const target of tables.filter(({ counts }) => counts.insert + counts.update > 0)) {
-        const match = matchOf(source, target);
-        if (match !== undefined) pairs.add(match, new RowMap(file));
-      }
+  const idLimit = tables.reduce((sum, { history }) => sum + history.idLimit, 1);
+  const groups = new Groups(idLimit);
+  for (const source of tables.filter(({ counts }) => counts.delete > 0)) {
+    for (const target of tables.filter(({ counts }) => counts.insert + counts.update > 0)) {
+      for (const [origin, copy] of pairsOf(source, target, file)) groups.join(origin, copy);
     }
   }
-  const groups = pairs.groups();
+  // The halves of a replacement go together, so ids that have all shifted by one form a single group.
+  for (let deleted = 1; deleted < idLimit; deleted += 2) {
+    if (groups.of(deleted) && groups.of(deleted + 1)) groups.join(deleted, deleted + 1);
+  }
   for (const table of tables) {
     for (const change of table.changes()) {
       const id = table.firstId + change.id;
-      const group = groups[id] || unpairedGroupOf(change);
+      const group = groups.of(id) || unpairedGroupOf(change);
       const leads = group > 0 || change.op === 'delete';
       const follows = group > 0 || change.op === 'insert';
       if (leads || follows) yield { id, group, leads, follows };
@@ -84,7 +83,7 @@ function withoutKey(source: TableReversal, target: TableReversal): Match | undef
   if (match !== undefined || source.shape.hiddenRowid === undefined) return match;
   // A row that consists of its key can only be recognized by its rowid.
   const oldValues = ({ old, rowid }: NetChange): Row | undefined => old && [rowid];
-  return { source, target, oldValues, newValues: (change) => change.new && [change.rowid] };
+  return { oldValues, newValues: (change) => change.new && [change.rowid] };
 }
 
 /** Columns correspond by name or, as in `INSERT … SELECT *`, by position. */
@@ -104,8 +103,6 @@ function byColumns(
   const valuesOf = (row: Row | undefined, columns: typeof to): Row =>
     columns.map((column) => row?.[column?.at ?? 0] ?? null);
   return {
-    source,
-    target,
     oldValues: ({ old, op }) => (oldOps.includes(op) ? valuesOf(old, from) : undefined),
     newValues: ({ new: now, old, op }) => {
       // An updated row that had these values before is no copy.
@@ -115,59 +112,68 @@ function byColumns(
   };
 }
 
-/** Pairs each old row with at most one new row. The arrays map ids to ids, and 0 means none. */
-class Pairs {
-  readonly #copies: Int32Array;
-  readonly #origins: Int32Array;
-
-  constructor(idLimit: number) {
-    this.#copies = new Int32Array(idLimit);
-    this.#origins = new Int32Array(idLimit);
-  }
-
-  /** Rows with equal values wait in a queue, so that they are paired in order. */
-  add({ newValues, oldValues, source, target }: Match, queues: RowMap): void {
+/** Pairs each old row with at most one new row. Rows with equal values queue, to be paired in order. */
+function* pairsOf(
+  source: TableReversal,
+  target: TableReversal,
+  file: RowFile,
+): Generator<[origin: number, copy: number]> {
+  const hasCopy = new Uint8Array(source.history.idLimit);
+  const hasOrigin = new Uint8Array(target.history.idLimit);
+  for (const match of [withKey(source, target), withoutKey(source, target)]) {
+    if (match === undefined) continue;
+    const queues = new RowMap(file);
     const [heads, tails]: [number[], number[]] = [[], []];
-    const next = new Int32Array(this.#copies.length);
-    for (const [id, text] of unpaired(source, oldValues, this.#copies)) {
+    const next = new Int32Array(hasCopy.length).fill(-1);
+    for (const [id, text] of unpaired(source, match.oldValues, hasCopy)) {
       const queue = queues.find(text) ?? queues.put(text, []);
       const tail = tails[queue];
       if (tail === undefined) heads[queue] = id;
       else next[tail] = id;
       tails[queue] = id;
     }
-    for (const [id, text] of unpaired(target, newValues, this.#origins)) {
+    for (const [id, text] of unpaired(target, match.newValues, hasOrigin)) {
       const queue = queues.find(text) ?? -1;
-      const origin = heads[queue];
-      if (!origin) continue;
-      heads[queue] = next[origin] ?? 0;
-      this.#copies[origin] = id;
-      this.#origins[id] = origin;
+      const origin = heads[queue] ?? -1;
+      if (origin < 0) continue;
+      heads[queue] = next[origin] ?? -1;
+      hasCopy[origin] = 1;
+      hasOrigin[id] = 1;
+      yield [source.firstId + origin, target.firstId + id];
     }
-  }
-
-  /** Maps the ids in each chain of pairs to one of them. */
-  groups(): Int32Array {
-    const groups = new Int32Array(this.#copies.length);
-    for (const [first, copy] of this.#copies.entries()) {
-      if (copy === 0 || groups[first] !== 0) continue;
-      groups[first] = first;
-      for (const links of [this.#copies, this.#origins]) {
-        for (let id = links[first]; id && groups[id] === 0; id = links[id]) groups[id] = first;
-      }
-    }
-    return groups;
   }
 }
 
 function* unpaired(
   table: TableReversal,
   valuesOf: Match['oldValues'],
-  partners: Int32Array,
+  isPaired: Uint8Array,
 ): Generator<[id: number, text: string]> {
   for (const change of table.changes()) {
-    const id = table.firstId + change.id;
-    const values = partners[id] === 0 ? valuesOf(change) : undefined;
-    if (values !== undefined) yield [id, values.map(literalOf).join()];
+    const values = isPaired[change.id] ? undefined : valuesOf(change);
+    if (values !== undefined) yield [change.id, values.map(literalOf).join()];
+  }
+}
+
+/** Disjoint sets of ids (union-find). */
+class Groups {
+  readonly #parents: Int32Array;
+
+  constructor(idLimit: number) {
+    this.#parents = new Int32Array(idLimit);
+  }
+
+  join(a: number, b: number): void {
+    const root = this.of(a) || a;
+    this.#parents[root] = root;
+    this.#parents[this.of(b) || b] = root;
+  }
+
+  /** Returns the id that stands for the group, or 0 for an id that was never joined. */
+  of(id: number): number {
+    const parents = this.#parents;
+    let at = id;
+    for (; parents[at] !== at; at = parents[at] ?? 0) parents[at] = parents[parents[at] ?? 0] ?? 0;
+    return at;
   }
 }

@@ -1,12 +1,13 @@
 import { foldedName, tokensAfter } from '../base/sql-tokens.ts';
 import { TableText } from '../base/table-text.ts';
-import type { RowChange } from '../changes/diff/change.ts';
+import type { RowChange, SqlValue } from '../changes/diff/change.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
+import { labelOf } from './identity-doubts.ts';
 import { KeyHolders } from './key-holders.ts';
 import { literalOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
-import type { Origin, TableHistory } from './table-history.ts';
+import type { NetChange, Origin, TableHistory } from './table-history.ts';
 import type { ForeignKey } from './table-shape.ts';
 import type { Row } from './version-diff.ts';
 
@@ -25,6 +26,8 @@ export class ParentHistory {
   readonly key: ForeignKey;
   /** The name of the parent table, as its definition spells it. */
   readonly parent: string;
+  /** Whether, as of the last `check`, the undo gives a reused key back to an earlier parent. */
+  returnsKeys = false;
   readonly #parentKey: KeyReader;
   readonly #childKey: KeyReader;
   readonly #columnCount: number;
@@ -36,6 +39,8 @@ export class ParentHistory {
   readonly #deleted: RowMap;
   /** By the child's primary key and the key that it refers to. */
   readonly #references: RowMap;
+  /** By key, the labels of the parents with a selected or a kept update that may have been a REPLACE. */
+  readonly #doubted: Record<'selected' | 'kept', RowMap>;
   #isChecked = true;
 
   constructor(key: ForeignKey, parent: SchemaEntry, child: SchemaEntry, file: RowFile) {
@@ -50,12 +55,32 @@ export class ParentHistory {
     this.#births = new RowMap(file);
     this.#deleted = new RowMap(file);
     this.#references = new RowMap(file);
+    this.#doubted = { selected: new RowMap(file), kept: new RowMap(file) };
   }
 
   add(change: RowChange, origin: Origin, isSelected: boolean): void {
     if (change.table === this.parent)
       this.#addParent(change, origin.commit, isSelected || origin.isUndo);
     if (change.table === this.key.child && !isSelected) this.#addChild(change, origin);
+  }
+
+  /** Adds an update of which the log cannot tell whether it has replaced its row. */
+  doubt(change: RowChange, isSelected: boolean): void {
+    if (change.table !== this.parent) return;
+    const key = this.#parentKey.of(change.new, change.columns);
+    const doubted = this.#doubted[isSelected ? 'selected' : 'kept'];
+    if (key !== undefined) doubted.put(key, [labelOf(change)], doubted.find(key));
+  }
+
+  /** Yields the parents that would get another row's children, had those updates replaced them. */
+  *doubtedParents(children: TableHistory | undefined): Generator<SqlValue> {
+    const { kept, selected } = this.#doubted;
+    for (const [key] of this.#currentReferences()) yield* selected.get(key) ?? [];
+    if (children === undefined || kept.size === 0) return;
+    for (const change of children.effectiveChanges()) {
+      const key = this.#childKey.restoredBy(change);
+      if (key !== undefined) yield* kept.get(key) ?? [];
+    }
   }
 
   /**
@@ -71,6 +96,7 @@ export class ParentHistory {
     this.#isChecked = true;
     const restored = new RowMap(this.#file);
     if (parents !== undefined) this.#checkParents(parents, restored, nameOf);
+    this.returnsKeys = restored.size > 0;
     if (children !== undefined) this.#checkChildren(children, restored, nameOf);
   }
 
@@ -95,7 +121,9 @@ export class ParentHistory {
     const [left, taken] = [old, now].map((row) => this.#childKey.of(row, columns));
     if (left === taken) return;
     for (const parentKey of [left, taken]) {
-      if (parentKey === undefined || !(isInRange || this.#holders.has(parentKey))) continue;
+      if (parentKey === undefined) continue;
+      if (!(isInRange || this.#holders.has(parentKey) || this.#doubted.selected.get(parentKey)))
+        continue;
       const id = textOf([...key, parentKey]);
       const reference: Reference = [parentKey, commit, parentKey === taken ? 1 : 0];
       this.#references.put(id, reference, this.#references.find(id));
@@ -103,12 +131,18 @@ export class ParentHistory {
     }
   }
 
+  *#currentReferences(): Generator<Reference> {
+    for (let number = 0; number < this.#references.size; number++) {
+      const reference = this.#references.at(number) as Reference;
+      if (reference[2]) yield reference;
+    }
+  }
+
   /** @param restored receives the row to which the undo gives each reused key */
   #checkParents(parents: TableHistory, restored: RowMap, nameOf: (commit: number) => string): void {
     const newest = new Map<string, number>();
-    for (let number = 0; number < this.#references.size; number++) {
-      const [key, since, isCurrent] = this.#references.at(number) as Reference;
-      if (isCurrent) newest.set(key, Math.max(since, newest.get(key) ?? 0));
+    for (const [key, since] of this.#currentReferences()) {
+      newest.set(key, Math.max(since, newest.get(key) ?? 0));
     }
     for (const change of parents.effectiveChanges()) {
       const key = this.#reusedKeyOf(change, this.#parentKey);
@@ -143,10 +177,9 @@ export class ParentHistory {
   }
 
   /** Returns the key that the reversal of a change writes, if more than one parent has had it. */
-  #reusedKeyOf(change: Pick<RowChange, 'old' | 'new'>, reader: KeyReader): string | undefined {
-    const key = reader.of(change.old);
-    if (key === undefined || key === reader.of(change.new)) return undefined;
-    return this.#holders.tenuresOf(key).length > 1 ? key : undefined;
+  #reusedKeyOf(change: NetChange, reader: KeyReader): string | undefined {
+    const key = reader.restoredBy(change);
+    return key !== undefined && this.#holders.tenuresOf(key).length > 1 ? key : undefined;
   }
 
   /** Returns whether a child that referred to `key` in this period had only other parents than `row`. */
@@ -179,6 +212,12 @@ class KeyReader {
       return this.#collations[at] === 'rtrim' ? value.replace(/(?<! ) +$/, '') : value;
     });
     return texts.join('\0');
+  }
+
+  /** Returns the key that the reversal of a change writes, if it writes one. */
+  restoredBy(change: NetChange): string | undefined {
+    const key = this.of(change.old);
+    return key === this.of(change.new) ? undefined : key;
   }
 
   /** A later ALTER TABLE may have moved the columns. */

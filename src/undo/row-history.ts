@@ -5,7 +5,7 @@ import type { Recreated } from '../changes/diff/row-changes.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { tableFilter } from './commit-summary.ts';
-import { IdentityDoubts } from './identity-doubts.ts';
+import { IdentityDoubts, labelOf } from './identity-doubts.ts';
 import { itemsOf, type Versions } from './page-journal.ts';
 import { ParentHistory } from './parent-history.ts';
 import { RecreatedRows } from './recreated-rows.ts';
@@ -123,8 +123,20 @@ export class RowHistory {
   }
 
   /** Says where the undo relies on identities that the log does not record, if it does. */
-  get warning(): string | undefined {
+  warning(): string | undefined {
+    for (const parent of new Set([...this.#parents.values()].flat())) {
+      for (const label of parent.doubtedParents(this.#current.get(parent.key.child))) {
+        this.#doubts.addRow(`the children of ${label}`);
+      }
+    }
     return this.#hasKept ? this.#doubts.warning : undefined;
+  }
+
+  /** Lists the tables whose new rows could pass to a restored parent, unless their commits are added. */
+  exposedChildren(): string[] {
+    this.check();
+    const exposed = [...this.#parents.values()].flat().filter(({ returnsKeys }) => returnsKeys);
+    return [...new Set(exposed.map(({ key }) => key.child))];
   }
 
   /** Returns false for a foreign key that is newer than the range, or has been renamed since. */
@@ -239,17 +251,20 @@ export class RowHistory {
       history.select(change, this.#origin.commit);
       if (op !== 'delete') this.#written.add(table);
     } else if (history?.keep(change, this.#origin) && op === 'update' && this.#isInDoubt(table)) {
-      this.#doubts.addRow(change);
+      this.#doubts.addRow(labelOf(change));
     }
-    if (op === 'update' && this.#isInDoubt(table)) this.#doubts.addCommit(this.#origin.id, table);
+    if (op === 'update' && this.#isInDoubt(table)) {
+      this.#doubts.addCommit(this.#origin.id, table);
+      for (const parent of parents ?? []) parent.doubt(change, isSelected);
+    }
     this.#hasKept ||= !isSelected && (history ?? parents) !== undefined;
     for (const parent of parents ?? []) parent.add(change, this.#origin, isSelected);
     this.#deps.onChange?.();
   }
 
-  /** A later commit that writes a table's pages may recreate a row without changing any value. */
+  /** A kept write to a table's pages may recreate a row without changing any value. */
   #addWriteTo(table: string): void {
-    if (this.#origin.isInRange || !this.#isInDoubt(table)) return;
+    if ((this.#origin.isInRange && this.#current.has(table)) || !this.#isInDoubt(table)) return;
     this.#hasKept = true;
     this.#doubts.addCommit(this.#origin.id, table);
   }
@@ -259,7 +274,7 @@ export class RowHistory {
     const isShadow = this.#current.get(table)?.table.shadowOf !== undefined;
     if (this.#reuse && !(isShadow && this.#reuse.some(({ name }) => name === table))) return false;
     const isParent = ({ key, parent }: ParentHistory): boolean =>
-      parent === table && (this.#current.get(key.child)?.idLimit ?? 0) > 0;
+      parent === table && this.#current.has(key.child);
     return this.#written.has(table) || (this.#parents.get(table) ?? []).some(isParent);
   }
 }

@@ -63,7 +63,7 @@ export class UndoRun {
         throw explained(error, this.#deps.reversal);
       });
       if (outcome === undefined) continue;
-      if (outcome.commits) for (const drop of this.script.cleanUp()) await sql.exec(drop);
+      if (outcome.commits) await sql.exec(this.script.cleanUp().join(';\n'));
       return outcome;
     }
   }
@@ -84,7 +84,8 @@ export class UndoRun {
       await sql.exec(begin);
       if ((await later?.readLocked(sql)) === false || script.isOutdated) continue;
       await script.skip(sql.exec, sent);
-      for (const statement of script.transaction) await sql.exec(statement);
+      // One request, so that the write lock is not held for several round trips per table.
+      await sql.exec(script.transaction.join(';\n'));
       if (await this.#skipViolations(sql)) continue;
       return this.#outcome(
         sql,

@@ -403,6 +403,57 @@ t.test('--kind reverses no half of a REPLACE alone', async (t) => {
   t.equal(await rowsOf('halves'), '1|11 2|20');
 });
 
+t.test('a moved row is not doubled if another table has the same values', async (t) => {
+  const setup = `${accounts}; CREATE TABLE u (id INTEGER PRIMARY KEY, v)`;
+  const mistake = 'BEGIN; INSERT INTO u SELECT * FROM t; UPDATE t SET id = id + 10; COMMIT';
+  const id = await mistaken('twins', setup, mistake, 'UPDATE t SET v = 11 WHERE id = 11');
+  t.match(await undo('twins', id, '--yes', '--skip-conflicts'), { code: 0 });
+  t.equal(await rowsOf('twins'), '2|20 11|11');
+});
+
+t.test('a warning names the parents that may have been replaced', async (t) => {
+  const unwatched = await siteFor(t, ['--engine', 'wa-sqlite']);
+  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t); INSERT INTO c VALUES (7, 1)`;
+  const replace = 'REPLACE INTO t VALUES (1, 98), (2, 99)';
+  const cases = [
+    [`BEGIN; DELETE FROM c; ${replace}; COMMIT`, 'SELECT 1', '--table', 'c'],
+    ['DELETE FROM c', replace],
+    [replace, 'INSERT INTO c VALUES (8, 1)'],
+  ];
+  for (const [at, [mistake, later, ...flags]] of cases.entries()) {
+    await unwatched.sql(`app${at}`, setup);
+    const [{ id }] = await unwatched.commits(`app${at}`, mistake, later);
+    t.match(await unwatched.undo(`app${at}`, id, '--yes', ...flags), {
+      code: 0,
+      err: /cannot tell.*check the children of t \(id = 1\)\n/,
+    });
+  }
+});
+
+t.test(
+  'a chain of shifted ids is skipped at once, and its script comes with a warning',
+  async (t) => {
+    const setup = `${accounts}; INSERT INTO t SELECT value, -value FROM generate_series(3, 400);
+    CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE); INSERT INTO c SELECT id, id FROM t`;
+    const id = await mistaken('chain', setup, 'UPDATE t SET id = id - 1');
+    t.match(await undo('chain', id, '--sql'), {
+      code: 0,
+      err: /warning: .*cannot notice rows of c/,
+    });
+    await sql('chain', 'INSERT INTO c VALUES (0, 200)');
+    let attempts = 0;
+    const atText = 'BEGIN EXCLUSIVE';
+    const action = async () => {
+      attempts++;
+      proxy.arm({ atText: 'ROLLBACK', action: async () => proxy.arm({ atText, action }) });
+    };
+    t.match(await undoAround(atText, action, 'chain', id, '--skip-conflicts'), {
+      err: /left 801 rows/,
+    });
+    t.ok(attempts > 1 && attempts < 5, `${attempts} attempts`);
+  },
+);
+
 t.test('a REPLACE that is rolled back recreates no row', async (t) => {
   await sql(
     'reverted',

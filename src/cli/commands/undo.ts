@@ -222,13 +222,21 @@ async function printReversal(undo: Undo, run: UndoRun, warn: () => void): Promis
 }
 
 /** Returns a function that reports what the archive cannot tell, unless it has done so already. */
-function warnerOf({ steps, terminal }: Undo, history: RowHistory, later: LaterCommits): () => void {
+function warnerOf(
+  { options, steps, terminal }: Undo,
+  history: RowHistory,
+  later: LaterCommits,
+): () => void {
   const incomplete =
     'the archive lacks some of the later writes, so those were compared by value only';
   const reported = new Set<string>();
   return () => {
     steps.end();
-    for (const warning of [history.warning, !later.isComplete && incomplete]) {
+    const exposed = (options.sql ? history.exposedChildren() : []).map(
+      (table) =>
+        `the script gives ids back to replaced rows, and cannot notice rows of ${table} that refer to those ids from now on: stop such writes until it has run, or undo without --sql`,
+    );
+    for (const warning of [history.warning(), !later.isComplete && incomplete, ...exposed]) {
       if (!warning || reported.has(warning)) continue;
       reported.add(warning);
       say(terminal, `warning: ${escaped(warning)}`);
