@@ -13,6 +13,8 @@ import { directoryUntilExit } from '../test/support/daemon.ts';
 import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
 import { etcd } from './etcd.ts';
 import { checkoutOf, cKind, ourKind } from './kinds.ts';
+import { goClient, timeFailover } from './leader-faults.ts';
+import { buildLoad } from './load.ts';
 import { spreadOf } from './report.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { number, table } from './table.ts';
@@ -25,14 +27,16 @@ const { values: options } = parseArgs({
     others: { type: 'boolean' },
     /** Gives each dqlited cluster TLS, an archive and a thousand databases. */
     equipped: { type: 'boolean' },
+    /** How long the clusters are left alone before the first round. */
+    'rest-seconds': { type: 'string', default: '510' },
+    failovers: { type: 'string', default: '7' },
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '30' },
   },
 });
 
 const writeIntervalMs = 200;
-/** A new server collects its garbage several times within this time. */
-const settleMs = 120_000;
+const warmUpWrites = 300;
 const parent = directoryUntilExit();
 const tls = options.equipped
   ? await (await TestAuthority.create(parent)).issue('server', true)
@@ -151,6 +155,42 @@ function ours(name: string, checkout?: string): Contestant {
   );
 }
 
+async function reportUsage(
+  title: string,
+  entrants: readonly Entrant[],
+  isWriting: boolean,
+): Promise<void> {
+  const rounds: Usage[][] = [];
+  while (rounds.length < Number(options.rounds)) rounds.push(await measure(entrants, isWriting));
+  process.stdout.write(`${report(title, entrants, rounds)}\n`);
+}
+
+/** Reports the milliseconds that `time` returns for each entrant, in alternating rounds. */
+async function reportTimes(
+  title: string,
+  entrants: readonly Entrant[],
+  rounds: number,
+  time: (entrant: Entrant) => Promise<number>,
+): Promise<void> {
+  const times = new Map(entrants.map((entrant) => [entrant, [] as number[]]));
+  for (let round = 0; round < rounds; round++) {
+    for (const [entrant, own] of times) own.push(await time(entrant));
+  }
+  const rows = [...times].map(([{ name }, own]) => {
+    const { max, median, min } = spreadOf(own);
+    return [name, number(median), number(min), number(max)];
+  });
+  process.stdout.write(`${table([[title, 'ms', 'lowest', 'highest'], ...rows])}\n`);
+}
+
+async function timeWrite({ write }: Entrant): Promise<number> {
+  await pause(writeIntervalMs);
+  const start = performance.now();
+  await write();
+  return performance.now() - start;
+}
+
+buildLoad();
 const others = options.others ? [dqliteServers('C dqlite', cKind()), etcd()] : [];
 const contestants = [
   ours('before', checkoutOf(options.before)),
@@ -168,14 +208,18 @@ try {
     clusters.push(cluster);
     entrants.push({ name, cluster, write: await writerFor(name, await cluster.leader()) });
   }
-  await pause(settleMs);
-  for (const [title, isWriting] of [
-    ['idle', false],
-    ['five writes a second', true],
-  ] as const) {
-    const rounds: Usage[][] = [];
-    while (rounds.length < Number(options.rounds)) rounds.push(await measure(entrants, isWriting));
-    process.stdout.write(`${report(title, entrants, rounds)}\n`);
+  for (const { write } of entrants) for (let at = 0; at < warmUpWrites; at++) await write();
+  process.stderr.write('resting\n');
+  await pause(1000 * Number(options['rest-seconds']));
+  await reportUsage('idle', entrants, false);
+  // In reverse, so that the client's own first request does not count against the earlier build.
+  await reportTimes('first write', entrants.toReversed(), 1, timeWrite);
+  await reportUsage('five writes a second', entrants, true);
+  if (!options.equipped) {
+    const own = entrants.slice(0, entrants.length - others.length);
+    await reportTimes('leader killed', own, Number(options.failovers), ({ cluster }) =>
+      timeFailover(cluster, goClient(), 'killed'),
+    );
   }
 } finally {
   for (const client of clients) client.close();
