@@ -11,7 +11,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'after a power cut a server votes a second time in one term',
-    world: 'a kill during a vote, and then a power cut',
+    world: 'a power cut after a vote',
     violates: ['a restart keeps the vote'],
   },
   'the directory of a new snapshot is not synced': {

@@ -47,6 +47,16 @@ const storageScenarios = {
       stage.restart(server, 'power cut');
     },
   },
+  'a power cut after a vote': {
+    servers: 1,
+    async play(stage) {
+      const [server] = stage.cast();
+      stage.restart(server, 'kill');
+      await stage.untilCue(server, 'stores a vote');
+      await stage.wait(0, 20);
+      stage.restart(server, 'power cut');
+    },
+  },
   'a kill during a vote, and then a power cut': {
     servers: 1,
     async play(stage) {
