@@ -41,6 +41,9 @@ async function age(site, forMs) {
   await site.until(() => leaseOf(site).renewal > renewal, 'the writer renews');
   for (const one of others) one.isPaused = false;
   await site.run(20_000);
+  // If the writer renewed before it had heard from the leader again, its rests start over.
+  for (let minutes = 0; minutes < 10 && leaseOf(site).restMs < maxRestMs; minutes++)
+    await site.run(minute);
 }
 
 /** Returns the number of requests that the servers make in the given time. */
