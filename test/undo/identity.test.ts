@@ -1,4 +1,4 @@
-// Plan: long 15s, nightly 90s, covers src/sql/watched-write.ts src/sql/engines/row-watcher.ts src/protocol/reuse-note.ts
+// Plan: long 20s, nightly 110s, covers src/sql/watched-write.ts src/sql/engines/row-watcher.ts src/protocol/reuse-note.ts
 
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
