@@ -52,6 +52,8 @@ export class RowHistory {
   schemaCookie = 0;
   /** How often the followed rows have been given new rowids. */
   renumberings = 0;
+  /** Whether the selection holds an update. */
+  hasUpdates = false;
   readonly #deps: RowHistoryDependencies;
   readonly #isNamed: (table: string) => boolean;
   readonly #finder: ChangeFinder;
@@ -249,6 +251,7 @@ export class RowHistory {
     const isSelected = history !== undefined && this.#kinds.includes(kind);
     if (isSelected) {
       history.select(change, this.#origin.commit);
+      this.hasUpdates ||= op === 'update';
       if (op !== 'delete') this.#written.add(table);
     } else if (history?.keep(change, this.#origin) && op === 'update' && this.#isInDoubt(table)) {
       this.#doubts.addRow(labelOf(change));

@@ -49,6 +49,21 @@ t.test('the rows of a range return as they were when they were deleted', async (
   t.equal(await rowsOf('range'), '1|10 2|520 3|30');
 });
 
+t.test(
+  '--kind update reverses a REPLACE as 0.5.0 did, but not one beside real updates',
+  async (t) => {
+    const replace = 'REPLACE INTO t VALUES (1, 0)';
+    for (const [database, mistake, expected] of [
+      ['replacing', `${replace}; REPLACE INTO t VALUES (2, 0)`, '1|10 2|20'],
+      ['updating', `${replace}; UPDATE t SET v = 0 WHERE id = 2`, '1|0 2|20'],
+    ]) {
+      const range = await mistaken(database, accounts, mistake);
+      t.match(await undo(database, range, '--yes', '--kind', 'update'), { code: 0 });
+      t.equal(await rowsOf(database), expected);
+    }
+  },
+);
+
 t.test('a row that looks untouched again is a later write, up to the last moment', async (t) => {
   const id = await mistaken('again', accounts, 'UPDATE t SET v = 0');
   const later =

@@ -140,6 +140,10 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
   const selection = { tables: options.table, kinds: options.kind };
   const names = new TableNames(queries);
   let history: RowHistory | undefined;
+  // Up to 0.5.0, `--kind update` selected a REPLACE. It still does in a range without real updates.
+  let byValue: RowHistory | undefined;
+  const has = (kind: ChangeKind): boolean => options.kind?.includes(kind) === true;
+  const takesReplaced = has('update') && !(has('insert') && has('delete'));
   let changeCount = 0;
   const onChange = (): void => {
     if (++changeCount % changesPerReport === 0) steps.show(`reading changes: ${changeCount}`);
@@ -147,6 +151,11 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
   const visit: CommitVisitor = (versions, id, file) => {
     history ??= new RowHistory({ selection, queries, file, onChange });
     history.add(versions, id);
+    byValue =
+      takesReplaced && !history.hasUpdates
+        ? (byValue ?? new RowHistory({ selection, queries, file }))
+        : undefined;
+    byValue?.add({ ...versions, reuse: undefined }, id);
     names.add(versions);
   };
   const use = async (effect: RangeEffect): Promise<void> => {
@@ -158,7 +167,7 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
     await reverse(
       undo,
       isOwnArchive ? effect : { ...effect, follow: async () => undefined },
-      history,
+      byValue?.hasUpdates ? byValue : history,
     );
   };
   return commits.withRange(range, use, visit);
