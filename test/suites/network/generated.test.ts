@@ -43,7 +43,7 @@ for (const [index, row] of [...all.entries()].slice(first, first + count)) {
       await site.publish();
       if (row.dns !== 'slow') await site.setDns({});
     };
-    const hasTried = (n: number) => /waiting|^ready/m.test(site.log(n));
+    const hasTried = (n: number) => /waiting|stays out|^ready/m.test(site.log(n));
     const bringUp = async (n: number, what: string) => {
       const others = site.running;
       await register();
