@@ -5,48 +5,19 @@
  * Usage: node --import=tsx bench/failover.ts [--rounds N] [--ours-only]
  */
 import { tmpdir } from 'node:os';
-import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { connect } from '../packages/client/src/index.ts';
 import { type Contestant, dqliteServers } from './contestant.ts';
 import { etcd } from './etcd.ts';
 import { ourKind } from './kinds.ts';
-import { goClient, timeFailover, type Writer } from './leader-faults.ts';
+import {
+  goClient,
+  insert,
+  ourClient,
+  timeFailover,
+  timeWrites,
+  type Writer,
+} from './leader-faults.ts';
 import { surroundingsFor } from './surroundings.ts';
-
-const retryMs = 10;
-
-/**
- * Writes once to warm up the connection, injects the fault, and retries a write until it succeeds.
- */
-async function timeWrites(write: () => Promise<unknown>, fault: () => void): Promise<number> {
-  await write();
-  const begin = performance.now();
-  fault();
-  for (;;) {
-    try {
-      await write();
-      return performance.now() - begin;
-    } catch {
-      await pause(retryMs);
-    }
-  }
-}
-
-const insert = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (1)';
-
-/**
- * Writes with the TypeScript client. The client is connected to the leader when the fault occurs,
- * so it must detect the fault itself.
- */
-const ourClient: Writer = async ({ addresses }, _leader, fault) => {
-  const database = await connect({ servers: [...addresses], database: 'app' });
-  try {
-    return await timeWrites(() => database.exec(insert), fault);
-  } finally {
-    await database.close();
-  }
-};
 
 /** Writes over HTTP to a follower, which forwards the requests to the leader. */
 const httpAtFollower: Writer = ({ addresses }, leader, fault) => {

@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { connect } from '../packages/client/src/index.ts';
 import { type ServerProcess, startServer } from '../test/support/server-process.ts';
 import type { RunningCluster } from './contestant.ts';
 import { untilWrite } from './first-write.ts';
@@ -49,3 +50,40 @@ export function goClient(load = dqliteLoad): Writer {
     return untilWrite(load, { addresses: survivors }, async () => fault());
   };
 }
+
+const retryMs = 10;
+
+/**
+ * Writes once to warm up the connection, injects the fault, and retries a write until it succeeds.
+ */
+export async function timeWrites(
+  write: () => Promise<unknown>,
+  fault: () => void,
+): Promise<number> {
+  await write();
+  const begin = performance.now();
+  fault();
+  for (;;) {
+    try {
+      await write();
+      return performance.now() - begin;
+    } catch {
+      await pause(retryMs);
+    }
+  }
+}
+
+export const insert = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (1)';
+
+/**
+ * Writes with the TypeScript client. The client is connected to the leader when the fault occurs,
+ * so it must detect the fault itself.
+ */
+export const ourClient: Writer = async ({ addresses }, _leader, fault) => {
+  const database = await connect({ servers: [...addresses], database: 'app' });
+  try {
+    return await timeWrites(() => database.exec(insert), fault);
+  } finally {
+    await database.close();
+  }
+};

@@ -13,8 +13,7 @@ import { directoryUntilExit } from '../test/support/daemon.ts';
 import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
 import { etcd } from './etcd.ts';
 import { checkoutOf, cKind, ourKind } from './kinds.ts';
-import { goClient, timeFailover } from './leader-faults.ts';
-import { buildLoad } from './load.ts';
+import { ourClient, timeFailover } from './leader-faults.ts';
 import { spreadOf } from './report.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { number, table } from './table.ts';
@@ -190,7 +189,6 @@ async function timeWrite({ write }: Entrant): Promise<number> {
   return performance.now() - start;
 }
 
-buildLoad();
 const others = options.others ? [dqliteServers('C dqlite', cKind()), etcd()] : [];
 const contestants = [
   ours('before', checkoutOf(options.before)),
@@ -218,7 +216,7 @@ try {
   if (!options.equipped) {
     const own = entrants.slice(0, entrants.length - others.length);
     await reportTimes('leader killed', own, Number(options.failovers), ({ cluster }) =>
-      timeFailover(cluster, goClient(), 'killed'),
+      timeFailover(cluster, ourClient, 'killed'),
     );
   }
 } finally {
