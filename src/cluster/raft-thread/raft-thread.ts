@@ -12,6 +12,7 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
 import { unpackError } from '../../runtime/rpc/packed-error.ts';
 import type { Remote } from '../../runtime/rpc/remote.ts';
+import { milestoneTrailer } from '../../storage/directory/milestone-file.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
 import type { CheckpointedMachine } from '../../vfs/checkpoint/checkpoint-port.ts';
@@ -162,7 +163,7 @@ export class RaftThread {
 
   /** Updates the evidence by which outdated copies of members are refused. */
   useMilestones(milestones: Milestones): void {
-    this.#thread.tell('useMilestones', milestones);
+    this.#thread.tell('useMilestones', milestones, String(milestoneTrailer(milestones)));
   }
 
   /** Shares the answer to a lookup. So does the Raft thread, since DNS may answer only one. */

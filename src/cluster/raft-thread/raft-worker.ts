@@ -22,7 +22,6 @@ import { Channel } from '../../runtime/rpc/channel.ts';
 import { packError } from '../../runtime/rpc/packed-error.ts';
 import type { Address, Remote } from '../../runtime/rpc/remote.ts';
 import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
-import { milestoneTrailer } from '../../storage/directory/milestone-file.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
 import type { Damage, DamageAtStart, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
@@ -175,9 +174,9 @@ class RaftWorker implements RaftThreadService {
     this.#node.useCluster(name);
   }
 
-  useMilestones(milestones: Milestones): void {
+  useMilestones(milestones: Milestones, trailer: string): void {
     this.#node.useMilestones(milestones);
-    if (Object.keys(milestones).length > 0) this.#note.trailer = milestoneTrailer(milestones);
+    if (Object.keys(milestones).length > 0) this.#note.trailer = Buffer.from(trailer);
   }
 
   useAddresses(host: string, ips: readonly string[]): void {

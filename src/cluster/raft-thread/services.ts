@@ -92,7 +92,7 @@ export interface RaftThreadService {
   adopt(number: number, leftover: Uint8Array, sender: Introduction | undefined): void;
   adoptRelayed(socket: Address<RelayedSocket>, leftover: Uint8Array, sender: Introduction): void;
   useCluster(name: string): void;
-  useMilestones(milestones: Milestones): void;
+  useMilestones(milestones: Milestones, trailer: string): void;
   useAddresses(host: string, ips: readonly string[]): void;
   useTls(tls: PeerTlsOptions): void;
   status(): RaftThreadStatus;

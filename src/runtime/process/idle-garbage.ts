@@ -1,10 +1,12 @@
 import { performance } from 'node:perf_hooks';
+import { getHeapSpaceStatistics } from 'node:v8';
 import { measureMemory } from 'node:vm';
 import { system } from '../native/system.ts';
 import { checkEvery } from './node-clock.ts';
 
 /** The interval at which a thread checks whether it is idle. */
 const checkIntervalMs = 5000;
+const checksPerMinute = 60_000 / checkIntervalMs;
 /** A thread counts as idle if it works for less than this fraction of the time. */
 const idleShare = 0.02;
 /**
@@ -23,19 +25,22 @@ const callsAfterCollection = 6;
 /** After a change that took little work, a collection follows this many idle checks later. */
 const checksAfterChange = 6;
 
+/** Heartbeats leave garbage too, and V8 would let the heap grow severalfold before collecting it. */
+const maxIdleGrowthBytes = 512 * 1024;
+
 /** Hooks that release additional memory when a thread is idle. */
 export interface IdleWork {
   /** Called before the collection, to drop whatever an idle thread does not need. */
   readonly before?: () => void;
   /**
-   * Called several times in the 30 seconds after this thread's garbage collection, and ever more
-   * rarely after that. One call is not enough, because other threads and the compiler free more
+   * Called several times in the 30 seconds after this thread's garbage collection, and once a
+   * minute after that. One call is not enough, because other threads and the compiler free more
    * memory later.
    */
   readonly after?: () => void;
   /**
    * Returns a value that changes with the data, such as the log's last index. If it is given, the
-   * background work of an idle thread never adds up to a collection.
+   * background work of an idle thread does not count toward a collection.
    */
   readonly version?: () => unknown;
 }
@@ -48,13 +53,17 @@ export interface IdleWork {
  * A second collection follows half a minute later. Some memory, such as that of a dropped table, is
  * let go after a delay, and on a fast machine that takes too little work to trigger a collection.
  */
-export function collectWhenIdle({ after, before, version }: IdleWork = {}): void {
+export function collectWhenIdle(
+  { after, before, version }: IdleWork = {},
+  heapBytes = oldGenerationBytes,
+): void {
   let workedMs = 0;
   /** The number of idle checks since the last collection. */
   let checksSince = callsAfterCollection;
   let needsFollowUp = false;
   let lastVersion = version?.();
   let unchangedChecks = Number.POSITIVE_INFINITY;
+  let smallestBytes = Number.POSITIVE_INFINITY;
   const measureWork = workMeter();
   const checkIdle = (): void => {
     const { busyMs, elapsedMs } = measureWork();
@@ -66,19 +75,30 @@ export function collectWhenIdle({ after, before, version }: IdleWork = {}): void
     if (!isIdle || version === undefined || unchangedChecks === 0) workedMs += busyMs;
     if (!isIdle) return;
     checksSince++;
-    if (checksSince <= callsAfterCollection || Number.isInteger(Math.log2(checksSince))) after?.();
+    if (checksSince <= callsAfterCollection || checksSince % checksPerMinute === 0) after?.();
     const hasWorked = workedMs >= (unchangedChecks === 0 ? minTrickleWorkMs : minWorkMs);
     const isFollowUp = needsFollowUp && checksSince >= callsAfterCollection;
-    if (!hasWorked && !isFollowUp && unchangedChecks !== checksAfterChange) return;
+    const bytes = heapBytes();
+    smallestBytes = Math.min(smallestBytes, bytes);
+    const hasGrown =
+      unchangedChecks > checksAfterChange && bytes - smallestBytes > maxIdleGrowthBytes;
+    if (!hasWorked && !isFollowUp && !hasGrown && unchangedChecks !== checksAfterChange) return;
     before?.();
     void collectGarbage();
     needsFollowUp = hasWorked;
     checksSince = 0;
     workedMs = 0;
+    smallestBytes = Number.POSITIVE_INFINITY;
     if (hasWorked) unchangedChecks = Number.POSITIVE_INFINITY;
     measureWork();
   };
   checkEvery(checkIntervalMs, checkIdle);
+}
+
+function oldGenerationBytes(): number {
+  return getHeapSpaceStatistics()
+    .filter(({ space_name: name }) => !name.startsWith('new_'))
+    .reduce((sum, space) => sum + space.space_used_size, 0);
 }
 
 /**

@@ -9,7 +9,7 @@ import { coarseClock } from '../../../src/runtime/process/node-clock.ts';
  * Simulates a thread through consecutive five-second intervals, each given as the event loop's
  * active time and the CPU time. Returns the indexes of the intervals that end with a collection.
  */
-function collectionsIn(t, intervals, { knowsCpuTime = true, versionAt } = {}) {
+function collectionsIn(t, intervals, { knowsCpuTime = true, versionAt, growth = 0 } = {}) {
   const loop = { active: 0, idle: 0 };
   let ranMs = 1;
   let check = () => {};
@@ -26,10 +26,13 @@ function collectionsIn(t, intervals, { knowsCpuTime = true, versionAt } = {}) {
   });
   const collections = [];
   let index = 0;
-  collectWhenIdle({
-    before: () => collections.push(index),
-    version: versionAt && (() => versionAt(index)),
-  });
+  collectWhenIdle(
+    {
+      before: () => collections.push(index),
+      version: versionAt && (() => versionAt(index)),
+    },
+    () => index * growth,
+  );
   for (const [activeMs, cpuMs] of intervals) {
     loop.active += activeMs;
     loop.idle += 5000 - activeMs;
@@ -52,10 +55,21 @@ t.test('a thread that only waits for a CPU is idle', async (t) => {
   t.strictSame(collectionsIn(t, [busy, ...Array(30).fill(preempted)]), [1, 7]);
 });
 
-t.test('heartbeats never add up to a collection, and one write causes one', async (t) => {
-  const hour = Array(720).fill([30, 30]);
-  t.strictSame(collectionsIn(t, hour, { versionAt: () => 1 }), []);
-  t.equal(collectionsIn(t, hour, { versionAt: (index) => index > 100 }).length, 1);
+t.test(
+  'the work of heartbeats never adds up to a collection, and one write causes one',
+  async (t) => {
+    const hour = Array(720).fill([30, 30]);
+    t.strictSame(collectionsIn(t, hour, { versionAt: () => 1 }), []);
+    t.equal(collectionsIn(t, hour, { versionAt: (index) => index > 100 }).length, 1);
+  },
+);
+
+t.test('but their garbage does not pile up', async (t) => {
+  const { length } = collectionsIn(t, Array(720).fill(idle), {
+    versionAt: () => 1,
+    growth: 10_000,
+  });
+  t.ok(length >= 3 && length <= 30, `${length} collections in an hour`);
 });
 
 t.test('without CPU times, the event loop decides whether a thread is idle', async (t) => {
