@@ -38,6 +38,8 @@ export interface RowHistoryDependencies {
   readonly selection: Selection;
   readonly queries: SchemaQueries;
   readonly file: RowFile;
+  /** Whether both halves of a replacement are selected as the kind `update`. */
+  readonly takesReplaced?: boolean;
   /** Called for each change that is read. */
   readonly onChange?: () => void;
 }
@@ -245,13 +247,14 @@ export class RowHistory {
     }
   }
 
-  #addChange(change: RowChange, kind: ChangeKind): void {
+  #addChange(change: RowChange, ownKind: ChangeKind): void {
+    const kind = change.isReplacement && this.#deps.takesReplaced ? 'update' : ownKind;
     const { op, table } = change;
     const [history, parents] = [this.#current.get(table), this.#parents.get(table)];
     const isSelected = history !== undefined && this.#kinds.includes(kind);
     if (isSelected) {
       history.select(change, this.#origin.commit);
-      this.hasUpdates ||= op === 'update';
+      this.hasUpdates ||= kind === 'update';
       if (op !== 'delete') this.#written.add(table);
     } else if (history?.keep(change, this.#origin) && op === 'update' && this.#isInDoubt(table)) {
       this.#doubts.addRow(labelOf(change));

@@ -210,6 +210,8 @@ export class UndoScript {
       assertion('unchanged', this.#hasSchema([...written, ...toRebuild, ...keys.tables])),
       assertion('complete', 'NOT foreign_keys FROM pragma_foreign_keys'),
       ...tables.map(({ isStaged }) => assertion('complete', isStaged)),
+      // Otherwise, a UNIQUE constraint would expose a chain of moved rows one attempt at a time.
+      checkLinks,
       // Rebuilding an index is exact only if it matches its content now.
       ...rebuilt(
         "'integrity-check', 1",

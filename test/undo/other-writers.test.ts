@@ -61,6 +61,12 @@ t.test(
       t.match(await undo(database, range, '--yes', '--kind', 'update'), { code: 0 });
       t.equal(await rowsOf(database), expected);
     }
+    const family = `${accounts}; CREATE TABLE c (t REFERENCES t)`;
+    const id = await mistaken('adopting', family, replace, 'INSERT INTO c VALUES (1)');
+    t.match(await undo('adopting', id, '--yes', '--kind', 'update'), {
+      code: 1,
+      err: /rows of c refer/,
+    });
   },
 );
 
@@ -448,7 +454,7 @@ t.test('a warning names the parents that may have been replaced', async (t) => {
 t.test(
   'a chain of shifted ids is skipped at once, and its script comes with a warning',
   async (t) => {
-    const setup = `${accounts}; INSERT INTO t SELECT value, -value FROM generate_series(3, 400);
+    const setup = `${accounts}; INSERT INTO t SELECT value, -value FROM generate_series(3, 400); CREATE UNIQUE INDEX v ON t (v);
     CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE); INSERT INTO c SELECT id, id FROM t`;
     const id = await mistaken('chain', setup, 'UPDATE t SET id = id - 1');
     t.match(await undo('chain', id, '--sql'), {

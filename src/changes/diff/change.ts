@@ -85,6 +85,8 @@ export interface RowChange {
    */
   readonly rowid: bigint | undefined;
   readonly scope?: Scope;
+  /** Set on the delete and the insert of a recreated row that would otherwise look updated. */
+  readonly isReplacement?: true;
 }
 
 /**

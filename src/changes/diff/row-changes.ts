@@ -157,7 +157,10 @@ function updateOf(
   if (isSame && !recreated?.mayHaveUnchanged(rowid)) return [];
   const hasSameKey = pair.definition.key.every((index) => isSameValue(old[index], now[index]));
   if (!hasSameKey || recreated?.has(now, rowid)) {
-    return [changeOf(pair, old, undefined, rowid), changeOf(pair, undefined, now, rowid)];
+    const halves = [changeOf(pair, old, undefined, rowid), changeOf(pair, undefined, now, rowid)];
+    return hasSameKey && !isSame
+      ? halves.map((half) => ({ ...half, isReplacement: true }))
+      : halves;
   }
   return isSame ? [] : [changeOf(pair, old, now, rowid)];
 }

@@ -141,7 +141,7 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
   const names = new TableNames(queries);
   let history: RowHistory | undefined;
   // Up to 0.5.0, `--kind update` selected a REPLACE. It still does in a range without real updates.
-  let byValue: RowHistory | undefined;
+  let replaced: RowHistory | undefined;
   const has = (kind: ChangeKind): boolean => options.kind?.includes(kind) === true;
   const takesReplaced = has('update') && !(has('insert') && has('delete'));
   let changeCount = 0;
@@ -151,11 +151,11 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
   const visit: CommitVisitor = (versions, id, file) => {
     history ??= new RowHistory({ selection, queries, file, onChange });
     history.add(versions, id);
-    byValue =
+    replaced =
       takesReplaced && !history.hasUpdates
-        ? (byValue ?? new RowHistory({ selection, queries, file }))
+        ? (replaced ?? new RowHistory({ selection, queries, file, takesReplaced }))
         : undefined;
-    byValue?.add({ ...versions, reuse: undefined }, id);
+    replaced?.add(versions, id);
     names.add(versions);
   };
   const use = async (effect: RangeEffect): Promise<void> => {
@@ -167,7 +167,7 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
     await reverse(
       undo,
       isOwnArchive ? effect : { ...effect, follow: async () => undefined },
-      byValue?.hasUpdates ? byValue : history,
+      replaced?.hasUpdates ? replaced : history,
     );
   };
   return commits.withRange(range, use, visit);
