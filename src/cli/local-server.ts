@@ -3,13 +3,8 @@ import type { Command } from 'commander';
 import { openSocket } from '../../packages/client/src/internal.ts';
 import { cloneNotice } from '../admin/offline/clone-notice.ts';
 import { Failure, UsageError } from '../base/errors.ts';
-import {
-  askControl,
-  NotRunningError,
-  type OperationName,
-  type OperationResult,
-} from '../observe/control.ts';
-import type { Operations } from '../observe/operations.ts';
+import { askControl, NotRunningError } from '../observe/control.ts';
+import type { OperationName, OperationResult, Operations } from '../observe/operations.ts';
 import type { Status } from '../observe/status.ts';
 import { type Config, loadConfig } from '../settings/config.ts';
 import { settings, variableOf } from '../settings/options.ts';

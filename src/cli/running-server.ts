@@ -4,13 +4,12 @@ import { reportOf } from '../admin/cluster.ts';
 import { sightingsBehind, stragglerMs } from '../admin/listed-servers.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { anySignal } from '../base/signals.ts';
-import type { OperationResult } from '../observe/control.ts';
-import type { Operations } from '../observe/operations.ts';
+import type { OperationName, OperationResult, Operations } from '../observe/operations.ts';
 import type { Report } from '../protocol/report.ts';
 import { settings, variableOf } from '../settings/options.ts';
 import { askLocalServer, type LocalServerOptions } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
-import { askRemoteServer, type RemoteOperation } from './remote-server.ts';
+import { askRemoteServer } from './remote-server.ts';
 import {
   parsePath,
   type ServersOptions,
@@ -31,7 +30,7 @@ export type RunningServerOptions = LocalServerOptions &
 export interface RunningServer {
   /** The address from `--servers`. Undefined for the local server. */
   readonly address: string | undefined;
-  ask<Q extends RemoteOperation>(
+  ask<Q extends OperationName>(
     operation: Q,
     ...given: Parameters<Operations[Q]>
   ): Promise<OperationResult<Q>>;

@@ -6,34 +6,12 @@ import { PackrStream, UnpackrStream } from 'msgpackr';
 import { Failure } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { keepOwner } from '../storage/disk/node-disk.ts';
-import type { Operations } from './operations.ts';
-
-/** The name of a method of `Operations`. */
-export type OperationName = keyof Operations;
-/** The result type of the `Operations` method named `Q`. */
-export type OperationResult<Q extends OperationName> = Awaited<ReturnType<Operations[Q]>>;
-
-/** The methods that can be called over the control socket. */
-const operationNames: { readonly [Q in OperationName]: true } = {
-  status: true,
-  overview: true,
-  health: true,
-  metrics: true,
-  invite: true,
-  load: true,
-  history: true,
-  databases: true,
-  sessions: true,
-  kill: true,
-  backups: true,
-  backupSnapshot: true,
-  statements: true,
-  resetStatements: true,
-  slowStatements: true,
-  log: true,
-  settings: true,
-  change: true,
-};
+import {
+  type OperationName,
+  type OperationResult,
+  type Operations,
+  operationTable,
+} from './operations.ts';
 
 type Handlers = Record<OperationName, (...given: never[]) => Promise<unknown>>;
 
@@ -79,7 +57,7 @@ export function serveWaiting(
   logger: Logger,
 ): Promise<{ close(): void }> {
   const reply = async (): Promise<object> => ({ awaitsName: because() });
-  const handlers = Object.fromEntries(Object.keys(operationNames).map((name) => [name, reply]));
+  const handlers = Object.fromEntries(Object.keys(operationTable).map((name) => [name, reply]));
   return serveControl(directory, handlers as Record<OperationName, typeof reply>, logger);
 }
 
@@ -112,7 +90,7 @@ function serveConnection(socket: Socket, operations: Handlers, logger: Logger): 
   answers.pipe(socket);
   socket.pipe(asked).on('data', (message: unknown) => {
     const [operation, ...given] = Array.isArray(message) ? message : [message];
-    if (!Object.hasOwn(operationNames, String(operation)))
+    if (!Object.hasOwn(operationTable, String(operation)))
       return drop(new Error('unknown question'));
     const carryOut = operations[operation as OperationName] as (
       ...given: unknown[]
@@ -163,8 +141,9 @@ export function askControl<Q extends OperationName>(
     const foreign = `the program listening on ${join(directory, socketName)} is not dqlited`;
     answers.on('error', () => fail(foreign));
     answers.on('data', (reply: unknown) => {
-      if (typeof reply !== 'object' || reply === null) return fail(foreign);
-      if ('awaitsName' in reply) {
+      const isObject = typeof reply === 'object' && reply !== null;
+      if (!isObject && typeof reply !== 'string') return fail(foreign);
+      if (isObject && 'awaitsName' in reply) {
         return fail(
           `the server on ${directory} is waiting for the lookup of its name: ${reply.awaitsName}`,
         );

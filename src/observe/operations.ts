@@ -1,3 +1,4 @@
+import { type Identity, sees } from '../gateway/ports/access.ts';
 import type { DatabaseUse } from '../gateway/ports/request-times.ts';
 import type { Interruption, SessionStatus } from '../gateway/ports/session-status.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
@@ -8,58 +9,146 @@ import type { Health } from './health.ts';
 import type { SettingStatus } from './live-settings.ts';
 import type { Load } from './load.ts';
 import type { LoadSample } from './load-history.ts';
+import { mayWrite, serveInvitation, serveReset, statementQuery } from './operation-requests.ts';
+import { type OperationRow, operation, Refusal, type Run } from './operation-row.ts';
 import type { LogEntry } from './server-log.ts';
 import type { SlowText } from './slow-statements.ts';
 import type { ArchiveContents, Status } from './status.ts';
 
+type DatabaseFilter = (database: string) => boolean;
+
+const prometheusText = 'text/plain; version=0.0.4; charset=utf-8';
+
 /**
- * The operator's interface to a running server. The CLI calls it over the control socket, and the
- * console over HTTP under `/api`.
+ * The operator's interface to a running server. Each row defines a message of the control socket,
+ * an HTTP route, and the CLI's call of that route. `ServerOperations` implements the rows.
+ * An argument named `by` is the operator's name, for the log and the audit trail.
  */
-export interface Operations {
-  status(): Promise<Status>;
-  /**
-   * Returns the state of the whole cluster. It queries the other servers, which can take a few
-   * seconds if one doesn't respond.
-   */
-  overview(): Promise<ClusterOverview>;
-  /** @param isLocal if true, the checks do not wait for a test of the connection to the leader */
-  health(isLocal?: boolean): Promise<Health>;
-  /** Returns the metrics in the Prometheus text format. */
-  metrics(): Promise<string>;
+export const operationTable = {
+  status: operation<Status>({
+    ...diagnostic('/api/status', 'login'),
+    async serve(run, { identity }) {
+      const status = await run();
+      return {
+        ...status,
+        databases: status.databases.filter((name) => sees(identity, name)),
+        leases: status.leases?.filter(isVisibleTo(identity)),
+        statements: status.statements.filter(isVisibleTo(identity)),
+      };
+    },
+    revive: serverIds,
+  }),
+  /** Returns the state of the whole cluster, which takes seconds if a server doesn't respond. */
+  overview: operation<ClusterOverview>({
+    ...diagnostic('/api/overview', 'login'),
+    async serve(run, { identity }) {
+      const overview = await run();
+      const bottlenecks = overview.bottlenecks?.filter(
+        ({ database }) => database === undefined || sees(identity, database),
+      );
+      return { ...overview, bottlenecks };
+    },
+    revive: serverIds,
+  }),
+  /** With `isLocal`, the checks do not wait for a test of the connection to the leader. */
+  health: operation<Health, [isLocal?: boolean]>({
+    path: '/api/health',
+    needs: 'nothing',
+    encode: (isLocal) => (isLocal ? { query: 'local' } : {}),
+    serve: (run, { query }) => run(query.has('local')),
+  }),
+  metrics: operation<string>({ path: '/metrics', needs: 'nothing', textType: prometheusText }),
   /** Issues a token with which a new server can join the cluster. See `dqlited cluster invite`. */
-  invite(request: InvitationRequest, by?: string): Promise<InvitationMade>;
-  load(): Promise<Load>;
+  invite: operation<InvitationMade, [request: InvitationRequest, by?: string]>({
+    method: 'POST',
+    path: '/api/invitations',
+    needs: 'admin',
+    needsTls: true,
+    encode: (request) => ({ body: JSON.stringify(request) }),
+    serve: serveInvitation,
+    revive: (key, value) =>
+      key === 'id' || key === 'secret' ? Buffer.from(String(value), 'base64url') : value,
+  }),
+  load: operation<Load>({ ...diagnostic('/api/load', 'login'), revive: bucketLimits }),
   /** Returns the load of the last half hour, oldest first. */
-  history(): Promise<readonly LoadSample[]>;
-  databases(): Promise<readonly DatabaseStatus[]>;
+  history: operation<readonly LoadSample[]>(diagnostic('/api/history', 'login')),
+  databases: operation<readonly DatabaseStatus[]>({
+    ...diagnostic('/api/databases', 'login'),
+    serve: async (run, { identity }) =>
+      (await run())
+        .filter(({ name }) => sees(identity, name))
+        .map((database) => ({ ...database, mayWrite: mayWrite(identity, database.name) })),
+  }),
   /** Returns up to 1000 connected clients, active ones first. */
-  sessions(): Promise<readonly ClientStatus[]>;
-  /**
-   * Terminates what a connection is doing: its subscription if it is one, otherwise its running
-   * statement or, if no statement is running, its open transaction. `id` is the connection id, and
-   * `by` is the operator's name for the audit trail.
-   */
-  kill(id: number, by?: string): Promise<{ readonly ended: Killed }>;
+  sessions: operation<readonly ClientStatus[]>({
+    ...diagnostic('/api/sessions', 'login'),
+    serve: async (run, { identity }) => (await run()).filter(isVisibleTo(identity)),
+  }),
+  /** Ends a connection's subscription, or else its running statement, or else its transaction. */
+  kill: operation<{ readonly ended: Killed }, [id: number, by?: string]>({
+    method: 'POST',
+    ...diagnostic('/api/sessions/:id/kill', 'admin'),
+    encode: (id) => ({ names: { id: String(id) } }),
+    serve: (run, { identity, names }) => run(Number(names.id), identity.name),
+  }),
   /** Lists what the archive holds, which is nothing if backups are off. */
-  backups(): Promise<ArchiveContents>;
+  backups: operation<ArchiveContents>(diagnostic('/api/backups', 'login')),
   /** Starts or polls a request for a snapshot in the archive, whichever server writes it. */
-  backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress>;
+  backupSnapshot: operation<SnapshotProgress, [request: SnapshotRequest]>({
+    method: 'PUT',
+    path: '/api/backups/snapshots/:id',
+    needs: 'admin',
+    encode: ({ id }) => ({ names: { id } }),
+    serve: (run, { names }) => run({ id: encodeURIComponent(names.id ?? ''), acknowledges: false }),
+  }),
   /** Returns the whole cluster's statement statistics, for the databases that `sees` selects. */
-  statements(query: StatementQuery, sees?: (database: string) => boolean): Promise<StatementReport>;
+  statements: operation<StatementReport, [query: StatementQuery, sees?: DatabaseFilter]>({
+    path: '/api/statements',
+    needs: 'login',
+    encode: inQuery,
+    serve: (run, request) => run(statementQuery(request), (name) => sees(request.identity, name)),
+  }),
   /** Resets those statistics on every member, for one database or for all that `owns` selects. */
-  resetStatements(database?: string, owns?: (database: string) => boolean): Promise<StatementReset>;
-  slowStatements(): Promise<readonly SlowText[]>;
+  resetStatements: operation<
+    StatementReset,
+    [database?: string | undefined, owns?: DatabaseFilter]
+  >({
+    method: 'DELETE',
+    path: '/api/statements',
+    needs: 'login',
+    encode: (database) => inQuery({ database }),
+    serve: serveReset,
+  }),
+  slowStatements: operation<readonly SlowText[]>({
+    ...diagnostic('/api/slow-statements', 'login'),
+    serve: async (run, { identity }) => (await run()).filter(isVisibleTo(identity)),
+  }),
   /** Returns the most recent log lines, newest first. */
-  log(): Promise<readonly LogEntry[]>;
-  settings(): Promise<readonly SettingStatus[]>;
+  log: operation<readonly LogEntry[]>(diagnostic('/api/log', 'admin')),
+  settings: operation<readonly SettingStatus[]>(diagnostic('/api/settings', 'admin')),
   /** Changes a setting until the server restarts. On failure, `problem` holds the reason. */
-  change(
-    name: string,
-    value: string,
-    by?: string,
-  ): Promise<{ readonly problem: string | undefined }>;
-}
+  change: operation<{ problem: string | undefined }, [name: string, value: string, by?: string]>({
+    method: 'PUT',
+    path: '/api/settings/:name',
+    needs: 'admin',
+    encode: (name, value) => ({ names: { name }, body: value }),
+    async serve(run, request) {
+      const { identity, names } = request;
+      const { problem } = await run(names.name ?? '', await request.shortText(), identity.name);
+      if (problem !== undefined) throw new Refusal(400, 'BAD_SETTING', problem);
+      return {};
+    },
+  }),
+};
+
+type Table = typeof operationTable;
+export type OperationName = keyof Table;
+export type OperationResult<Q extends OperationName> = Awaited<ReturnType<Operations[Q]>>;
+
+/** The methods that a server provides, one for each row of the table. */
+export type Operations = {
+  [Q in keyof Table]: Table[Q] extends OperationRow<infer G, infer R> ? Run<G, R> : never;
+};
 
 /**
  * The status of a client, which is either an SQL session or a subscription. A subscription is a
@@ -75,7 +164,7 @@ export type StatementReset = Pick<StatementReport, 'unanswered'> & {
   readonly kept?: readonly string[];
 };
 
-/** What `Operations.kill` terminated. */
+/** The kind of work that `kill` ended. */
 export type Killed = Interruption | 'subscription';
 
 /**
@@ -104,3 +193,27 @@ export type DatabaseStatus = Readonly<DatabaseUse> & {
   /** The number of transaction conflicts, by table. Older servers don't report it. */
   readonly conflicts?: readonly { readonly table: string; readonly count: number }[];
 };
+
+function diagnostic(path: string, needs: OperationRow['needs']) {
+  return { path, needs, isDiagnostic: true } as const;
+}
+
+function isVisibleTo(identity: Identity): (item: { database?: string | undefined }) => boolean {
+  return ({ database }) => sees(identity, database);
+}
+
+function inQuery(parameters: object): { query: string } {
+  const given = Object.entries(parameters).filter(([, value]) => value !== undefined);
+  return { query: String(new URLSearchParams(given)) };
+}
+
+/** A server id is a number in JSON, or a string if it exceeds 2^53. */
+function serverIds(key: string, value: unknown): unknown {
+  return key === 'id' ? BigInt(value as number | string) : value;
+}
+
+/** The last bucket of a histogram has no upper limit, which JSON turns into null. */
+function bucketLimits(key: string, value: unknown): unknown {
+  if (key !== 'limitsMs') return value;
+  return (value as (number | null)[]).map((limit) => limit ?? Number.POSITIVE_INFINITY);
+}

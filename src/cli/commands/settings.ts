@@ -2,10 +2,10 @@ import type { Command } from 'commander';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import type { SettingStatus } from '../../observe/live-settings.ts';
+import { Refusal } from '../../observe/operation-row.ts';
 import { fileKeyOf, settingNamed } from '../../settings/options.ts';
 import { mergedItems, serverTable } from '../output/server-table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
-import { Refusal } from '../remote-server.ts';
 import {
   allReplies,
   failureText,

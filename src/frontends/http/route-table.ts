@@ -13,7 +13,7 @@ import { type Config, maxResponseBytes } from '../../settings/config.ts';
 import { leaderWaitMs } from '../forwarding/leader-sessions.ts';
 import { Links } from '../forwarding/links.ts';
 import { createSessions } from '../forwarding/sessions.ts';
-import { admissionRoute, invitationRoute } from './admission-route.ts';
+import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
 import { dumpRoutes } from './dump-routes.ts';
@@ -120,8 +120,7 @@ export function routeTable(
   const unlessWitness = (routes: Route[]): Route[] =>
     config.witness ? redirectedRoutes(routes, witness) : routes;
   const routes = [
-    ...operationsRoutes(server.operations),
-    invitationRoute(server.operations),
+    ...operationsRoutes(server.operations, address),
     admissionRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes(links),

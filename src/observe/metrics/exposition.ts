@@ -19,9 +19,6 @@ export interface MetricValues {
   readonly values: readonly Value[];
 }
 
-/** The content type of the Prometheus text format. */
-export const expositionType = 'text/plain; version=0.0.4; charset=utf-8';
-
 /** Renders metrics in the Prometheus text format. Metrics without values are omitted. */
 export function exposition(metrics: readonly MetricValues[]): string {
   return metrics

@@ -15,6 +15,7 @@ export interface Holder {
 
 /** The common name shared by all servers. Their certificates differ in the hosts that they list. */
 export const serverName = 'server';
+const maxHosts = 20;
 
 /** Describes the holder of a server certificate. */
 export function serverOn(hosts: readonly string[]): Holder {
@@ -29,6 +30,11 @@ export function clientNamed(name: string): Holder {
 /** Returns true if `text` is a host name or IP address that can appear in a certificate. */
 export function isHostName(text: string): boolean {
   return isIP(text) !== 0 || (text.length <= 253 && /^[\w-]+(\.[\w-]+)*$/.test(text));
+}
+
+/** Returns true if an invited server may have these hosts in its certificate. */
+export function areValidHosts(hosts: readonly string[]): boolean {
+  return hosts.length <= maxHosts && hosts.every(isHostName);
 }
 
 /**
