@@ -64,7 +64,7 @@ const imports = {
     'frontends/relay protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
     'protocol runtime/native gateway/ports runtime/process observe frontends/dqlite',
-  'sqlite-file': 'protocol client admin formats runtime/sql-threads',
+  'sqlite-file': 'protocol sql client admin formats runtime/sql-threads',
   'observe/explain': 'protocol runtime/native sql runtime/sql-threads',
   'sqlite-bridge': 'protocol runtime/native client admin',
   undo: 'protocol vfs storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',

@@ -5,8 +5,9 @@ import { Failure, UsageError } from '../base/errors.ts';
 import { quotedName } from '../formats/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { looksLikeDump } from '../protocol/library-version.ts';
+import { addedFunctionNames, addedTableFunctionNames } from '../sql/functions/added-functions.ts';
 import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
-import { isAddedByServers, type MissingFeature, MissingFeatures } from './missing-features.ts';
+import { type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import type { OverlaySqlite } from './overlay-sqlite.ts';
 
@@ -253,4 +254,10 @@ export class ExaminedFile {
   #truncatedError(): Failure {
     return new DamagedFile(this.#name, 'the file is truncated');
   }
+}
+
+/** Reports whether the servers provide this feature on top of plain SQLite. */
+function isAddedByServers({ kind, name }: MissingFeature): boolean {
+  if (kind === 'function') return addedFunctionNames.includes(name.toLowerCase());
+  return kind === 'module' && addedTableFunctionNames.includes(name.toLowerCase());
 }

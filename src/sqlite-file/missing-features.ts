@@ -1,5 +1,4 @@
 import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
-import { addedFunctionNames, addedTableFunctionNames } from '../base/added-sql.ts';
 import { quotedName } from '../formats/sql-names.ts';
 
 /** A feature that a schema needs and plain SQLite lacks. */
@@ -138,12 +137,6 @@ export class MissingFeatures {
       capi.sqlite3_create_collation_v2(this.#database, name, capi.SQLITE_UTF8, 0, compare, 0);
     }
   }
-}
-
-/** Reports whether the servers provide this feature on top of plain SQLite. */
-export function isAddedByServers({ kind, name }: MissingFeature): boolean {
-  if (kind === 'function') return addedFunctionNames.includes(name.toLowerCase());
-  return kind === 'module' && addedTableFunctionNames.includes(name.toLowerCase());
 }
 
 /** Formats the features for a message, as in "the module fts4 (for notes) and …". */

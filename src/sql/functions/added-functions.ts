@@ -11,14 +11,36 @@ import { sha256Function } from './sha256.ts';
 import { soundexFunction } from './soundex.ts';
 import { StandardDeviation } from './stddev.ts';
 import { TableFunctions } from './table-functions.ts';
-import { uuidFunctions } from './uuids.ts';
+import { uuidFunction } from './uuids.ts';
 import { vectorTopK } from './vector-top-k.ts';
-import { vectorFunctions } from './vectors.ts';
+import { type VectorFunctions, vectorFunctions } from './vectors.ts';
 
 // Flags for `sqlite3_create_function`: https://www.sqlite.org/c3ref/c_deterministic.html
 const flag = { utf8: 1, deterministic: 0x800, innocuous: 0x20_0000 } as const;
 
-const tableFunctions = [generateSeries, vectorTopK, ...pragmaFunctions];
+type EngineParts = { core: SqliteCore; regexp: RegexpFunction; vectors: VectorFunctions };
+
+/** Maps each scalar function's name in SQL to its implementation for one engine. */
+const scalarFunctions: Record<string, (engine: EngineParts) => ScalarFunction> = {
+  libsql_vector_idx: ({ vectors }) => vectors.index,
+  regexp: ({ regexp }) => regexp,
+  sha256: ({ core }) => sha256Function(core.replayableHost),
+  soundex: () => soundexFunction,
+  uuid4: ({ core }) => uuidFunction(core, 4),
+  uuid7: ({ core }) => uuidFunction(core, 7),
+  vector: ({ vectors }) => vectors.blob,
+  vector32: ({ vectors }) => vectors.blob,
+  vector_distance_cos: ({ vectors }) => vectors.cosine,
+  vector_distance_l2: ({ vectors }) => vectors.l2,
+  vector_extract: ({ vectors }) => vectors.text,
+};
+const deviationName = 'stddev';
+const addedTableFunctions = [generateSeries, vectorTopK];
+const tableFunctions = [...addedTableFunctions, ...pragmaFunctions];
+
+/** The names of the functions that the default engine adds to stock SQLite. */
+export const addedFunctionNames = [...Object.keys(scalarFunctions), deviationName].sort();
+export const addedTableFunctionNames = addedTableFunctions.map(({ name }) => name);
 
 /** Provides the SQL functions that libSQL has and SQLite lacks to all connections of one engine. */
 export class AddedFunctions {
@@ -33,13 +55,8 @@ export class AddedFunctions {
       statementEnded: () => regexp.statementEnded(),
       close: () => calls.meter.close(),
     };
-    const scalars = [
-      regexp,
-      sha256Function(core.replayableHost),
-      soundexFunction,
-      ...uuidFunctions(core),
-      ...vectorFunctions(core),
-    ];
+    const parts = { core, regexp, vectors: vectorFunctions(core) };
+    const scalars = Object.values(scalarFunctions).map((create) => create(parts));
     const tables = new TableFunctions(calls, tableFunctions);
     const callbacks = { ...functionCallbacks(calls, scalars), ...tables.methods };
     const pointers = build.install(
@@ -51,9 +68,10 @@ export class AddedFunctions {
     const { addRow, finalValue, removeRow, scalar, windowValue } = pointers;
     const module = tables.createModule(pointers);
     const flags = flag.utf8 | flag.innocuous;
-    const stddev = build.memory.permanentCString('stddev');
+    const stddev = build.memory.permanentCString(deviationName);
     this.#additions = [
-      ...scalars.map(({ argumentCount, deterministic, name }, index) => {
+      ...Object.keys(scalarFunctions).map((name, index) => {
+        const { argumentCount, deterministic } = scalars[index] as ScalarFunction;
         const pointer = build.memory.permanentCString(name);
         const all = deterministic ? flags | flag.deterministic : flags;
         return (connection: number) =>

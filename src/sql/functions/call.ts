@@ -9,7 +9,6 @@ import { Meter, Reservation } from './meter.ts';
 
 /** An SQL function that returns one value per call. */
 export interface ScalarFunction {
-  readonly name: string;
   /** The number of arguments, or -1 for a variadic function. */
   readonly argumentCount: number;
   /**

@@ -24,7 +24,6 @@ const cacheLimits = {
  * text, for any pattern.
  */
 export class RegexpFunction implements ScalarFunction {
-  readonly name = 'regexp';
   readonly argumentCount = 2;
   readonly deterministic = true;
   readonly #meter: Meter;

@@ -7,7 +7,6 @@ const work = { hash: 2000, byte: 2 } as const;
 /** Implements `sha256(x)`, which returns a blob. */
 export function sha256Function(host: EngineHost): ScalarFunction {
   return {
-    name: 'sha256',
     argumentCount: 1,
     deterministic: true,
     run: (call) => (call.isNull(0) ? null : host.sha256(piecesOf(call))),

@@ -10,7 +10,6 @@ const bytesPerCharge = 4096;
 
 /** Implements `soundex(text)`, matching the results of SQLite's optional function of that name. */
 export const soundexFunction: ScalarFunction = {
-  name: 'soundex',
   argumentCount: 1,
   deterministic: true,
   run(call) {

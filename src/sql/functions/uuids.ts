@@ -13,10 +13,10 @@ const workPerUuid = 4000;
  * Implements `uuid4()` and `uuid7()` (RFC 9562), which return strings. They use the same generator
  * as `random()`, so a replayed statement gets the same UUIDs.
  */
-export function uuidFunctions(core: SqliteCore): ScalarFunction[] {
+export function uuidFunction(core: SqliteCore, version: 4 | 7): ScalarFunction {
   const { memory } = core.build;
   const area = memory.allocate(uuidBytes);
-  const uuid = (call: Call, version: 4 | 7): string => {
+  const run = (call: Call): string => {
     call.spend(workPerUuid);
     core.drawRandom(area, uuidBytes);
     const bytes = Buffer.from(memory.bytes.subarray(area, area + uuidBytes));
@@ -26,8 +26,5 @@ export function uuidFunctions(core: SqliteCore): ScalarFunction[] {
     bytes.writeUInt8(0x80 | (bytes.readUInt8(8) & 0x3f), 8);
     return bytes.toString('hex').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
   };
-  return [
-    { name: 'uuid4', argumentCount: 0, deterministic: false, run: (call) => uuid(call, 4) },
-    { name: 'uuid7', argumentCount: 0, deterministic: false, run: (call) => uuid(call, 7) },
-  ];
+  return { argumentCount: 0, deterministic: false, run };
 }

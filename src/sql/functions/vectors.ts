@@ -10,26 +10,23 @@ import { floatBytes, floatsOfBlob, floatsOfText, textOfFloats } from './vector-v
 /** Computes the distance between two vectors, given their addresses and their common size. */
 type Distance = (one: number, other: number, sizeBytes: number) => number;
 
+export type VectorFunctions = Record<'blob' | 'text' | 'cosine' | 'l2' | 'index', ScalarFunction>;
+
 const workPerOption = 1000;
 
 /** Implements libSQL's functions for vectors of 32-bit floats. */
-export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
+export function vectorFunctions(core: SqliteCore): VectorFunctions {
   const distances = instantiate('vectorDistance', { memory: core.build.memory.shared }) as Record<
     'cosine' | 'l2',
     Distance
   >;
   const [first, second] = [new VectorArgument(core, 0), new VectorArgument(core, 1)];
-  const unary = (
-    name: string,
-    run: (floats: Uint8Array, call: Call) => string | Uint8Array,
-  ): ScalarFunction => ({
-    name,
+  const unary = (run: (floats: Uint8Array, call: Call) => string | Uint8Array): ScalarFunction => ({
     argumentCount: 1,
     deterministic: true,
     run: (call) => (call.isNull(0) ? null : run(first.read(call), call)),
   });
-  const binary = (name: string, distance: Distance): ScalarFunction => ({
-    name,
+  const binary = (distance: Distance): ScalarFunction => ({
     argumentCount: 2,
     deterministic: true,
     run(call) {
@@ -45,19 +42,13 @@ export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
       return Math.fround(distance(byteOffset, other.byteOffset, length));
     },
   });
-  return [
-    unary('vector', (floats) => floats.slice()),
-    unary('vector32', (floats) => floats.slice()),
-    unary('vector_extract', textOfFloats),
-    binary('vector_distance_cos', distances.cosine),
-    binary('vector_distance_l2', distances.l2),
-    {
-      name: 'libsql_vector_idx',
-      argumentCount: -1,
-      deterministic: true,
-      run: (call) => checkIndexed(call, first),
-    },
-  ];
+  return {
+    blob: unary((floats) => floats.slice()),
+    text: unary(textOfFloats),
+    cosine: binary(distances.cosine),
+    l2: binary(distances.l2),
+    index: { argumentCount: -1, deterministic: true, run: (call) => checkIndexed(call, first) },
+  };
 }
 
 /**

@@ -1,8 +1,11 @@
 // Plan: long 6s, covers src/vfs
 
 import t from 'tap';
-import { addedFunctionNames, addedTableFunctionNames } from '../../../src/base/added-sql.ts';
 import { loadEngine } from '../../../src/runtime/sql-threads/engine-loader.ts';
+import {
+  addedFunctionNames,
+  addedTableFunctionNames,
+} from '../../../src/sql/functions/added-functions.ts';
 import { chunkBytes, newUse } from '../../../src/vfs/files/temporary-space.ts';
 import { PageStore } from '../../../src/vfs/page-store.ts';
 import { Database } from '../../../src/vfs/versions/database.ts';
