@@ -94,8 +94,9 @@ export class Machine {
   /** Runs a script that must succeed, and returns its output. */
   async must(script: string): Promise<string> {
     const { code, output } = await this.run(`set -e\n${script}`);
-    if (code !== 0) throw new Error(`exit code ${code} from\n${script}\n${output}`);
-    return output;
+    if (code === 0) return output;
+    const journal = await this.run('journalctl --unit dqlited --lines 20 --output cat');
+    throw new Error(`exit code ${code} from\n${script}\n${output}\n${journal.output}`);
   }
 
   /** Stops the machine as a power cut would. */
