@@ -16,7 +16,7 @@ import type { Instant } from './types.ts';
  * batch early, because one of the faster followers may have stalled and the delayed ones may now be
  * needed.
  */
-const stalledShare = 1 / 5;
+export const stalledShare = 1 / 5;
 
 /**
  * Returns whether the other servers are committing entries without this follower, which makes it

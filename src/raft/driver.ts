@@ -85,10 +85,10 @@ export interface DriverDependencies {
  * The minimum interval between warnings about peer messages that Raft ignored. Without it, a faulty
  * peer could flood the server's log output.
  */
-const ignoredIntervalMs = 10_000;
+export const ignoredIntervalMs = 10_000;
 
 /** How long to wait before a snapshot that could not be opened is offered to a follower again. */
-const reopenDelayMs = 1000;
+export const reopenDelayMs = 1000;
 
 /**
  * Connects Raft to the disk, the network, the state machine and the clock. The driver feeds events

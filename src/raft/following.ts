@@ -200,7 +200,7 @@ function appendNew(core: Core, entries: readonly Entry[]): boolean {
  * How long after a read a follower keeps asking the leader to send entries immediately rather than
  * in batches. The first read after this period may have to wait for a batch (see batching.ts).
  */
-const readersRememberedMs = 60_000;
+export const readersRememberedMs = 60_000;
 
 /**
  * Handles the news that `entry` is committed, which a follower gets from the leader in order to

@@ -25,7 +25,7 @@ export interface StubEntry {
 
 const zero = 0 as Index;
 /** The maximum length of `Log.termStarts`. */
-const maxTermStarts = 64;
+export const maxTermStarts = 64;
 const nothing: ConfigurationAt = { index: zero, configuration: { servers: [] } };
 
 /**

@@ -6,7 +6,7 @@ import type { Entry, Index, Instant } from './types.ts';
  * The maximum number of heartbeats that the leader sends to one follower at once, to make up for
  * messages whose responses were lost. See `burst`.
  */
-const maxBurst = 16;
+export const maxBurst = 16;
 const never = Number.NEGATIVE_INFINITY as Instant;
 
 /** A follower's replication progress, as seen by the leader. */

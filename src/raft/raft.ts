@@ -72,7 +72,7 @@ export { raftOptions } from './options.ts';
  * The amount of log that an idle server caches in memory for slightly lagging followers. The rest
  * stays on disk.
  */
-const idleLogBytes = 1 << 20;
+export const idleLogBytes = 1 << 20;
 
 /** A server's initial state: the current time and the contents of its data directory. */
 export interface RaftStart {

@@ -143,7 +143,7 @@ function needsNewerSnapshot({ log }: Core, server: Server, progress: Progress): 
 }
 
 /** The maximum number of entries that `sendHistoryProbes` sends probes for. */
-const maxShownTerms = 4;
+export const maxShownTerms = 4;
 
 /**
  * Lets the follower detect a diverged history before a snapshot overwrites its log. A snapshot does

@@ -1,6 +1,6 @@
 import type { Index, Instant } from './types.ts';
 
-const capacity = 4096;
+export const capacity = 4096;
 
 /**
  * The leader groups its AppendEntries messages into numbered rounds and records when each round

@@ -7,7 +7,7 @@ import type { Index, Instant, Server, ServerId, SnapshotMeta, Term } from './typ
  * size. Every snapshot writes all databases, so large databases need less frequent snapshots. With
  * a fraction of 1/4, snapshots write about four bytes at most for each byte written to the log.
  */
-const logShareOfSnapshot = 1 / 4;
+export const logShareOfSnapshot = 1 / 4;
 
 /**
  * Determines where the first snapshot is taken while a long log is replayed at startup. At least

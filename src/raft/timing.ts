@@ -6,17 +6,17 @@ import type { Instant } from './types.ts';
  * The election timeout is raised, if necessary, to this many times the network round-trip time. An
  * election takes a few round trips and two fsyncs, so this leaves a generous margin.
  */
-const roundTripsPerTimeout = 10;
+export const roundTripsPerTimeout = 10;
 /**
  * After a live leader has been silent for a while (a stall), the election timeout is raised to this
  * many times the length of that silence, because the next stall may be longer.
  */
-const stallsPerTimeout = 3;
+export const stallsPerTimeout = 3;
 /**
  * A stall of the leader raises the election timeout, which then decays again. Decaying all the way
  * from the maximum timeout to the minimum takes this many times the maximum timeout.
  */
-const timeoutsToRecover = 40;
+export const timeoutsToRecover = 40;
 
 /**
  * Computes the timeouts of a follower or candidate.

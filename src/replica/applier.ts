@@ -12,7 +12,7 @@ import { type Completed, RemoteEntries } from './remote-entries.ts';
 import type { Replica } from './replica.ts';
 
 /** At startup, one batch can be the whole log, and only its first reads show whether the disk is slow. */
-const readAheadEntries = 64;
+export const readAheadEntries = 64;
 
 export interface ApplierDependencies extends Omit<OwnEntriesDependencies, 'onCompleted'> {
   readonly catalog: Catalog;

@@ -41,25 +41,25 @@ const fullShare = { open: 0.5, close: 0.4 };
  * After startup, pages are preloaded from the checkpoint in the background until this fraction of
  * the page cache is full.
  */
-const readAheadShare = 0.9;
+export const readAheadShare = 0.9;
 /**
  * The polling interval for checking whether the log has been fully replayed after startup.
  * Preloading pages from the checkpoint waits until then, so that it does not compete with the
  * replay for disk bandwidth.
  */
-const readAheadAfterMs = 1000;
+export const readAheadAfterMs = 1000;
 /**
  * Writers are blocked when too many changes have accumulated since the last checkpoint. This is the
  * longest that they wait for the next one.
  */
-const maxWaitMs = 30_000;
+export const maxWaitMs = 30_000;
 /** The delay before a failed checkpoint is retried, which doubles with each failure. */
 const retryDelayMs = { first: 500, max: 8000 };
 /**
  * After a checkpoint, the new on-disk locations of pages are recorded in chunks of this many per
  * event loop turn. One chunk takes a few tenths of a millisecond.
  */
-const pagesPerTurn = 2048;
+export const pagesPerTurn = 2048;
 
 /**
  * Allows pages to be evicted from memory and read back from the newest checkpoint. The buffer pool

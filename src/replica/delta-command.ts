@@ -5,9 +5,9 @@ import type { Database } from '../vfs/versions/database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 
 /** An entry with more new pages than this is a bulk load, which compression would slow down. */
-const maxNewPages = 32;
+export const maxNewPages = 32;
 /** A delta must be this much smaller than its pages to justify reading the bases on every server. */
-const maxShareOfPages = 3 / 4;
+export const maxShareOfPages = 3 / 4;
 
 /**
  * Encodes changed pages as a `delta` command. Returns undefined if they should be logged whole.

@@ -12,7 +12,7 @@ export const fewPages = 16_384;
  * How long to wait before evicting free pages. A mass deletion is often followed by a VACUUM, which
  * makes the eviction unnecessary.
  */
-const waitMs = 10_000;
+export const waitMs = 10_000;
 
 /**
  * Detects when most of a database's pages have become free and stay that way, as after a DROP TABLE

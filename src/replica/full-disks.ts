@@ -13,13 +13,13 @@ export interface FullDisksDependencies
  * most this many more parts may be proposed. They fill half of a spare log file, which has been
  * preallocated and so needs no additional disk space.
  */
-const reservedParts = 8;
+export const reservedParts = 8;
 
 /**
  * While disks are full, waiting clients receive an "outcome unknown" error if nothing commits for
  * this long.
  */
-const stalledAfterMs = 3000;
+export const stalledAfterMs = 3000;
 
 /**
  * Keeps the leader's clients from blocking indefinitely when disks are full:

@@ -38,14 +38,14 @@ export interface GroupCommitDependencies {
  * accumulating entries. Two are enough to keep the disk and the network busy. More and smaller
  * batches would cost more messages, writes and wakeups.
  */
-const maxBatchesInFlight = 2;
+export const maxBatchesInFlight = 2;
 
 /**
  * If the main thread has run at least this many statements since it sent the oldest batch that is
  * still in flight, it is considered busy, and holds back the next batch until that one has
  * committed. Sending fewer, larger batches leaves more CPU time for running statements.
  */
-const manyStatements = 8;
+export const manyStatements = 8;
 
 /**
  * A commit may be delayed briefly so that later transactions can be batched with it. If that delay
@@ -53,7 +53,7 @@ const manyStatements = 8;
  * inside its transaction has to wait for earlier commits, so the delay only slows it down, and it
  * is likely to read again in its next transaction.
  */
-const transactionsWithoutDelay = 200;
+export const transactionsWithoutDelay = 200;
 
 /**
  * Decides when the next batch of entries is sent to Raft. Entries are sent in the order they were

@@ -18,13 +18,13 @@ import type { Replica } from './replica.ts';
  * reusable buffers that hold the pages of those parts. A buffer can only be reused once its part is
  * committed, so there must be more buffers than parts in flight (see proposals.ts).
  */
-const buffers = 8;
+export const buffers = 8;
 
 /**
  * The largest transaction that may share a log entry. A larger one gains next to nothing from that,
  * and in an entry of its own, `dqlited undo` can reverse it alone.
  */
-const maxSharedPages = 32;
+export const maxSharedPages = 32;
 
 /**
  * Transactions on their way into the log: either consecutive small ones merged into one entry, or a

@@ -43,7 +43,7 @@ const partsAhead = { quickly: 4, besideOthers: 2 } as const;
  * assume that there are no other writers to slow down, and allow more entries in flight (see
  * `partsAhead`).
  */
-const aloneAfterParts = 64;
+export const aloneAfterParts = 64;
 
 /**
  * No snapshot can be taken between the log entries (parts) of a large transaction (see
@@ -51,7 +51,7 @@ const aloneAfterParts = 64;
  * Once this many parts have been sent since the last such point, a new large transaction waits
  * until those in progress have finished.
  */
-const partsUntilQuiet = 256;
+export const partsUntilQuiet = 256;
 
 /**
  * Orders the transactions of this server's clients for the log, and passes them to the group

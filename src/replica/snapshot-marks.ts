@@ -8,7 +8,7 @@ export type Versions = ReadonlyMap<Database, number>;
  * The number of snapshots to remember. Normally only the latest is looked up, but an older one is
  * needed if later snapshots failed to be written.
  */
-const kept = 4;
+export const maxMarks = 4;
 
 /**
  * Remembers each database's version in the most recent snapshots, so that a later snapshot can
@@ -24,7 +24,7 @@ export class SnapshotMarks {
   set(entry: EntryName, databases: Iterable<Database>): void {
     const versions = new Map<Database, number>();
     for (const database of databases) versions.set(database, database.committedVersion);
-    this.#marks = [...this.#marks.slice(1 - kept), { entry, versions }];
+    this.#marks = [...this.#marks.slice(1 - maxMarks), { entry, versions }];
   }
 
   /**

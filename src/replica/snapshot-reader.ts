@@ -6,7 +6,7 @@ import { type Page, pageBytes } from '../protocol/commands.ts';
 import { readHead, readHeadOfDatabase } from '../protocol/snapshot-content.ts';
 
 /** The number of pages applied per event loop turn, which takes well under a millisecond. */
-const pagesPerSlice = 64;
+export const pagesPerSlice = 64;
 
 /** A database that receives the pages of a snapshot. See `Database.applyRemote`. */
 export interface RestoredDatabase {

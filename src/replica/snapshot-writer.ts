@@ -12,12 +12,12 @@ import type { Checkpointing, VersionOf } from './checkpointing.ts';
 import { SnapshotMarks } from './snapshot-marks.ts';
 
 /** The number of pages copied per event loop turn, which takes about a tenth of a millisecond. */
-const pagesPerSlice = 16;
+export const pagesPerSlice = 16;
 /**
  * The number of pages handed over per event loop turn when they are passed by reference and another
  * thread copies them. That costs this thread less, so the number is larger than `pagesPerSlice`.
  */
-const sharedPagesPerSlice = 128;
+export const sharedPagesPerSlice = 128;
 
 /** A database in a snapshot, with its version pinned. */
 interface Pinned extends VersionOf {

@@ -1,4 +1,6 @@
 import t from 'tap';
+import { stalledShare } from '../../src/raft/batching.ts';
+import { readersRememberedMs } from '../../src/raft/following.ts';
 import { ScriptedCluster } from './scripted-cluster.ts';
 
 /**
@@ -42,10 +44,10 @@ t.test('a majority of the voters gets each entry at once', async (t) => {
   t.same(clusterOf('2 batchIntervalMs=10').receivers('propose 1 b'), [2]);
 });
 
-t.test('when the quick follower fails, one write waits for a fifth of the interval', async (t) => {
+t.test('when the quick follower fails, one write waits for a part of the interval', async (t) => {
   const { run, receivers } = clusterOf(three);
   t.match(run('crash 2', 'propose 1 b', 'stabilize', 'status'), /1: leader .* commit=3/);
-  t.same(receivers('advance 1'), []);
+  t.same(receivers(`advance ${Math.ceil(10 * stalledShare) - 1}`), []);
   t.same(receivers('advance 1'), [3]);
   t.match(run('stabilize', 'status'), /1: leader .* commit=4/);
   t.same(receivers('propose 1 c'), [2, 3]);
@@ -81,7 +83,7 @@ t.test('a follower gets each entry at once as long as its clients read', async (
   t.same(receivers('propose 1 c'), [2, 3]);
   run('live 5000', 'propose 1 d', 'stabilize');
   t.same(receivers('propose 1 e'), [2, 3], 'also when they read seldom');
-  run('live 60000', 'propose 1 f', 'stabilize');
+  run(`live ${readersRememberedMs}`, 'propose 1 f', 'stabilize');
   t.same(receivers('propose 1 g'), [2]);
 });
 

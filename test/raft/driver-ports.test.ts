@@ -4,7 +4,12 @@ import { restartNeeded } from '../../src/base/errors.ts';
 import { nullLogger } from '../../src/base/logger.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { describeEvent } from '../../src/raft/describe.ts';
-import { Driver, type DriverDependencies } from '../../src/raft/driver.ts';
+import {
+  Driver,
+  type DriverDependencies,
+  ignoredIntervalMs,
+  reopenDelayMs,
+} from '../../src/raft/driver.ts';
 import type { Loaded, RaftStore } from '../../src/raft/ports.ts';
 import type { RaftOptions } from '../../src/raft/raft.ts';
 import { released } from '../../src/raft/released-entry.ts';
@@ -290,10 +295,10 @@ t.test('an entry is reported as applied once it is also on the disk', async (t) 
   }
 });
 
-t.test('ignored messages cause one warning in ten seconds', async (t) => {
+t.test('ignored messages cause one warning per interval', async (t) => {
   const { receive, runUntil, take } = await benchOf({ 2: 'voter' }).start();
   const warnings: number[] = [];
-  for (const ms of [6000, 15_999, 16_000]) {
+  for (const ms of [6000, 5999 + ignoredIntervalMs, 6000 + ignoredIntervalMs]) {
     await runUntil(ms);
     receive(1, 'appendEntries term=2');
     warnings.push(take(/^warn/).length);
@@ -450,7 +455,7 @@ t.test('a lost snapshot is not replaced if a newer one has been taken meanwhile'
   await reject();
   driver.wantSnapshot();
   await settled();
-  await runUntil(1000);
+  await runUntil(reopenDelayMs);
   t.strictSame(take(/damaged|shipped/), ['step snapshot not shipped to 2']);
 });
 

@@ -1,4 +1,6 @@
 import t from 'tap';
+import { readersRememberedMs } from '../../src/raft/following.ts';
+import { stallsPerTimeout } from '../../src/raft/timing.ts';
 import { change, command, commands, metaAt } from './marked-entries.ts';
 import { PromptedServer, peer } from './prompted-server.ts';
 
@@ -279,7 +281,7 @@ t.test('only a slow message from a trusted leader delays the election', (t) => {
     server.step({ type: 'messageArriving', peer: from });
     t.equal(
       Math.round(server.raft.nextDeadline),
-      Math.round(isDelayed ? 2000 + 450 * stretch : deadline),
+      Math.round(isDelayed ? 2000 + 150 * stallsPerTimeout * stretch : deadline),
     );
   }
   for (const server of [new PromptedServer(), new PromptedServer().lead()]) {
@@ -328,13 +330,13 @@ t.test('an entry that a read reports as committed is applied once the log has it
   t.end();
 });
 
-t.test('for a minute after a read, a follower asks a recent leader not to batch', (t) => {
+t.test('for a while after a read, a follower asks a recent leader not to batch', (t) => {
   const server = following();
   server.step({ type: 'committed', ticket: 1, entry: { index: 1, term: 1 } });
   for (const [now, hasShortLease, hasReaders] of [
     [0, false, false],
-    [59_999, true, true],
-    [60_000, true, false],
+    [readersRememberedMs - 1, true, true],
+    [readersRememberedMs, true, false],
   ]) {
     server.now = now;
     server.append(4, 2, { hasShortLease });

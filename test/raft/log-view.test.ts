@@ -1,5 +1,5 @@
 import t from 'tap';
-import { Log } from '../../src/raft/log.ts';
+import { Log, maxTermStarts } from '../../src/raft/log.ts';
 import { released } from '../../src/raft/released-entry.ts';
 import { change, command, commands, markedFormat, metaAt } from './marked-entries.ts';
 
@@ -140,15 +140,15 @@ t.test('the last entry in a newer format is forgotten only if it is truncated', 
   t.end();
 });
 
-t.test('the log remembers where its last 64 terms began', (t) => {
+t.test('the log remembers where its latest terms began', (t) => {
   const log = logOf(commands(1, 1, 1, 2, 3, 3));
   const starts = () => log.termStarts.map(({ index, term }) => `${index}/${term}`);
   t.same(starts(), ['1/1', '3/2', '4/3']);
   log.compact(metaAt(2, 1), 0, 0);
   log.truncateFrom(4);
   t.same(starts(), ['1/1', '3/2']);
-  for (let at = 4; at <= 70; at++) log.append(command(at, at));
-  t.same([starts().length, starts()[0]], [64, '7/7']);
+  for (let at = 4; at <= maxTermStarts + 6; at++) log.append(command(at, at));
+  t.same([starts().length, starts()[0]], [maxTermStarts, '7/7']);
   t.end();
 });
 

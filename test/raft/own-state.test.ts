@@ -1,6 +1,7 @@
 import t from 'tap';
 import type { Effects } from '../../src/raft/events.ts';
 import type { RaftStart } from '../../src/raft/raft.ts';
+import { idleLogBytes } from '../../src/raft/raft.ts';
 import { released } from '../../src/raft/released-entry.ts';
 import { plainFormat } from '../../src/raft/state-format.ts';
 import { id, index, instant, TestSnapshotData, term } from './cluster.ts';
@@ -153,8 +154,8 @@ t.test('the log starts with the trailing entries that are still on the disk', (t
   t.end();
 });
 
-t.test('an idle server keeps only a mebibyte of its log in memory', (t) => {
-  const large = [2, 3].map((at) => ({ ...entryAt(at), data: Buffer.alloc(600_000) }));
+t.test('an idle server keeps only the end of its log in memory', (t) => {
+  const large = [2, 3].map((at) => ({ ...entryAt(at), data: Buffer.alloc(0.75 * idleLogBytes) }));
   const server = new SteppedRaft(alone, {}, { entries: [entryAt(1, alone), ...large] }).elect();
   const onDisk = () => [2, 3].map((at) => server.raft.committed(index(at), 8, instant(0)).onDisk);
   t.strictSame(onDisk(), [false, false]);

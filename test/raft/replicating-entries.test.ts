@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
+import { stalledShare } from '../../src/raft/batching.ts';
 import { change, command, commands, metaAt } from './marked-entries.ts';
 import { PromptedServer, peer } from './prompted-server.ts';
 
@@ -300,7 +301,7 @@ t.test('events that commit nothing do not delay the batch for a stalled commit',
   for (const from of [peer(2), peer(3)]) leader.accept(5, { from });
   leader.now += 20;
   t.equal(leader.propose(small), 'append 6; 2 <- 5/3 [6]');
-  t.same([leader.tick(5), leader.tick(5)], ['', '3 <- 5/3 [6]']);
+  t.same([leader.tick(50 * stalledShare - 1), leader.tick(1)], ['', '3 <- 5/3 [6]']);
   t.end();
 });
 

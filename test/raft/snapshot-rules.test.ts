@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
+import { maxShownTerms } from '../../src/raft/replication.ts';
+import { logShareOfSnapshot } from '../../src/raft/snapshots.ts';
 import { change, command, commands, metaAt } from './marked-entries.ts';
 import { PromptedServer, peer } from './prompted-server.ts';
 
@@ -53,9 +55,9 @@ t.test('a snapshot is due after enough entries or bytes, one at a time', (t) => 
   t.end();
 });
 
-t.test('the next snapshot waits until the log has a quarter of the size of the last', (t) => {
+t.test('the next snapshot waits until the log has a share of the size of the last', (t) => {
   const server = new Applier({ snapshotThreshold: 1 });
-  server.taken(server.addUntilSnapshot(), 128);
+  server.taken(server.addUntilSnapshot(), 32 / logShareOfSnapshot);
   server.add();
   t.equal(server.step({ type: 'snapshotWanted' }), 'snapshot 6/2');
   server.taken();
@@ -300,9 +302,10 @@ t.test('the follower that is furthest behind decides what is kept, if it is stil
   t.end();
 });
 
-t.test("before a snapshot, a leader shows the follower's log its last four term starts", (t) => {
+t.test("before a snapshot, a leader shows the follower's log its latest term starts", (t) => {
   const entries = [change(1, 1, withStandby), ...commands(2, 2, 1, 2, 1, 2, 2, 1, 2)];
-  const probes = '2 <- 3/1 []; 2 <- 4/2 []; 2 <- 5/1 []; 2 <- 6/2 []';
+  const starts = ['1/1', '2/2', '3/1', '4/2', '5/1', '6/2'].slice(-maxShownTerms);
+  const probes = starts.map((start) => `2 <- ${start} []`).join('; ');
   const given = { entries, snapshot: metaAt(9, 2, withStandby), snapshotTrailing: 0 };
   t.equal(new PromptedServer(given).lead().reject(9, 6), `ship 9 to 2; ${probes}`);
   t.equal(new PromptedServer(given).lead().reject(9, 6, plain), 'ship 9 to 2');

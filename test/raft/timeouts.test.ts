@@ -1,7 +1,13 @@
 import t from 'tap';
 import { raftOptions } from '../../src/raft/options.ts';
-import { Rounds } from '../../src/raft/rounds.ts';
-import { Timing, timeoutStep } from '../../src/raft/timing.ts';
+import { capacity, Rounds } from '../../src/raft/rounds.ts';
+import {
+  roundTripsPerTimeout,
+  stallsPerTimeout,
+  Timing,
+  timeoutStep,
+  timeoutsToRecover,
+} from '../../src/raft/timing.ts';
 import { id, index, instant, testOptions } from './cluster.ts';
 import { quick } from './timed-server.ts';
 
@@ -48,35 +54,38 @@ t.test('the quick times apply only if both the server and its leader use them', 
   t.same(times(announced(1, testOptions(id(1)))), [100, 1000, 777, 1500, 0]);
 });
 
-t.test('a leader announces the shortest timeout that covers ten round trips', async (t) => {
-  const steps = [undefined, 5, 40, 41, 50, 51, 100, 900].map((ms) => timeoutStep(options, ms));
+t.test('a leader announces the shortest timeout that covers several round trips', async (t) => {
+  const stepFor = (neededMs?: number, given = options) =>
+    timeoutStep(given, neededMs && neededMs / roundTripsPerTimeout);
+  const steps = [undefined, 50, 400, 410, 500, 510, 1000, 9000].map((ms) => stepFor(ms));
   t.same(steps, [1, 1, 1, 2, 2, 3, 7, 7]);
   t.equal(timeoutStep(testOptions(id(1)), 50), 0);
-  t.equal(timeoutStep({ ...options, electionTimeoutMs: 400 }, 40), 1, 'there is only one timeout');
+  t.equal(stepFor(400, { ...options, electionTimeoutMs: 400 }), 1, 'there is only one timeout');
 });
 
 t.test(
-  'a stall raises the timeout to three times its length, but an outage does not',
+  'a stall raises the timeout to a multiple of its length, but an outage does not',
   async (t) => {
     const after = (...gapsMs: number[]) => {
       const timing = announced(1);
       for (const ms of gapsMs) timing.noteStall(ms, now);
       return timing.electionTimeoutMs(now);
     };
-    t.same([after(100), after(200), after(1000), after(1001)], [400, 600, 1000, 400]);
-    t.same([after(300, 200), after(200, 300)], [900, 900]);
+    const [short, medium, long] = [300, 600, 900].map((ms) => ms / stallsPerTimeout);
+    t.same([after(short), after(medium), after(1000), after(1001)], [400, 600, 1000, 400]);
+    t.same([after(long, medium), after(medium, long)], [900, 900]);
     const distant = announced(3);
-    distant.noteStall(200, now);
+    distant.noteStall(medium, now);
     distant.announce(1);
     t.equal(distant.electionTimeoutMs(now), 400, 'a stall that the timeout covered is forgotten');
   },
 );
 
-t.test('the longest timeout decays to the shortest in forty times its length', async (t) => {
+t.test('the longest timeout decays linearly to the shortest', async (t) => {
   const timing = announced(1);
   timing.noteStall(500, now);
-  const timeouts = [20_000, 40_000, 50_000].map((ms) =>
-    timing.electionTimeoutMs(instant(now + ms)),
+  const timeouts = [0.5, 1, 1.25].map((share) =>
+    timing.electionTimeoutMs(instant(now + share * timeoutsToRecover * options.electionTimeoutMs)),
   );
   t.same(timeouts, [700, 400, 400]);
 });
@@ -84,11 +93,12 @@ t.test('the longest timeout decays to the shortest in forty times its length', a
 t.test('a round that was never begun or is forgotten dates no response', async (t) => {
   const rounds = new Rounds();
   t.same([rounds.startedWithSuspensions(0), rounds.newestBefore(index(9))], [undefined, 0]);
-  for (let n = 1; n <= 5000; n++) rounds.begin(instant(n * 10), index(n), n);
+  const last = capacity + 904;
+  for (let n = 1; n <= last; n++) rounds.begin(instant(n * 10), index(n), n);
   t.same(
     [904, 905].map((round) => rounds.startedWithSuspensions(round)),
     [undefined, 9955],
   );
-  const newest = [1, 905, 906, 907, 5000, 5001].map((at) => rounds.newestBefore(index(at)));
-  t.same(newest, [0, 0, 905, 906, 4999, 5000]);
+  const newest = [1, 905, 906, 907, last, last + 1].map((at) => rounds.newestBefore(index(at)));
+  t.same(newest, [0, 0, 905, 906, last - 1, last]);
 });

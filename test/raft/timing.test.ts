@@ -1,4 +1,9 @@
 import t, { type Test } from 'tap';
+import {
+  roundTripsPerTimeout,
+  stallsPerTimeout,
+  timeoutsToRecover,
+} from '../../src/raft/timing.ts';
 import { ScriptedCluster } from './scripted-cluster.ts';
 
 /**
@@ -92,14 +97,14 @@ t.test('a restarted server keeps the longest promise', async (t) => {
 
 t.test('a stall lengthens the timeout for a while, but not the promise or the lease', async (t) => {
   const { run, grants, waitMs } = clusterOf();
-  run('freeze 800', 'tick 1', 'stabilize');
+  run(`freeze ${Math.ceil(2400 / stallsPerTimeout)}`, 'tick 1', 'stabilize');
   within(t, waitMs(2), 2400, 3000);
   t.equal(run('lease 1'), 'for 270 ms');
   run('freeze 1000');
   t.ok(grants(2));
   run('freeze 1000', 'tick 1', 'stabilize');
   within(t, waitMs(2), 3000, 3750);
-  t.equal(run('live 120000'), 'ok');
+  t.equal(run(`live ${3000 * timeoutsToRecover}`), 'ok');
   within(t, waitMs(2), 900, 1250);
 });
 
@@ -127,7 +132,8 @@ t.test('long round trips lengthen the timeout', async (t) => {
   const beat = ['advance 100', 'deliver from=1', 'write 2', 'write 3'];
   run(...beat, ...beat);
   for (let count = 0; count < 40; count++) run(...beat, 'deliver to=1 count=2');
-  within(t, waitMs(2), 2000, 2500);
+  const timeoutMs = Math.min(200 * roundTripsPerTimeout, 3000);
+  within(t, waitMs(2), timeoutMs, 1.25 * timeoutMs);
 });
 
 t.test('a message that takes long to arrive is no silence', async (t) => {

@@ -3,9 +3,9 @@ import { seededRandom } from '../../src/base/random.ts';
 import { encodeConfiguration } from '../../src/protocol/configuration.ts';
 import { Log } from '../../src/raft/log.ts';
 import { raftOptions } from '../../src/raft/options.ts';
-import { Progress } from '../../src/raft/progress.ts';
+import { maxBurst, Progress } from '../../src/raft/progress.ts';
 import { majority, reachedByMajority } from '../../src/raft/quorum.ts';
-import { Rounds } from '../../src/raft/rounds.ts';
+import { capacity, Rounds } from '../../src/raft/rounds.ts';
 import type { Entry, Role, SnapshotMeta } from '../../src/raft/types.ts';
 import { id, index, instant, members, term } from './cluster.ts';
 
@@ -193,14 +193,15 @@ t.test('conflictHintIndex finds an earlier entry that a leader of the term may h
   t.end();
 });
 
-t.test('the newest 4096 rounds are remembered', (t) => {
+t.test('only the newest rounds are remembered', (t) => {
   const rounds = new Rounds();
   t.equal(rounds.startedAt(0), undefined);
-  for (let n = 1; n <= 5000; n++) rounds.begin(instant(n * 10), index(n));
-  t.equal(rounds.startedAt(5000), 50_000);
+  const last = capacity + 904;
+  for (let n = 1; n <= last; n++) rounds.begin(instant(n * 10), index(n));
+  t.equal(rounds.startedAt(last), 10 * last);
   t.equal(rounds.startedAt(905), 9050);
   t.equal(rounds.startedAt(904), undefined, 'forgotten');
-  t.equal(rounds.startedAt(5001), undefined, 'not begun');
+  t.equal(rounds.startedAt(last + 1), undefined, 'not begun');
   t.end();
 });
 
@@ -257,13 +258,14 @@ t.test(
 
 t.test('if responses may be lost, several heartbeats are sent at once', (t) => {
   const { progress, rounds } = follower();
-  for (let n = 0; n < 15; n++) progress.sent(instant(n), rounds.begin(instant(n), index(5)));
+  for (let n = 0; n < maxBurst - 1; n++)
+    progress.sent(instant(n), rounds.begin(instant(n), index(5)));
   progress.probeFrom(rounds.begin(instant(100), index(5)), instant(100));
   t.equal(progress.burst(instant(149), 50), 1, 'one during the first heartbeat interval');
-  t.equal(progress.burst(instant(150), 50), 16, 'one more than there are without an answer');
+  t.equal(progress.burst(instant(150), 50), maxBurst, 'one more than there are without an answer');
   progress.sent(instant(100), rounds.current);
   progress.probeFrom(rounds.current, instant(100));
-  t.equal(progress.burst(instant(150), 50), 1, 'one when 16 would not be enough');
+  t.equal(progress.burst(instant(150), 50), 1, 'one when the largest burst would not be enough');
   progress.responded(instant(151), 1, index(0), rounds);
   t.equal(progress.burst(instant(200), 50), 1, 'always one if the answers have rounds');
   t.end();

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { maxTermRise } from '../../src/raft/terms.ts';
+import { stallsPerTimeout } from '../../src/raft/timing.ts';
 import { id, index, term } from './cluster.ts';
 import { quick, type Setup, TimedServer, threeVoters } from './timed-server.ts';
 
@@ -159,5 +160,6 @@ t.test('a new leader that sends a snapshot first gets the long timeouts', async 
   const server = new TimedServer({ quick }).hear();
   t.equal(server.timerMs, 450);
   t.equal(server.step({ type: 'snapshotArriving', from, term: term(3) }).timerMs, 1500);
-  t.equal(server.hear({}, 3).wait(200).hear({}, 3).timerMs, 675, 'a stall lengthens a quick one');
+  server.hear({}, 3).wait(600 / stallsPerTimeout);
+  t.equal(server.hear({}, 3).timerMs, 675, 'a stall lengthens a quick one');
 });

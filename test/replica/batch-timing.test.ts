@@ -1,4 +1,10 @@
 import t from 'tap';
+import {
+  manyStatements,
+  maxBatchesInFlight,
+  transactionsWithoutDelay,
+} from '../../src/replica/group-commit.ts';
+import { maxSharedPages } from '../../src/replica/outgoing.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { pagesOf, ScriptedServer } from './scripted-server.ts';
 
@@ -52,7 +58,7 @@ t.test('a write that is not delayed takes the delayed ones along, and ends their
   t.end();
 });
 
-t.test('a delay that blocks a session ends, and the next 200 transactions have none', (t) => {
+t.test('a delay that blocks a session ends, and the next transactions have none', (t) => {
   const server = contended();
   const { proposed } = server.raft;
   server.write('a');
@@ -62,15 +68,15 @@ t.test('a delay that blocks a session ends, and the next 200 transactions have n
   t.equal(proposed.length, 1, 'waiting for a commit that is on its way changes nothing');
   server.replica('a').onCommitNeeded?.();
   t.equal(proposed.length, 2);
-  for (let left = 201; left > 0; left--) server.write('a');
-  t.equal(proposed.length, 202);
+  for (let left = transactionsWithoutDelay + 1; left > 0; left--) server.write('a');
+  t.equal(proposed.length, transactionsWithoutDelay + 2);
   t.end();
 });
 
-t.test('a second batch leaves unless eight statements have run since the first', (t) => {
+t.test('a second batch leaves unless many statements have run since the first', (t) => {
   for (const [reads, batches] of [
-    [6, [1, 1]],
-    [7, [1]],
+    [manyStatements - 2, [1, 1]],
+    [manyStatements - 1, [1]],
   ] as const) {
     const server = ScriptedServer.leading({ batched: true });
     server.reads = 100;
@@ -86,7 +92,7 @@ t.test('a batch stays if the server has become busy by the end of the turn', (t)
   const server = ScriptedServer.leading({ batched: true });
   server.write('a');
   server.machine.submit(server.execute('b', pagesOf(1)));
-  server.reads += 7;
+  server.reads += manyStatements - 1;
   server.advance();
   t.strictSame(server.batches, [1]);
   t.end();
@@ -95,11 +101,12 @@ t.test('a batch stays if the server has become busy by the end of the turn', (t)
 t.test('a batch is in flight until its last entry is committed', (t) => {
   const server = ScriptedServer.leading({ batched: true });
   server.machine.submit(server.execute('a', pagesOf(1)));
-  for (const name of 'bcd') server.write(name);
+  for (let count = 0; count <= maxBatchesInFlight; count++) server.write('b');
+  t.equal(server.batches[0], 2);
   server.commit(1);
-  t.strictSame(server.batches, [2, 1]);
+  t.equal(server.batches.length, maxBatchesInFlight);
   server.commit(1);
-  t.strictSame(server.batches, [2, 1, 1]);
+  t.equal(server.batches.length, maxBatchesInFlight + 1);
   t.end();
 });
 
@@ -115,19 +122,20 @@ t.test('no batch is empty', (t) => {
 t.test(
   'an entry is shared up to the size limits, and never with a deletion or its command',
   (t) => {
+    const entryPages = maxSharedPages + 8;
     const write = (count: number, encoded?: Buffer) => (server: ScriptedServer) =>
-      server.machine.submit(server.execute('a', pagesOf(count, 1, 40)), undefined, encoded);
+      server.machine.submit(server.execute('a', pagesOf(count, 1, entryPages)), undefined, encoded);
     const remove = ({ machine }: ScriptedServer) =>
       machine.submit(machine.open('a').database.publishDeletion());
     const cases = [
-      [[write(32), write(8)], 1],
-      [[write(32), write(9)], 2],
-      [[write(1), write(33)], 2],
+      [[write(maxSharedPages), write(8)], 1],
+      [[write(maxSharedPages), write(9)], 2],
+      [[write(1), write(maxSharedPages + 1)], 2],
       [[write(1), write(1, Buffer.alloc(8))], 2],
       [[remove, write(1)], 2],
     ] as const;
     for (const [steps, entries] of cases) {
-      const store = new PageStore({ entryPages: 40 });
+      const store = new PageStore({ entryPages });
       const server = ScriptedServer.leading({ batched: true, store });
       for (const step of steps) step(server);
       server.advance();

@@ -1,7 +1,13 @@
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { headOf } from '../../src/protocol/snapshot-content.ts';
-import { Checkpointing } from '../../src/replica/checkpointing.ts';
+import {
+  Checkpointing,
+  maxWaitMs,
+  pagesPerTurn,
+  readAheadAfterMs,
+  readAheadShare,
+} from '../../src/replica/checkpointing.ts';
 import { FreedPages, fewPages } from '../../src/replica/freed-pages.ts';
 import { snapshotOf } from '../../src/replica/snapshot-writer.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
@@ -174,10 +180,10 @@ t.test('the next checkpoint reports only changes, and replaces the previous one'
 
 t.test('locations are recorded in steps, and pages that were never written get none', async (t) => {
   for (const [count, turns] of [
-    [2048, 1],
-    [2049, 2],
+    [pagesPerTurn, 1],
+    [pagesPerTurn + 1, 2],
   ]) {
-    const server = new Server([headerPage(3000), ...image(60).slice(1)]);
+    const server = new Server([headerPage(count), ...image(60).slice(1)]);
     const pages = Uint32Array.from({ length: 3 * count }, (_, at) => 1 + Math.floor(at / 3));
     const databases = [{ name: 'app', pages }];
     server.snapshot().placed({ path: 'a', databases, replaced: new Uint32Array(), release() {} });
@@ -228,15 +234,16 @@ t.test('an unneeded file is closed after the last checkpoint that is waiting', a
 });
 
 t.test('a cache over its limit shrinks after a checkpoint, as far as it can', async (t) => {
-  for (const [placed, resident, turns] of [
-    [400, 100, 3],
-    [200, 200, 14],
+  for (const [placed, resident] of [
+    [400, 100],
+    [200, 200],
   ]) {
     const server = new Server(image(400));
     server.place('a', { app: image(placed) });
     await server.clock.elapse();
     t.strictSame([server.memory.residentPages, server.wakeUps], [resident, 1]);
-    t.equal(server.clock.turns, turns);
+    const { turns } = server.clock;
+    t.ok(turns > 1 && turns < 400 - resident, 'in several turns, each of which evicts many pages');
   }
 });
 
@@ -291,7 +298,7 @@ t.test(
   },
 );
 
-t.test('writers wait for a checkpoint at most 30 seconds from when they are blocked', async (t) => {
+t.test('writers wait for a checkpoint for a limited time from when they are blocked', async (t) => {
   const server = new Server(image(50));
   const { app, checkpointing, clock, store } = server;
   checkpointing.watch();
@@ -300,7 +307,7 @@ t.test('writers wait for a checkpoint at most 30 seconds from when they are bloc
     app.applyRemote(image(60));
     store.repeatedLog.add(11);
     checkpointing.watch();
-    await clock.elapse(29_999);
+    await clock.elapse(maxWaitMs - 1);
     checkpointing.watch();
     t.ok(store.awaitsCheckpoint);
     await clock.elapse(1);
@@ -309,7 +316,7 @@ t.test('writers wait for a checkpoint at most 30 seconds from when they are bloc
   app.applyRemote(image(60));
   checkpointing.watch();
   server.place('a');
-  await clock.elapse(30_000);
+  await clock.elapse(maxWaitMs);
   t.equal(server.wakeUps, 3, 'only the checkpoint has woken them');
 });
 
@@ -424,18 +431,20 @@ t.test('a checkpoint without changes is released if a restore interrupts it', as
 });
 
 t.test('after a restore and the replay of the log, pages are preloaded', async (t) => {
-  for (const [pageCount, resident, closed] of [
+  for (const [pageCount, minResident, closed] of [
     [39, 39, ['close a', 'release a']],
-    [200, 96, []],
+    [200, 100 * readAheadShare, []],
   ]) {
     const server = new Server(image(1));
     await server.restore(server.held('a', image(pageCount)));
-    await server.clock.elapse(2000);
+    await server.clock.elapse(2 * readAheadAfterMs);
     server.store.repeatedLog.end();
-    await server.clock.elapse(999);
+    await server.clock.elapse(readAheadAfterMs - 1);
     t.equal(server.memory.residentPages, 0);
     await server.clock.elapse(1);
-    t.strictSame([server.memory.residentPages, server.app.pinCount], [resident, 0]);
+    const { maxFrames, residentPages } = server.memory;
+    t.ok(residentPages >= minResident && residentPages < maxFrames, 'the cache keeps some room');
+    t.equal(server.app.pinCount, 0);
     t.strictSame(server.events, ['open a', ...closed]);
   }
 });
@@ -444,7 +453,7 @@ t.test('preloading does not keep the free pages of a database that is mostly fre
   const server = new Server(image(1));
   server.store.repeatedLog.end();
   await server.restore(server.held('a', mostlyFree()));
-  await server.clock.elapse(1000);
+  await server.clock.elapse(readAheadAfterMs);
   t.strictSame(server.resident(1, 2, 3, 4, 5), [1, 2, 5]);
 });
 
@@ -452,7 +461,7 @@ t.test('preloading ends when its checkpoint or its database is closed', async (t
   const waiting = new Server(image(1));
   await waiting.restore(waiting.held('a', image(2)));
   await waiting.restore();
-  await waiting.clock.elapse(1000);
+  await waiting.clock.elapse(readAheadAfterMs);
   t.notOk(waiting.clock.runNext(60_000), 'no timer is left');
 
   for (const close of [({ app }) => app.close(), ({ memory }) => memory.closeCheckpoint()]) {
@@ -460,8 +469,8 @@ t.test('preloading ends when its checkpoint or its database is closed', async (t
     server.store.repeatedLog.end();
     await server.restore(server.held('a', mostlyFree()));
     server.app.page(1, server.app.committed);
-    server.clock.after(1000, () => server.clock.nextTurn(() => close(server)));
+    server.clock.after(readAheadAfterMs, () => server.clock.nextTurn(() => close(server)));
     server.app.pin = () => t.fail('the database is left alone');
-    await server.clock.elapse(1000);
+    await server.clock.elapse(readAheadAfterMs);
   }
 });

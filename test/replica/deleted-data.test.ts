@@ -1,6 +1,6 @@
 import t from 'tap';
 import { DeletedData } from '../../src/replica/deleted-data.ts';
-import { fewPages, peekAt } from '../../src/replica/freed-pages.ts';
+import { fewPages, peekAt, waitMs } from '../../src/replica/freed-pages.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { headerPage, TurnClock } from './state-support.ts';
@@ -20,7 +20,7 @@ function setUp(deps = {}) {
   return { clock, database, deleted, freed: deleted.freed, requests, resize };
 }
 
-t.test('a snapshot is requested once when the data has shrunk by half and by 64 MiB', (t) => {
+t.test('a snapshot is requested once when the data has shrunk by half and by many pages', (t) => {
   const cases: [sizes: number[], requests: number][] = [
     [[fewPages, 1], 0],
     [[fewPages + 1, 1, 1], 1],
@@ -47,7 +47,7 @@ t.test('deletions are measured against the last snapshot', (t) => {
   t.end();
 });
 
-t.test('free pages are many if they are half of a database, and 64 MiB', (t) => {
+t.test('free pages are many if they are half of a database, and above a minimum', (t) => {
   const { database, freed, resize } = setUp();
   const cases: [pageCount: number, free: number, areMany: boolean][] = [
     [10, 9, false],
@@ -77,18 +77,18 @@ t.test('evicted free pages count again after they have been reused and freed', (
   t.end();
 });
 
-t.test('a checkpoint is requested when many pages have stayed free for ten seconds', async (t) => {
+t.test('a checkpoint is requested when many pages have stayed free for a while', async (t) => {
   const { clock, freed, requests, resize } = setUp();
   for (const free of [0, fewPages, fewPages]) {
     resize(2 * fewPages, free);
-    await clock.elapse(4000);
+    await clock.elapse(0.4 * waitMs);
   }
   t.notOk(freed.isDue);
-  await clock.elapse(3000);
+  await clock.elapse(0.3 * waitMs);
   t.ok(freed.isDue);
   resize(2 * fewPages, fewPages);
-  await clock.elapse(30_000);
-  t.strictSame(requests, [14_000, 25_000]);
+  await clock.elapse(3 * waitMs);
+  t.strictSame(requests, [1.4 * waitMs, 2.5 * waitMs]);
 });
 
 t.test('no checkpoint is requested for pages that are reused or closed meanwhile', async (t) => {
@@ -97,7 +97,7 @@ t.test('no checkpoint is requested for pages that are reused or closed meanwhile
     server.resize(2 * fewPages, fewPages);
     server.database.pinCommitted();
     change(server);
-    await server.clock.elapse(10_000);
+    await server.clock.elapse(waitMs);
     server.freed.check([server]);
     t.notOk(server.clock.runNext(60_000), 'no timer is left');
     t.strictSame([server.freed.isDue, server.requests], [false, []]);
@@ -107,7 +107,7 @@ t.test('no checkpoint is requested for pages that are reused or closed meanwhile
 t.test('deletions need no listener', async (t) => {
   const { clock, freed, resize } = setUp({ onDeleted: undefined });
   resize(2 * fewPages, fewPages);
-  await clock.elapse(10_000);
+  await clock.elapse(waitMs);
   resize(1);
   t.ok(freed.isDue);
 });

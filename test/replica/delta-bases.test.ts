@@ -2,6 +2,8 @@ import t from 'tap';
 import { decodeCommand, encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
 import { deltaArenaBytes } from '../../src/protocol/delta-arena.ts';
 import type { DeltaCodec } from '../../src/protocol/page-delta.ts';
+import { readAheadEntries } from '../../src/replica/applier.ts';
+import { maxNewPages, maxShareOfPages } from '../../src/replica/delta-command.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
@@ -23,6 +25,12 @@ function commandOf(leader: ScriptedServer, pages = pagesOf(4, 3), name = 'a'): B
 }
 
 const kindOf = (command: Buffer): string => decodeCommand(command).kind;
+
+/** Returns the byte with which page 4 of a database is filled. */
+function markOf(server: ScriptedServer, name: string): number {
+  const { database } = server.replica(name);
+  return database.page(4, database.committed)[0];
+}
 
 /** Moves pages of `a` to a checkpoint, each to the block of ten times its number. */
 function evict(server: ScriptedServer, numbers: number[], { isCold = true, isLost = false } = {}) {
@@ -52,19 +60,20 @@ function evict(server: ScriptedServer, numbers: number[], { isCold = true, isLos
   return prefetched;
 }
 
-t.test('more than 32 new pages are logged whole', (t) => {
-  t.equal(kindOf(commandOf(serverWith(), pagesOf(4 + 32))), 'delta');
-  t.equal(kindOf(commandOf(serverWith(), pagesOf(4 + 33))), 'frames');
+t.test('a bulk load of new pages is logged whole', (t) => {
+  t.equal(kindOf(commandOf(serverWith(), pagesOf(4 + maxNewPages))), 'delta');
+  t.equal(kindOf(commandOf(serverWith(), pagesOf(4 + maxNewPages + 1))), 'frames');
   t.end();
 });
 
-t.test('a delta must be smaller than three quarters of its pages', (t) => {
+t.test('a delta must be clearly smaller than its pages', (t) => {
   // Twenty pages are compressed in two groups.
   const kindWith = (groupBytes: number): string => {
     const codec: DeltaCodec = { ...deltaCodec(), compress: () => Buffer.alloc(groupBytes) };
     return kindOf(commandOf(serverWith({ codec }), pagesOf(20)));
   };
-  t.strictSame([7.5 * pageBytes - 1, 7.5 * pageBytes].map(kindWith), ['delta', 'frames']);
+  const limitBytes = 10 * pageBytes * maxShareOfPages;
+  t.strictSame([limitBytes - 1, limitBytes].map(kindWith), ['delta', 'frames']);
   t.end();
 });
 
@@ -89,8 +98,10 @@ t.test('a leader reads no base from disk', (t) => {
 
 t.test('a delta builds on the pages of its own database', (t) => {
   const [leader, follower] = [serverWith(), serverWith()];
-  follower.apply(commandOf(leader), commandOf(leader, pagesOf(4, 2), 'b'));
-  t.equal(follower.machine.stopped, undefined);
+  const commands = [commandOf(leader, pagesOf(4, 3)), commandOf(leader, pagesOf(4, 4), 'b')];
+  t.strictSame(commands.map(kindOf), ['delta', 'delta']);
+  follower.apply(...commands);
+  t.strictSame([markOf(follower, 'a'), markOf(follower, 'b')], [3, 4]);
   t.end();
 });
 
@@ -133,16 +144,16 @@ t.test('the bases of a batch are prefetched, but only from a cold disk', (t) => 
     const prefetched = evict(follower, [2, 3, 4], { isCold });
     follower.apply(encodeFrames('b', pagesOf(1)), delta);
     t.strictSame(prefetched, isCold ? [2, 4] : []);
-    t.equal(follower.machine.stopped, undefined);
+    t.equal(markOf(follower, 'a'), 3);
   }
   t.end();
 });
 
-t.test('bases are prefetched for 64 entries at a time', (t) => {
+t.test('bases are prefetched for a limited number of entries at a time', (t) => {
   const delta = commandOf(serverWith());
   for (const [before, wanted] of [
-    [63, [2]],
-    [64, []],
+    [readAheadEntries - 1, [2]],
+    [readAheadEntries, []],
   ] as const) {
     const follower = serverWith();
     const prefetched = evict(follower, [2]);

@@ -1,12 +1,13 @@
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
+import { reservedParts, stalledAfterMs } from '../../src/replica/full-disks.ts';
 import { pagesOf, ScriptedServer } from './scripted-server.ts';
 
-t.test('a transaction must fit in the free disk space and a reserve of eight entries', (t) => {
+t.test('a transaction must fit in the free disk space and the reserve', (t) => {
   for (const [freeBytes, maxPages] of [
-    [0, 16],
-    [3 * pageBytes - 1, 18],
-    [3 * pageBytes, 19],
+    [0, 2 * reservedParts],
+    [3 * pageBytes - 1, 2 * reservedParts + 2],
+    [3 * pageBytes, 2 * reservedParts + 3],
   ]) {
     const { store } = ScriptedServer.leading({ freeDiskBytes: () => freeBytes });
     t.strictSame([1, maxPages, maxPages + 1].map(store.logHasRoomFor), [true, true, false]);
@@ -35,20 +36,20 @@ function drain(server: ScriptedServer): void {
   for (server.advance(); server.raft.waiting.length > 0; ) server.commit();
 }
 
-t.test('a large transaction finishes on full disks only if at most eight parts are left', (t) => {
+t.test('a large transaction finishes on full disks only if its rest fits the reserve', (t) => {
   const server = ScriptedServer.leading();
   const { proposed } = server.raft;
-  fillDuring(server, 'a', 12);
-  t.equal(proposed.splice(0).length, 12);
+  fillDuring(server, 'a', 4 + reservedParts);
+  t.equal(proposed.splice(0).length, 4 + reservedParts);
   server.write('b', pagesOf(3));
   t.equal(proposed.length, 0, 'the reserve is used up');
   server.raft.become({ refusesWrites: undefined });
   drain(server);
   t.equal(proposed.splice(0).length, 2);
-  fillDuring(server, 'c', 12);
-  t.equal(proposed.splice(0).length, 12, 'free space has restored the reserve');
+  fillDuring(server, 'c', 4 + reservedParts);
+  t.equal(proposed.splice(0).length, 4 + reservedParts, 'free space has restored the reserve');
   server.raft.become({ refusesWrites: undefined });
-  fillDuring(server, 'd', 13);
+  fillDuring(server, 'd', 4 + reservedParts + 1);
   t.equal(proposed.length, 4);
   t.end();
 });
@@ -68,10 +69,10 @@ function stalled() {
   return { heard, replica, server };
 }
 
-t.test('on full disks, clients stop waiting if nothing commits for three seconds', (t) => {
+t.test('on full disks, clients stop waiting if nothing commits for a while', (t) => {
   const { heard, replica, server } = stalled();
   replica.onCapacity = () => heard.push('next writer');
-  server.advance(2999);
+  server.advance(stalledAfterMs - 1);
   server.raft.become({ lacksSpace: true });
   t.strictSame(heard, []);
   server.advance(1);
@@ -84,7 +85,7 @@ t.test('on full disks, clients stop waiting if nothing commits for three seconds
 t.test('a commit on full disks extends the wait of the other clients', (t) => {
   const { heard, server } = stalled();
   server.commit(1);
-  server.advance(5999);
+  server.advance(2 * stalledAfterMs - 1);
   t.strictSame(heard, ['committed']);
   server.advance(1);
   t.strictSame(heard, ['committed', 'leadershipLost']);

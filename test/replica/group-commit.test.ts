@@ -1,4 +1,5 @@
 import t from 'tap';
+import { manyStatements, maxBatchesInFlight } from '../../src/replica/group-commit.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
@@ -57,6 +58,10 @@ function bench() {
   return { batches, consensus, load, turn, write, writeInTurns };
 }
 
+/** The batches that fill the pipeline when each turn has one transaction, and the next ticket. */
+const inFlight = Array.from({ length: maxBatchesInFlight }, (_, at) => [at + 1]);
+const next = maxBatchesInFlight + 1;
+
 t.test('all transactions of one turn are one batch', async (t) => {
   const { batches, turn, write } = bench();
   write();
@@ -65,19 +70,19 @@ t.test('all transactions of one turn are one batch', async (t) => {
   t.same(batches, [[1, 2]]);
 });
 
-t.test('with two batches on their way the next one waits for a commit', async (t) => {
+t.test('when the pipeline is full, the next batch waits for a commit', async (t) => {
   const { batches, consensus, turn, writeInTurns } = bench();
-  writeInTurns(5);
-  t.same(batches, [[1], [2]]);
+  writeInTurns(maxBatchesInFlight + 3);
+  t.same(batches, inFlight);
   consensus.commit(1);
   turn();
-  t.same(batches, [[1], [2], [3, 4, 5]]);
+  t.same(batches, [...inFlight, [next, next + 1, next + 2]]);
 });
 
 t.test('a busy main thread has one batch on its way', async (t) => {
   const { batches, consensus, load, turn, writeInTurns } = bench();
   writeInTurns(1);
-  load.reads += 10;
+  load.reads += manyStatements;
   writeInTurns(3);
   t.same(batches, [[1]]);
   consensus.commit(1);
@@ -87,18 +92,18 @@ t.test('a busy main thread has one batch on its way', async (t) => {
 
 t.test('transactions of one database that wait for a batch become one entry', async (t) => {
   const { batches, consensus, turn, writeInTurns } = bench();
-  writeInTurns(7, 'app');
-  t.same(batches, [[1], [2]]);
+  writeInTurns(maxBatchesInFlight + 3, 'app');
+  t.same(batches, inFlight);
   consensus.commit(1);
   turn();
-  t.same(batches, [[1], [2], [3]]);
+  t.same(batches, [...inFlight, [next]]);
 });
 
 t.test('all transactions leave at once when a handover begins', async (t) => {
   const { batches, consensus, writeInTurns } = bench();
-  writeInTurns(4);
+  writeInTurns(maxBatchesInFlight + 2);
   consensus.become({ transferring: true });
-  t.same(batches, [[1], [2], [3, 4]]);
+  t.same(batches, [...inFlight, [next, next + 1]]);
 });
 
 t.test('the batches of a lost leadership do not hold up those of the next one', async (t) => {
@@ -109,6 +114,6 @@ t.test('the batches of a lost leadership do not hold up those of the next one', 
   turn();
   t.same(batches, [[1]], 'the batch of the unfinished turn is dropped');
   consensus.lead();
-  writeInTurns(3);
-  t.same(batches, [[1], [2], [3]]);
+  writeInTurns(maxBatchesInFlight + 1);
+  t.same(batches, [...inFlight, [next]]);
 });

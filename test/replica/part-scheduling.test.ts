@@ -1,7 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { decodeCommand, encodePart, pageBytes } from '../../src/protocol/commands.ts';
-import { Outgoing } from '../../src/replica/outgoing.ts';
+import { buffers as maxBuffers, Outgoing } from '../../src/replica/outgoing.ts';
+import { aloneAfterParts, partsUntilQuiet } from '../../src/replica/proposals.ts';
 import { encoded } from '../../src/vfs/checkpoint/unencoded-part.ts';
 import { maxEntryPages, PageStore } from '../../src/vfs/page-store.ts';
 import { pagesOf, ScriptedServer } from './scripted-server.ts';
@@ -63,23 +64,25 @@ t.test('parts hurry when a write to the same database waits for them', (t) => {
   t.end();
 });
 
-t.test('parts hurry again once 64 have left without a small write', (t) => {
+t.test('parts hurry again once many have left without a small write', (t) => {
   const server = ScriptedServer.leading();
   server.write('b');
   server.commit();
-  server.write('a', pagesOf(2 * 70));
-  while (server.raft.proposed.length < 1 + 63) server.commit(1);
+  server.write('a', pagesOf(2 * (aloneAfterParts + 6)));
+  while (server.raft.proposed.length < aloneAfterParts) server.commit(1);
   t.equal(server.raft.waiting.length, 2);
   server.commit(1);
   t.equal(server.raft.waiting.length, 4);
   t.end();
 });
 
-t.test('after 256 overlapping parts, new large transactions wait for a gap for snapshots', (t) => {
+t.test('after many overlapping parts, new large transactions wait for a gap for snapshots', (t) => {
+  const length = partsUntilQuiet + 24;
+  const lastOfA = `a${length - 1}`;
   for (const [overlapping, waits] of [
-    [255, false],
-    [256, true],
-    [260, true],
+    [partsUntilQuiet - 1, false],
+    [partsUntilQuiet, true],
+    [partsUntilQuiet + 4, true],
   ] as const) {
     const server = ScriptedServer.leading({ store: new PageStore({ entryPages: 1 }) });
     const sent: string[] = [];
@@ -89,16 +92,16 @@ t.test('after 256 overlapping parts, new large transactions wait for a gap for s
         return server.raft.propose(term, Buffer.alloc(0));
       },
     });
-    const [page] = pagesOf(1, 1, 300);
-    const pages = Array.from({ length: 280 }, (_, at) => ({ ...page, number: at + 1 }));
+    const [page] = pagesOf(1, 1, length);
+    const pages = Array.from({ length }, (_, at) => ({ ...page, number: at + 1 }));
     server.write('a', pages);
     server.write('b', pages.slice(0, overlapping));
     while (server.replica('b').database.speculativeCount > 0) server.commit(1);
-    t.notOk(sent.includes('a279'), 'a transaction that has begun does not wait');
+    t.notOk(sent.includes(lastOfA), 'a transaction that has begun does not wait');
     server.write('c', pagesOf(3));
     server.write('d', pagesOf(3));
     while (server.machine.committing) server.commit(1);
-    t.equal(sent.indexOf('c0') > sent.indexOf('a279'), waits, `${overlapping} parts`);
+    t.equal(sent.indexOf('c0') > sent.indexOf(lastOfA), waits, `${overlapping} parts`);
     if (waits) t.equal(sent.slice(-6).join(' '), 'c0 d0 c1 d1 c2 d2');
   }
   t.end();
@@ -195,10 +198,11 @@ t.test('a spilled part leaves when it has been read, and the next one is read ea
 });
 
 t.test('spilled parts share a few buffers, but none while it is in flight', async (t) => {
-  const { finishRead, pages, server } = spilled(24);
-  for (let number = 0; number < 12; number++) {
+  const parts = maxBuffers + 4;
+  const { finishRead, pages, server } = spilled(2 * parts);
+  for (let number = 0; number < parts; number++) {
     for (let read = 0; read < 5; read++) await finishRead();
-    const position = { name: 'a', number, last: number === 11 };
+    const position = { name: 'a', number, last: number === parts - 1 };
     const wanted = encodePart(position, pages.slice(2 * number, 2 * number + 2));
     t.ok(encoded(server.commands[number]).equals(wanted), `part ${number}`);
     server.commit(1);
@@ -206,6 +210,6 @@ t.test('spilled parts share a few buffers, but none while it is in flight', asyn
   const buffers = new Set(server.commands.map(({ runs }) => runs[0].memory));
   t.strictSame(
     [...buffers].map(({ byteLength }) => byteLength),
-    Array(8).fill(2 * pageBytes),
+    Array(maxBuffers).fill(2 * pageBytes),
   );
 });

@@ -2,6 +2,7 @@ import t from 'tap';
 import type { Term } from '../../src/base/ids.ts';
 import { type Command, decodeCommand, pageBytes } from '../../src/protocol/commands.ts';
 import type { Transition } from '../../src/raft/events.ts';
+import { maxSharedPages } from '../../src/replica/outgoing.ts';
 import type { Proposer } from '../../src/replica/proposer.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
@@ -121,16 +122,19 @@ t.test('a transaction that makes the database smaller has an entry of its own', 
 });
 
 t.test('a schema change or a bulk write has an entry of its own', (t) => {
-  const leader = new Leader({ entryPages: 128 });
-  const bulk = Object.fromEntries(Array.from({ length: 33 }, (_, at) => [at + 2, 5]));
-  leader.write('app', { 1: 1 }, 40);
-  leader.write('app', { 1: 2 }, 40, 1);
-  leader.write('app', { 1: 3 }, 40, 1);
-  leader.write('app', { 2: 4 }, 40);
-  leader.write('app', bulk, 40);
-  leader.write('app', { 2: 6 }, 40);
+  const length = maxSharedPages + 1;
+  const size = length + 1;
+  const leader = new Leader({ entryPages: 4 * size });
+  const bulk = Object.fromEntries(Array.from({ length }, (_, at) => [at + 2, 5]));
+  leader.write('app', { 1: 1 }, size);
+  leader.write('app', { 1: 2 }, size, 1);
+  leader.write('app', { 1: 3 }, size, 1);
+  leader.write('app', { 2: 4 }, size);
+  leader.write('app', bulk, size);
+  leader.write('app', { 2: 6 }, size);
   leader.leave();
-  t.match(leader.entries, [/: 1=1$/, /: 1=2$/, /: 1=3 2=4$/, /:( \d+=5){33}$/, /: 2=6$/]);
+  const onlyBulk = new RegExp(`:( \\d+=5){${length}}$`);
+  t.match(leader.entries, [/: 1=1$/, /: 1=2$/, /: 1=3 2=4$/, onlyBulk, /: 2=6$/]);
   t.end();
 });
 

@@ -1,7 +1,13 @@
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { SnapshotMarks } from '../../src/replica/snapshot-marks.ts';
-import { sliceOf, snapshotOf, unreadableSnapshot } from '../../src/replica/snapshot-writer.ts';
+import { maxMarks, SnapshotMarks } from '../../src/replica/snapshot-marks.ts';
+import {
+  pagesPerSlice,
+  sharedPagesPerSlice,
+  sliceOf,
+  snapshotOf,
+  unreadableSnapshot,
+} from '../../src/replica/snapshot-writer.ts';
 import { bytesOfSlice } from '../../src/vfs/checkpoint/page-slice.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
@@ -32,17 +38,22 @@ function setUp(pageCount: number) {
 /** Opens an empty checkpoint, so that unchanged pages might be evicted. */
 const allowEviction = ({ store }: Database) => store.memory.openCheckpoint({}, () => {});
 
-t.test('the versions of the last four snapshots are known by their index and term', (t) => {
+t.test('the versions of the latest snapshots are known by their index and term', (t) => {
   const { database } = setUp(1);
   const marks = new SnapshotMarks();
   t.equal(marks.versionsAt({ index: 1, term: 1 }), undefined);
-  for (const index of [1, 2, 3, 4, 4]) {
+  for (const index of [...upTo(maxMarks), maxMarks]) {
     marks.set({ index, term: 1 }, [database]);
     database.applyRemote(pagesOf([2]));
   }
   const versionAt = (index: number) => marks.versionsAt({ index, term: 1 })?.get(database);
-  t.strictSame([1, 2, 3, 4, 5].map(versionAt), [undefined, 2, 3, 5, undefined]);
-  t.equal(marks.versionsAt({ index: 4, term: 2 }), undefined);
+  t.strictSame([1, 2, maxMarks, maxMarks + 1].map(versionAt), [
+    undefined,
+    2,
+    maxMarks + 1,
+    undefined,
+  ]);
+  t.equal(marks.versionsAt({ index: maxMarks, term: 2 }), undefined);
   t.equal(marks.versionsAt(undefined), undefined);
   t.end();
 });
@@ -68,17 +79,20 @@ t.test('a snapshot yields the pages changed since a known one, or else all pages
   }
 });
 
-t.test('each turn hands over 128 pages by reference, or copies 16', async (t) => {
-  for (const [pageCount, sizes] of [
-    [129, [128, 1]],
-    [32, [16, 16]],
-    [17, [16, 1]],
+t.test('each turn hands over one slice, which is smaller if its pages are copied', async (t) => {
+  for (const [isCopied, sizes] of [
+    [false, [sharedPagesPerSlice, 1]],
+    [true, [pagesPerSlice, pagesPerSlice]],
+    [true, [pagesPerSlice, 1]],
   ]) {
+    const pageCount = sizes[0] + sizes[1];
     const { clock, database, read } = setUp(pageCount);
-    if (sizes[0] === 16) allowEviction(database);
+    if (isCopied) allowEviction(database);
     const slices = await read(snapshotOf([database], clock));
     t.strictSame([slices.map(({ numbers }) => numbers.length), clock.turns], [sizes, 2]);
-    t.strictSame(marksIn(Buffer.concat(slices.map(bytesOfSlice))), upTo(pageCount));
+    t.strictSame(marksIn(Buffer.concat(slices.map(bytesOfSlice))), [
+      ...Buffer.from(upTo(pageCount)),
+    ]);
   }
 });
 
@@ -112,11 +126,12 @@ t.test('the snapshot of a stopped server cannot be read', async (t) => {
 });
 
 t.test('an image is copied in slices, into the previous buffer if it has the same size', (t) => {
-  const image = setUp(34).database.pinCommitted();
+  const third = 2 * pagesPerSlice + 1;
+  const image = setUp(third + 1).database.pinCommitted();
   const first = sliceOf(image, 1);
-  t.strictSame(marksIn(first), upTo(16));
-  t.equal(sliceOf(image, 17, first), first);
-  t.strictSame(marksIn(first), upTo(32).slice(16));
-  t.strictSame(marksIn(sliceOf(image, 33, first)), [33, 34]);
+  t.strictSame(marksIn(first), upTo(pagesPerSlice));
+  t.equal(sliceOf(image, pagesPerSlice + 1, first), first);
+  t.strictSame(marksIn(first), upTo(2 * pagesPerSlice).slice(pagesPerSlice));
+  t.strictSame(marksIn(sliceOf(image, third, first)), [third, third + 1]);
   t.end();
 });

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { headOf, headOfDatabase } from '../../src/protocol/snapshot-content.ts';
-import { restoreDatabases } from '../../src/replica/snapshot-reader.ts';
+import { pagesPerSlice, restoreDatabases } from '../../src/replica/snapshot-reader.ts';
 import { drive } from '../support/drive.ts';
 import { headerPage, TurnClock } from './state-support.ts';
 
@@ -44,10 +44,11 @@ async function restore(pageCount: number, declared: number, wal = Buffer.alloc(0
   return { transactions, turns: clock.turns, isComplete: isClosed && databases.has(database) };
 }
 
-t.test('an image is restored 64 pages in each turn, and its source is closed', async (t) => {
-  const all = upTo(65).map((number) => `${number}:${number}`);
-  const transactions = [all.slice(0, 64), all.slice(64)];
-  t.strictSame(await restore(65, 65), { transactions, turns: 2, isComplete: true });
+t.test('an image is restored one slice per turn, and its source is closed', async (t) => {
+  const count = pagesPerSlice + 1;
+  const all = upTo(count).map((number) => `${number}:${number}`);
+  const transactions = [all.slice(0, pagesPerSlice), all.slice(pagesPerSlice)];
+  t.strictSame(await restore(count, count), { transactions, turns: 2, isComplete: true });
 });
 
 t.test('an image must have the size that it declares, unless it marks a deletion', async (t) => {
@@ -65,7 +66,7 @@ t.test('the complete transactions of a write-ahead log are applied one by one', 
     [2, 9, 0],
   ]);
   t.strictSame((await restore(1, 1, wal)).transactions, [['1:1'], ['2:7', '3:6'], ['4:8']]);
-  const long = walOf(upTo(65).map(() => [2, 1, 0]));
+  const long = walOf(upTo(pagesPerSlice + 1).map(() => [2, 1, 0]));
   t.equal((await restore(1, 1, long)).turns, 3);
 });
 

@@ -5,7 +5,7 @@ import { gunzipSync } from 'node:zlib';
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { restoreDatabases } from '../../src/replica/snapshot-reader.ts';
-import { snapshotOf } from '../../src/replica/snapshot-writer.ts';
+import { pagesPerSlice, snapshotOf } from '../../src/replica/snapshot-writer.ts';
 import { bytesOfSlice, type PageSlice } from '../../src/vfs/checkpoint/page-slice.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
@@ -138,7 +138,7 @@ t.test(
     const store = new PageStore();
     const clock = new VirtualClock();
     const database = new Database(store, 'large');
-    const pageCount = 200;
+    const pageCount = 12 * pagesPerSlice + 1;
     const first = Buffer.alloc(pageBytes);
     first.writeUInt32BE(pageCount, 28);
     database.applyRemote([
@@ -160,7 +160,7 @@ t.test(
       })(),
     );
     snapshot.release();
-    t.strictSame(sizes.slice(2), [...Array(12).fill(16), 8]);
+    t.strictSame(sizes.slice(2), [...Array(12).fill(pagesPerSlice), 1]);
     t.equal(turns, 13);
   },
 );

@@ -1,5 +1,10 @@
 import t from 'tap';
-import { Blocks, roomyLengthFor } from '../../src/storage/checkpoint/blocks.ts';
+import {
+  Blocks,
+  roomyLengthFor,
+  longRow as row,
+  shortFile,
+} from '../../src/storage/checkpoint/blocks.ts';
 import { range } from './checkpoint-support.ts';
 
 /** Returns the allocator of a file in which only these blocks are free. */
@@ -34,22 +39,25 @@ t.test('a block can be claimed only once, and block 0 stands for none', (t) => {
 });
 
 t.test('the next block comes first, then an entirely free row, then isolated blocks', (t) => {
-  const blocks = withFree(250, 2, 3, 10, ...range(65, 250).filter((block) => block !== 192));
-  t.same(take(blocks, 66), [2, 3, ...range(128, 192)]);
-  t.same(take(blocks, 2), [10, 65]);
-  t.equal(withFree(100, 10, ...range(64, 100)).take(), 10, 'a partial last row does not count');
+  const length = 4 * row - 6;
+  const free = range(row + 1, length).filter((block) => block !== 3 * row);
+  const blocks = withFree(length, 2, 3, 10, ...free);
+  t.same(take(blocks, row + 2), [2, 3, ...range(2 * row, 3 * row)]);
+  t.same(take(blocks, 2), [10, row + 1]);
+  const partial = withFree(2 * row - 1, 10, ...range(row, 2 * row - 1));
+  t.equal(partial.take(), 10, 'a partial last row does not count');
   t.end();
 });
 
 t.test('rows that become free are used again, the lowest first', (t) => {
   const blocks = new Blocks(2);
-  take(blocks, 254);
-  blocks.freeNow([10, ...range(64, 128), ...range(192, 256)]);
-  t.same(take(blocks, 129), [...range(64, 128), ...range(192, 256), 256]);
-  const nearly = withFree(250, 10, 20, ...range(64, 127));
+  take(blocks, 4 * row - 2);
+  blocks.freeNow([10, ...range(row, 2 * row), ...range(3 * row, 4 * row)]);
+  t.same(take(blocks, 2 * row), [...range(row, 2 * row), ...range(3 * row, 4 * row)]);
+  const nearly = withFree(4 * row - 6, 10, 20, ...range(row, 2 * row - 1));
   t.equal(nearly.take(), 10);
-  nearly.freeNow([127]);
-  t.equal(nearly.take(), 64);
+  nearly.freeNow([2 * row - 1]);
+  t.equal(nearly.take(), row);
   t.end();
 });
 
@@ -64,17 +72,18 @@ t.test('the search for isolated blocks continues where it ended, and wraps aroun
   t.end();
 });
 
-t.test('a file of 1 MiB or more grows up to a quarter beyond its data', (t) => {
-  t.equal(withFree(255, 10).take(), 10);
-  t.equal(withFree(256, 10).take(), 256);
-  const holes = range(10, 10 + 2 * 63, 2);
-  t.equal(withFree(320, ...holes).take(), 320);
-  t.equal(withFree(320, ...holes, 300).take(), 10);
-  t.equal(withFree(320, ...holes).take(1), 10, 'a replaced block is no data');
-  t.equal(withFree(320, ...holes).takeRow(1, 1), 10);
-  const held = withFree(320, ...holes);
+t.test('unless a file is short, it grows to a roomy length before its holes are filled', (t) => {
+  t.equal(withFree(shortFile - 1, 10).take(), 10);
+  t.equal(withFree(shortFile, 10).take(), shortFile);
+  const roomy = roomyLengthFor(shortFile);
+  const holes = range(10, 10 + 2 * (roomy - shortFile - 1), 2);
+  t.equal(withFree(roomy, ...holes).take(), roomy);
+  t.equal(withFree(roomy, ...holes, roomy - 20).take(), 10);
+  t.equal(withFree(roomy, ...holes).take(1), 10, 'a replaced block is no data');
+  t.equal(withFree(roomy, ...holes).takeRow(1, 1), 10);
+  const held = withFree(roomy, ...holes);
   held.startReading(0);
-  held.replace(1, [300]);
+  held.replace(1, [roomy - 20]);
   t.equal(held.take(), 10, 'nor is a block that only a reader needs');
   t.end();
 });

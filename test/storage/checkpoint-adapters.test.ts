@@ -2,7 +2,7 @@ import t from 'tap';
 import { WireError } from '../../src/base/errors.ts';
 import { headOf, headOfDatabase } from '../../src/protocol/snapshot-content.ts';
 import { databasesIn } from '../../src/storage/checkpoint/change-list.ts';
-import { CheckpointData } from '../../src/storage/checkpoint/checkpoint-data.ts';
+import { CheckpointData, slicePages } from '../../src/storage/checkpoint/checkpoint-data.ts';
 import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
 import { checkpointPages } from '../../src/storage/checkpoint/checkpoint-pages.ts';
 import { databasesInContent } from '../../src/storage/checkpoint/content-changes.ts';
@@ -68,17 +68,17 @@ t.test('a page that has changed in memory is refused, and others get a checksum'
   await t.rejects(verified([11, 22, 31]), { message: 'a 2' });
 });
 
-t.test('a checkpoint reads as a snapshot, in chunks of up to 1 MiB', async (t) => {
-  const values = { 1: 1, 256: 2, 257: 3 };
-  const a = change('a', 257, values);
+t.test('a checkpoint reads as a snapshot, in chunks of limited size', async (t) => {
+  const values = { 1: 1, [slicePages]: 2, [slicePages + 1]: 3 };
+  const a = change('a', slicePages + 1, values);
   const data = new CheckpointData({ reader: (await fileWith([a])).file.read() });
-  const pages = range(1, 258).map((number) => page(values[number] ?? 0));
+  const pages = range(1, slicePages + 2).map((number) => page(values[number] ?? 0));
   const expected = Buffer.concat([headOf(1), headOfDatabase(a), ...pages]);
   const chunks: Uint8Array[] = [];
   for await (const chunk of data.chunks()) chunks.push(chunk);
   t.same(
     chunks.slice(2).map(({ length }) => length / blockBytes),
-    [256, 1],
+    [slicePages, 1],
   );
   t.ok(expected.equals(Buffer.concat(chunks)));
   t.ok(expected.equals(await collect(data.transientChunks())));

@@ -1,7 +1,13 @@
 import t from 'tap';
-import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
+import { roomyLengthFor } from '../../src/storage/checkpoint/blocks.ts';
+import {
+  CheckpointFile,
+  minUsedShare,
+  oversizeFactor,
+  shortFile,
+} from '../../src/storage/checkpoint/checkpoint-file.ts';
 import { checkpointBlockBytes as blockBytes } from '../../src/storage/checkpoint/format.ts';
-import { pagesInLastBlocks } from '../../src/storage/checkpoint/last-blocks.ts';
+import { maxRun, pagesInLastBlocks } from '../../src/storage/checkpoint/last-blocks.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { readWhole } from '../../src/storage/disk/disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
@@ -175,11 +181,12 @@ t.test('a repair restores the tables, the directory and the root', async (t) => 
   t.ok(intact.equals(await readWhole(disk, path)));
 });
 
-t.test('a file of 1 MiB or more is worth compacting if less than half is in use', async (t) => {
+t.test('a file is worth compacting if it is mostly free, unless it is short', async (t) => {
+  const enough = Math.ceil(shortFile * minUsedShare);
   for (const [length, used, isMostlyFree] of [
-    [255, 3, false],
-    [256, 127, true],
-    [256, 128, false],
+    [shortFile - 1, 3, false],
+    [shortFile, enough - 1, true],
+    [shortFile, enough, false],
   ]) {
     const { disk } = await fileWith();
     disk.damage(path, (bytes) => Buffer.concat([bytes], length * blockBytes));
@@ -192,23 +199,29 @@ t.test('a file of 1 MiB or more is worth compacting if less than half is in use'
   }
 });
 
-t.test('a file is oversized at 3 % above what its data and the changes need', async (t) => {
-  for (const [length, used, changedCount, isOversized] of [
-    [263, 5, 0, false],
-    [264, 5, 0, true],
-    [309, 240, 0, false],
-    [310, 240, 0, true],
-    [310, 5, 296, false],
-    [310, 5, 295, true],
-  ]) {
-    const { disk } = await fileWith();
-    disk.damage(path, (bytes) => Buffer.concat([bytes], length * blockBytes));
-    const file = await CheckpointFile.open(disk, path);
-    t.equal(file.isOversizedFor(0), false, 'not before a write');
-    await file.write(metaAt(1, 1), ofBlocks(used - 2));
-    t.equal(file.isOversizedFor(changedCount * blockBytes), isOversized, `${length} ${used}`);
-  }
-});
+t.test(
+  'a file is oversized if it is clearly longer than its data and the changes need',
+  async (t) => {
+    const tolerated = (needed: number) => Math.floor(needed * oversizeFactor);
+    const many = shortFile - 16;
+    const roomy = roomyLengthFor(many);
+    for (const [length, used, changedCount, isOversized] of [
+      [tolerated(shortFile), 5, 0, false],
+      [tolerated(shortFile) + 1, 5, 0, true],
+      [tolerated(roomy), many, 0, false],
+      [tolerated(roomy) + 1, many, 0, true],
+      [tolerated(roomy), 5, roomy - 5, false],
+      [tolerated(roomy) + 1, 5, roomy - 5, true],
+    ]) {
+      const { disk } = await fileWith();
+      disk.damage(path, (bytes) => Buffer.concat([bytes], length * blockBytes));
+      const file = await CheckpointFile.open(disk, path);
+      t.equal(file.isOversizedFor(0), false, 'not before a write');
+      await file.write(metaAt(1, 1), ofBlocks(used - 2));
+      t.equal(file.isOversizedFor(changedCount * blockBytes), isOversized, `${length} ${used}`);
+    }
+  },
+);
 
 t.test('compaction moves the last pages forward, and truncates the file', async (t) => {
   const values = { 1: 1, 2: 2, 4: 4, 513: 5 };
@@ -237,8 +250,10 @@ t.test('compaction also moves a table whose pages were never written', async (t)
   t.same([file.sizeBytes / blockBytes, await valuesIn(file.read())], [7, { a: {}, b: { 1: 1 } }]);
 });
 
-t.test('pages beyond a block are read in runs of 64, and one page moves a table', async (t) => {
-  const { file } = await fileWith([change('a', 1025, { ...numbered(2, 70), 71: 71, 513: 513 })]);
+t.test('pages beyond a block are read in limited runs, and one page moves a table', async (t) => {
+  const lone = maxRun + 7;
+  const values = { ...numbered(2, lone - 1), [lone]: lone, 513: 513 };
+  const { file } = await fileWith([change('a', 1025, values)]);
   const runsFrom = async (end: number) => {
     const runs: string[] = [];
     for await (const pages of [...pagesInLastBlocks(file.read(), end)][0].changed) {
@@ -247,10 +262,10 @@ t.test('pages beyond a block are read in runs of 64, and one page moves a table'
     }
     return runs;
   };
-  t.same(await runsFrom(4), ['3+64', '67+3', '71+1', '513+1', '1025+1']);
-  // The tables are in blocks 73 to 75.
-  t.same(await runsFrom(73), ['2+1', '513+1', '1025+1']);
-  t.same(await runsFrom(74), ['513+1', '1025+1']);
-  t.same(await runsFrom(75), ['1025+1']);
-  t.same(await runsFrom(76), []);
+  t.same(await runsFrom(4), [`3+${maxRun}`, `${3 + maxRun}+3`, `${lone}+1`, '513+1', '1025+1']);
+  const firstTable = file.generation.databases.get('a').tables[0].block;
+  t.same(await runsFrom(firstTable), ['2+1', '513+1', '1025+1']);
+  t.same(await runsFrom(firstTable + 1), ['513+1', '1025+1']);
+  t.same(await runsFrom(firstTable + 2), ['1025+1']);
+  t.same(await runsFrom(firstTable + 3), []);
 });

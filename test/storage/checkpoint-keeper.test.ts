@@ -2,7 +2,16 @@ import t from 'tap';
 import { restartNeeded } from '../../src/base/errors.ts';
 import { nullLogger } from '../../src/base/logger.ts';
 import { headOf, headOfDatabase } from '../../src/protocol/snapshot-content.ts';
-import { CheckpointKeeper } from '../../src/storage/checkpoint/checkpoint-keeper.ts';
+import { tablesPerTurn as comparedPerTurn } from '../../src/storage/checkpoint/changed-locations.ts';
+import {
+  minUsedShare,
+  oversizeFactor,
+  shortFile,
+} from '../../src/storage/checkpoint/checkpoint-file.ts';
+import {
+  CheckpointKeeper,
+  tablesPerTurn as searchedPerTurn,
+} from '../../src/storage/checkpoint/checkpoint-keeper.ts';
 import { checkpointBlockBytes as blockBytes } from '../../src/storage/checkpoint/format.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
@@ -187,18 +196,20 @@ t.test('a file that uses a block twice needs a restart, and is not written to', 
 });
 
 t.test('work on many page tables yields to the event loop', async (t) => {
-  const pageCount = 65 * 512;
+  const tables = Math.max(comparedPerTurn, searchedPerTurn) + 1;
+  const pageCount = tables * 512;
   const { keeper, clock, write } = await opened(undefined, change('a', pageCount, { 1024: 7 }));
   await write(2, stateWith({}, undefined, pageCount));
-  t.equal(clock.turns, 1);
+  t.equal(clock.turns, Math.floor(tables / comparedPerTurn));
+  clock.turns = 0;
   t.equal(await keeper.pageWith(0), undefined, 'an unwritten page has no checksum');
-  t.equal(clock.turns, 3);
+  t.equal(clock.turns, Math.ceil(tables / searchedPerTurn));
   const checksum = crc(page(7));
   t.strictSame(await keeper.pageWith(checksum), { database: 'a', number: 1024, checksum });
 });
 
 t.test('an error that is no damage does not ask for a restart', async (t) => {
-  const { clock, write } = await opened(undefined, change('a', 64 * 512));
+  const { clock, write } = await opened(undefined, change('a', comparedPerTurn * 512));
   clock.nextTurn = () => {
     throw broken;
   };
@@ -355,37 +366,41 @@ t.test('repairs mend the file, and a vanished file is replaced unless it is read
 });
 
 t.test('a mostly free file is compacted with the next checkpoint', async (t) => {
-  const { keeper, write } = await opened(paddedTo(256));
+  const { keeper, write } = await opened(paddedTo(shortFile));
   await write(2, stateWith({}));
   t.ok(keeper.fileBytes < 10 * blockBytes);
 });
 
-for (const [when, { precedes, shrinks, isHeld, changed = 0, length = 264 }, isCompacted] of [
+const oversized = Math.floor(shortFile * oversizeFactor) + 1;
+const half = shortFile / 2;
+
+for (const [when, { precedes, shrinks, isHeld, changed = 0, length = oversized }, isCompacted] of [
   ['in normal operation', {}, false],
   ['before a snapshot', { precedes: true }, true],
   ['before a snapshot if it is read', { precedes: true, isHeld: true }, false],
   [
     'before a snapshot if the changes need it',
-    { precedes: true, changed: 130, length: 270 },
+    { precedes: true, changed: half + 2, length: oversized + 6 },
     false,
   ],
-  ['when writes have ended', { shrinks: true, changed: 130, length: 270 }, true],
+  ['when writes have ended', { shrinks: true, changed: half + 2, length: oversized + 6 }, true],
 ]) {
   t.test(`an oversized file is ${isCompacted ? '' : 'not '}compacted ${when}`, async (t) => {
     const { keeper, write, hold } = await opened(
       paddedTo(length),
-      change('a', 132, numbered(1, 133)),
+      change('a', half + 4, numbered(1, half + 5)),
     );
     if (isHeld) hold();
     const values = numbered(1, changed + 1);
-    await write(2, stateWith(values, undefined, 132), precedes, shrinks);
+    await write(2, stateWith(values, undefined, half + 4), precedes, shrinks);
     t.equal(keeper.readPages() && keeper.fileBytes < length * blockBytes, isCompacted);
   });
 }
 
 /** Returns a file that becomes mostly free when `reader` is released. */
 async function heldByReader() {
-  const world = await opened(paddedTo(256), change('a', 130, numbered(1, 131)));
+  const count = Math.ceil(shortFile * minUsedShare) + 2;
+  const world = await opened(paddedTo(shortFile), change('a', count, numbered(1, count + 1)));
   const reader = world.keeper.readPages();
   await world.write(2, stateWith({}));
   world.disk.took();

@@ -14,6 +14,9 @@ import {
   claimBlocks,
   isWholeRoot,
   loadGeneration,
+  maxGap,
+  maxRun,
+  tablesPerStep,
 } from '../../src/storage/checkpoint/load-generation.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { BlockTraceDisk, change, fileWith, page, path, range } from './checkpoint-support.ts';
@@ -39,13 +42,13 @@ function handMade(directory: Buffer, sizeBytes = 4 * blockBytes, root = {}) {
   const whole = { generation: 0, directory: location, directoryBytes: directory.length, ...root };
   encodeRoot(whole, crc).copy(bytes);
   directory.copy(bytes, 2 * blockBytes);
-  const runs: string[] = [];
+  /** The number of blocks in each read of page tables. */
+  const runs: number[] = [];
   const file = {
     sizeBytes,
     read: async (target, at) => bytes.copy(target, 0, Math.min(at, sizeBytes)),
-    async readTogether(targets, at) {
-      const count = Buffer.concat(targets).length / blockBytes;
-      runs.push(`${at / blockBytes}+${count} in ${targets.length}`);
+    async readTogether(targets) {
+      runs.push(Buffer.concat(targets).length / blockBytes);
       return 0;
     },
   };
@@ -116,17 +119,19 @@ t.test('a file with damaged metadata is refused with the offset of the damage', 
 });
 
 t.test('page tables that are close together are read with one call', async (t) => {
-  const blocks = [37, 3, 4, 71, 100, 130, 160, 190, 198, 199, 199];
-  const from = handMade(directoryOf(...blocks), 200 * blockBytes);
-  const { databases } = await loadGeneration(from);
-  t.same(from.runs.sort(), ['199+1 in 1', '199+1 in 1', '3+35 in 4', '71+128 in 11']);
-  t.same(
-    databases.get('a').tables.map(({ block }) => block),
-    blocks,
-  );
+  for (const [why, blocks, lengths] of [
+    ['a small gap', [maxGap + 5, 3, 4], [maxGap + 3]],
+    ['a large gap', [3, maxGap + 5], [1, 1]],
+    ['a long run', range(3, maxRun + 4), [1, maxRun]],
+    ['the same block', [3, 3], [1, 1]],
+  ]) {
+    const from = handMade(directoryOf(...blocks), (Math.max(...blocks) + 1) * blockBytes);
+    const { tables } = (await loadGeneration(from)).databases.get('a');
+    t.same([from.runs.sort(), tables.map(({ block }) => block)], [lengths, blocks], why);
+  }
 });
 
-t.test('the blocks of a large checkpoint are claimed in steps of 64 tables', (t) => {
+t.test('the blocks of a large checkpoint are claimed in steps', (t) => {
   const stepsFor = (count: number, ...entries: number[]): number => {
     const tables = range(3, 3 + count).map((block) => ({ block, entries }));
     const generation = { databases: new Map([['a', { tables }]]), directoryBlocks: [2] };
@@ -136,7 +141,7 @@ t.test('the blocks of a large checkpoint are claimed in steps of 64 tables', (t)
     return length;
   };
   t.same(
-    [63, 64, 128].map((count) => stepsFor(count)),
+    [tablesPerStep - 1, tablesPerStep, 2 * tablesPerStep].map((count) => stepsFor(count)),
     [0, 1, 2],
   );
   t.throws(() => stepsFor(1, 2, 0), { what: 'a block is used twice' });

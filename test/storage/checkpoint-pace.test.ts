@@ -1,6 +1,10 @@
 import t from 'tap';
 import type { Entry } from '../../src/raft/types.ts';
-import { CheckpointPace } from '../../src/storage/checkpoint/checkpoint-pace.ts';
+import {
+  CheckpointPace,
+  minPauseMs,
+  pauseFactor,
+} from '../../src/storage/checkpoint/checkpoint-pace.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { entry } from './store-support.ts';
 
@@ -38,11 +42,11 @@ t.test('a start with a long log goes first', (t) => {
   const { asked, pace, pass } = watched();
   pace.startsWith(large, ofSize(dueBytes));
   pass(5000);
-  t.strictSame(asked, [1000]);
+  t.strictSame(asked, [minPauseMs]);
   t.end();
 });
 
-t.test('the pause after a checkpoint is twice as long as the checkpoint', async (t) => {
+t.test('the pause after a checkpoint is a multiple of its duration', async (t) => {
   const { asked, pace, pass } = watched();
   await pace.around(large, async () => {
     pace.recordAppend(ofSize(dueBytes));
@@ -50,7 +54,7 @@ t.test('the pause after a checkpoint is twice as long as the checkpoint', async 
     return 1;
   });
   pass(60_000);
-  t.strictSame(asked, [9000], 'also when nothing is written any more');
+  t.strictSame(asked, [3000 + 3000 * pauseFactor], 'also when nothing is written any more');
 });
 
 t.test('a server without a checkpoint asks for none', async (t) => {

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { timed } from '../../src/storage/checkpoint/disk-speed.ts';
+import { rememberedMs, timed } from '../../src/storage/checkpoint/disk-speed.ts';
 
 t.test('a file is cold after a series of slow reads, but not after isolated ones', (t) => {
   let nowMs = 0;
@@ -16,7 +16,7 @@ t.test('a file is cold after a series of slow reads, but not after isolated ones
   t.equal(isColdAfter(8, 0.005, 8, 0.005, 8, 0.005), false, 'a preempted thread');
   t.equal(isColdAfter(0.2, 0.2, 0.2), true, 'cache misses');
   t.equal(isColdAfter(0.005, 0.005), true, 'reads that the prefetch has made fast');
-  nowMs += 1000;
+  nowMs += rememberedMs;
   t.equal(file.isCold(), false);
   t.end();
 });

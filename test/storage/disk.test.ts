@@ -1,6 +1,6 @@
 import t from 'tap';
 import { loadNativeAddon } from '../../src/runtime/native/addon.ts';
-import { durableInSteps } from '../../src/storage/disk/disk.ts';
+import { durableInSteps, stepBytes } from '../../src/storage/disk/disk.ts';
 import { NativeDisk } from '../../src/storage/disk/native-disk.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
@@ -59,9 +59,9 @@ t.test('a large file becomes durable while it is written', async (t) => {
     truncate: async () => {},
     close: async () => {},
   });
-  const part = Buffer.alloc(256 * 1024);
+  const part = Buffer.alloc(stepBytes / 4);
   for (let i = 0; i < 400; i++) await file.write(part, i * part.length);
-  t.equal(maxBytes, 4 * part.length);
+  t.equal(maxBytes, stepBytes);
 });
 
 t.test('a write to a full device fails with a DiskFullError', async (t) => {

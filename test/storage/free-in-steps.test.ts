@@ -2,12 +2,12 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { loadNativeAddon } from '../../src/runtime/native/addon.ts';
-import { removeInSteps } from '../../src/storage/disk/free-in-steps.ts';
+import { removeInSteps, stepBytes } from '../../src/storage/disk/free-in-steps.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { realDirectory } from '../suites/conformance/disk.ts';
 
 const mebibyte = 1024 * 1024;
-const sizeBytes = 30 * mebibyte;
+const sizeBytes = 3 * stepBytes + mebibyte;
 const disk = new NodeDisk();
 const { addon, reason } = loadNativeAddon();
 
@@ -32,7 +32,7 @@ t.test('a large file becomes shorter only when its removal is durable', async (t
   const syncDirectory = async () => void atSync.push(fs.existsSync(path), size());
   await removeInSteps({ remove: disk.remove, syncDirectory }, path, () => true);
   t.same(atSync, [false, sizeBytes]);
-  t.equal(size(), 6 * mebibyte);
+  t.equal(size(), mebibyte);
 });
 
 t.test('the content stays under another name', async (t) => {

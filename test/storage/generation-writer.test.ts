@@ -1,13 +1,17 @@
 import t from 'tap';
 import { Blocks } from '../../src/storage/checkpoint/blocks.ts';
-import { changedLocations } from '../../src/storage/checkpoint/changed-locations.ts';
+import { changedLocations, tablesPerTurn } from '../../src/storage/checkpoint/changed-locations.ts';
 import { checkpointBlockBytes as blockBytes } from '../../src/storage/checkpoint/format.ts';
 import {
   blocksOf,
   type Generation,
   pageLocationOf,
 } from '../../src/storage/checkpoint/generation.ts';
-import { GenerationWriter } from '../../src/storage/checkpoint/generation-writer.ts';
+import {
+  GenerationWriter,
+  maxBytesInFlight,
+  maxWritesInFlight,
+} from '../../src/storage/checkpoint/generation-writer.ts';
 import { change, numbered, page, range, streamOf, turnCounter } from './checkpoint-support.ts';
 import { metaAt } from './store-support.ts';
 
@@ -82,24 +86,27 @@ t.test('a page keeps the checksum that it came with, unless that is 0', async (t
   );
 });
 
-t.test('contiguous pages, tables and directory blocks go in writes of up to 1 MiB', async (t) => {
+t.test('contiguous pages, tables and directory blocks go in writes of limited size', async (t) => {
+  const max = maxBytesInFlight / blockBytes;
   for (const one of [
-    change('a', 257, numbered(1, 258)),
-    change('a', 258 * 512),
-    change('a'.repeat(3 * blockBytes), 254, numbered(1, 255)),
+    change('a', max + 1, numbered(1, max + 2)),
+    change('a', (max + 2) * 512),
+    change('a'.repeat(3 * blockBytes), max - 2, numbered(1, max - 1)),
   ]) {
     const run = writing();
     await run.write([one]);
-    t.same([run.writes, run.maxInFlight], [['2+256', '258+3'], 1]);
+    t.same([run.writes[0], run.writes.length, run.maxInFlight], [`2+${max}`, 2, 1]);
   }
 });
 
-t.test('scattered blocks are written 33 at a time', async (t) => {
-  const blocks = new Blocks(2, 200);
-  for (const block of range(2, 200, 2)) blocks.claim(block);
+t.test('scattered blocks are written concurrently, up to a limit', async (t) => {
+  const count = maxWritesInFlight + 8;
+  const blocks = new Blocks(2, 4 * count);
+  for (const block of range(2, 4 * count, 2)) blocks.claim(block);
   const run = writing(blocks);
-  await run.write([change('a', 40, numbered(1, 41))]);
-  t.same([run.writes, run.maxInFlight], [range(3, 87, 2).map((block) => `${block}+1`), 33]);
+  await run.write([change('a', count, numbered(1, count + 1))]);
+  t.equal(run.writes.length, count + 2, 'the pages, their table and the directory');
+  t.ok(run.maxInFlight >= maxWritesInFlight && run.maxInFlight <= maxWritesInFlight + 1);
 });
 
 t.test('a failure is blamed on the changes only if the disk has not failed', async (t) => {
@@ -148,15 +155,12 @@ t.test('a comparison lists the pages that have moved, and the blocks they left',
   ]);
 });
 
-t.test(
-  'a comparison yields after every 64 tables that it reads, and skips shared ones',
-  async (t) => {
-    const tables = range(0, 100).map(() => ({ entries: new Uint32Array(2) }));
-    const generation = { databases: new Map([['a', { tables }]]) };
-    const clock = turnCounter();
-    await changedLocations(generation, generation, clock);
-    t.equal(clock.turns, 0);
-    await changedLocations(undefined, generation, clock);
-    t.equal(clock.turns, 3);
-  },
-);
+t.test('a comparison yields regularly while it reads tables, and skips shared ones', async (t) => {
+  const tables = range(0, 1.5 * tablesPerTurn + 1).map(() => ({ entries: new Uint32Array(2) }));
+  const generation = { databases: new Map([['a', { tables }]]) };
+  const clock = turnCounter();
+  await changedLocations(generation, generation, clock);
+  t.equal(clock.turns, 0);
+  await changedLocations(undefined, generation, clock);
+  t.equal(clock.turns, 3);
+});

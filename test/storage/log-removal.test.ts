@@ -2,8 +2,12 @@ import { basename } from 'node:path';
 import t from 'tap';
 import { encodeMetadata } from '../../src/storage/directory/metadata.ts';
 import { copyAside, nanosecondsOf } from '../../src/storage/recovery/corrupt-files.ts';
-import { FileRemover } from '../../src/storage/recovery/file-remover.ts';
-import { bytesBefore, firstNeeded } from '../../src/storage/recovery/needed-segments.ts';
+import { FileRemover, trustMs } from '../../src/storage/recovery/file-remover.ts';
+import {
+  bytesBefore,
+  firstNeeded,
+  maxBytesBefore,
+} from '../../src/storage/recovery/needed-segments.ts';
 import { holdsWrites, removeLog } from '../../src/storage/recovery/unused-log.ts';
 import { findUnwritten } from '../../src/storage/recovery/unwritten-segments.ts';
 import { encodeSnapshotMeta } from '../../src/storage/snapshot/snapshot-meta.ts';
@@ -79,11 +83,11 @@ t.test('the checkpoint is also replaced by a log without gaps or damage', async 
   }
 });
 
-t.test('a verified snapshot is trusted for ten minutes, and a damaged one never', async (t) => {
+t.test('a verified snapshot is trusted for a while, and a damaged one never', async (t) => {
   const { clock, files, remover } = await removerOf(snapshot(5));
   t.ok(await remover.remove('a', 5));
   files.damage('snapshot-1-5-1');
-  clock.ms += 599_999;
+  clock.ms += trustMs - 1;
   t.ok(await remover.remove('a', 5));
   t.ok(await remover.remove('checkpoint', 4));
   clock.ms += 1;
@@ -173,16 +177,16 @@ t.test('a log is removed from its end, and the term and vote go last', async (t)
   );
 });
 
-t.test('a start reads up to 16 MiB of older log, and none without peers', async (t) => {
+t.test('a start reads a limited amount of older log, and none without peers', async (t) => {
   const pair = { configuration: { servers: [{}, {}] } };
   t.same(
     [
       bytesBefore(metaAt(1, 1), 5),
       bytesBefore(pair, 5),
-      bytesBefore(pair, 17 * mib),
+      bytesBefore(pair, maxBytesBefore + 1),
       bytesBefore(pair),
     ],
-    [0, 5, 16 * mib, 16 * mib],
+    [0, 5, maxBytesBefore, maxBytesBefore],
   );
 });
 

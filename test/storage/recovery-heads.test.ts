@@ -3,7 +3,11 @@ import { knownFormats } from '../../src/protocol/report.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { closedSegments } from '../../src/storage/log/segment-names.ts';
 import { HeadsAhead } from '../../src/storage/recovery/heads-ahead.ts';
-import { readHeads } from '../../src/storage/recovery/segment-heads.ts';
+import {
+  firstBytes,
+  readHeads,
+  shortBatchBytes,
+} from '../../src/storage/recovery/segment-heads.ts';
 import {
   change,
   closed,
@@ -127,8 +131,8 @@ t.test('long batches cost one small read each, and short ones are read together'
     (await heads(segmentOf(...entries.map((one) => [one])), covered)).reads;
   t.strictSame(await readsOf([small(1), small(2)], 0), [88]);
   t.ok((await readsOf(many(100, 2000), 0)).length <= 8);
-  const long = await readsOf(many(3, 200_000), 3);
-  t.ok(long.length <= 4 && Math.max(...long) <= 8192, `${long}`);
+  const long = await readsOf(many(3, 2 * shortBatchBytes), 3);
+  t.ok(long.length <= 4 && Math.max(...long) <= firstBytes, `${long}`);
 });
 
 t.test('any flaw in a segment leaves it to the full scan', async (t) => {

@@ -4,6 +4,7 @@ import { encodeCommitNote } from '../../src/storage/directory/commit-note.ts';
 import {
   identityFindings,
   inspectDirectory,
+  maxListedDamages,
   parsedOrFinding,
 } from '../../src/storage/recovery/inspect.ts';
 import {
@@ -165,7 +166,7 @@ t.test('an only voter trusts its checked commit note over the unchecked one', as
 });
 
 t.test('damage that a start would not read is a warning', async (t) => {
-  const saved = await checkpoint(metaAt(3, 1), 12);
+  const saved = await checkpoint(metaAt(3, 1), maxListedDamages + 2);
   const steps = ({ findings }) => [...new Set(findings.map(({ nextStep }) => nextStep))];
   const before = await inspected(t, [
     closed(1, 2, badEntry(1)),
@@ -179,7 +180,7 @@ t.test('damage that a start would not read is a warning', async (t) => {
   const pages = await inspected(t, [closed(1, 4), withBadPages(saved)]);
   t.strictSame(
     [pages.findings.length, steps(pages), pages.losses],
-    [10, ['The other files hold the same data'], []],
+    [maxListedDamages, ['The other files hold the same data'], []],
   );
   const refused = await inspected(t, [closed(5, 5), withBadPages(saved)]);
   t.equal(refused.findings.at(-1).nextStep, 'See the other findings');

@@ -17,6 +17,7 @@ import {
   listRuns,
   readBatchAt,
   scanSegment,
+  windowBytes,
 } from '../../src/storage/log/segment-reader.ts';
 import { entry } from './store-support.ts';
 import { entries, flipped, segmentOf } from './traced-disk.ts';
@@ -182,13 +183,18 @@ t.test('a file is unwritten only if every byte is zero', async (t) => {
   }
 });
 
-t.test('a scan reads 1 MiB at a time, or one batch if that is larger', async (t) => {
-  const batches = [[entry(1, 1, mib - 80)], entries(2, 2), [entry(3, 1, mib)], entries(4, 4)];
+t.test('a scan reads one window at a time, or one batch if that is larger', async (t) => {
+  const batches = [
+    [entry(1, 1, windowBytes - 80)],
+    entries(2, 2),
+    [entry(3, 1, windowBytes)],
+    entries(4, 4),
+  ];
   const file = fileOf(segmentOf(...batches));
   const payloads = [];
   await scanSegment(file, 1, ({ entries }) => void payloads.push(entries[0].data));
   t.ok(batches.every(([{ data }], at) => data.equals(payloads[at])));
-  t.same(file.reads.slice(-2), [mib, 2 * mib + 32]);
+  t.same(file.reads.slice(-2), [windowBytes, 2 * windowBytes + 32]);
   t.ok(file.reads.length <= 4);
 });
 

@@ -1,6 +1,11 @@
 import t from 'tap';
 import { crc } from '../../src/storage/disk/crc.ts';
-import { batchBytesLimit, SegmentWriter } from '../../src/storage/log/segment-writer.ts';
+import {
+  batchBytesLimit,
+  largeBatchBytes,
+  maxGrowthFactor,
+  SegmentWriter,
+} from '../../src/storage/log/segment-writer.ts';
 import { entry } from './store-support.ts';
 import { broken, full, pathOf, stampedSegmentOf, tracedDisk } from './traced-disk.ts';
 
@@ -77,21 +82,22 @@ t.test('a segment is durably extended to fit its first batch', async (t) => {
   }
 });
 
-t.test('only large batches go beyond the zeroed space, up to eight times its size', async (t) => {
+t.test('only large batches go beyond the zeroed space, up to a multiple of its size', async (t) => {
+  const maxBytes = maxGrowthFactor * block;
   const { files, writer } = await begun(block);
-  for (const size of [block, 8 * block - 16, 8 * block])
+  for (const size of [block, maxBytes - 16, maxBytes])
     t.equal(await writer.lengthenFor(size), false);
   files.fail('truncate a', full);
   t.equal(await writer.lengthenFor(block + 8), true);
-  t.same([files.size('a'), files.openFiles], [8 * block, 1]);
+  t.same([files.size('a'), files.openFiles], [maxBytes, 1]);
   t.same([writer.hasCapacityFor(block), writer.hasCapacityFor(block + 8)], [false, true]);
   t.equal(await writer.lengthenFor(block + 8), false, 'it grows only once');
 });
 
-t.test('a batch above 500 KiB is large in a segment of any size', async (t) => {
-  const { writer } = await begun(512 * 1024);
-  t.equal(await writer.lengthenFor(500 * 1024), false);
-  t.equal(await writer.lengthenFor(500 * 1024 + 8), true);
+t.test('a batch above the threshold is large in a segment of any size', async (t) => {
+  const { writer } = await begun(largeBatchBytes + 3 * block);
+  t.equal(await writer.lengthenFor(largeBatchBytes), false);
+  t.equal(await writer.lengthenFor(largeBatchBytes + 8), true);
 });
 
 t.test('on a full disk, only a later batch beyond the zeroed space gives up', async (t) => {

@@ -3,7 +3,7 @@ import t from 'tap';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Instant } from '../../src/base/ids.ts';
 import type { Entry } from '../../src/raft/types.ts';
-import { SnapshotPace } from '../../src/storage/snapshot/snapshot-pace.ts';
+import { SnapshotPace, stepBytes } from '../../src/storage/snapshot/snapshot-pace.ts';
 
 const kibibyte = 1024;
 const content = randomBytes(4 * kibibyte * kibibyte + 5);
@@ -55,7 +55,7 @@ async function* chunks(): AsyncGenerator<Uint8Array> {
 t.test('a snapshot leaves the thread often, and does not rest while nobody writes', async (t) => {
   const outcome = await writeBeside(0);
   t.ok(outcome.content.equals(content), 'the content is the same');
-  t.ok(outcome.longestTurn < 256 * kibibyte, `${outcome.longestTurn} bytes in one turn`);
+  t.ok(outcome.longestTurn < 2 * stepBytes, `${outcome.longestTurn} bytes in one turn`);
   t.equal(outcome.restMs, 0);
 });
 

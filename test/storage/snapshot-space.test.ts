@@ -1,5 +1,9 @@
 import t from 'tap';
-import { leavingSpace } from '../../src/storage/snapshot/snapshot-space.ts';
+import {
+  leavingSpace,
+  recheckAfterBytes,
+  shareLeft,
+} from '../../src/storage/snapshot/snapshot-space.ts';
 
 const mib = 1024 ** 2;
 
@@ -22,10 +26,11 @@ async function takenFrom(chunkCount: number, freeBytes?: (taken: number) => numb
   return { taken, error: undefined };
 }
 
-t.test('an endless snapshot leaves a tenth of the free space', async (t) => {
+t.test('an endless snapshot leaves a share of the free space', async (t) => {
   const { taken, error } = await takenFrom(10_000, (taken) => 1000 * mib - taken);
   t.match(error, { name: 'DiskFullError' });
-  t.ok(taken >= 900 * mib && taken <= 920 * mib, `${taken / mib} MiB`);
+  const allowed = 1000 * mib * (1 - shareLeft);
+  t.ok(taken >= allowed && taken <= allowed + recheckAfterBytes, `${taken / mib} MiB`);
 });
 
 t.test('a snapshot that fits is accepted, also when only its compressed size fits', async (t) => {

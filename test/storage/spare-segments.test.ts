@@ -1,9 +1,12 @@
 import t from 'tap';
-import { useReserve } from '../../src/storage/log/reserve.ts';
-import { mustKeepSpares, SpareSegments } from '../../src/storage/log/spare-segments.ts';
+import { reserveBytes, useReserve } from '../../src/storage/log/reserve.ts';
+import {
+  firstBytes,
+  minFreeBytes,
+  mustKeepSpares,
+  SpareSegments,
+} from '../../src/storage/log/spare-segments.ts';
 import { broken, directory, full, pathOf, tracedDisk, turn } from './traced-disk.ts';
-
-const mib = 1024 * 1024;
 
 /** Returns a supply of two spare segments. */
 async function supply({ sizeBytes = 4096, kept = [] } = {}) {
@@ -36,16 +39,17 @@ t.test('a spare segment gets its name only once its zeros are durable', async (t
   t.equal(files.openFiles, 1);
 });
 
-t.test('the first segment is at most 1 MiB, and later ones have the full size', async (t) => {
-  const { files, spares } = await supply({ sizeBytes: mib + 4096 });
+t.test('the first segment is small, and later ones have the full size', async (t) => {
+  const sizeBytes = Math.max(firstBytes, reserveBytes) + 4096;
+  const { files, spares } = await supply({ sizeBytes });
   spares.prepare();
-  t.match(await spares.take(), { path: pathOf('open-1'), sizeBytes: mib });
+  t.match(await spares.take(), { path: pathOf('open-1'), sizeBytes: firstBytes });
   await spares.close(true);
-  t.same([files.size('open-1'), files.size('reserve')], [mib, mib]);
-  const later = await supply({ sizeBytes: mib + 4096 });
+  t.same([files.size('open-1'), files.size('reserve')], [firstBytes, reserveBytes]);
+  const later = await supply({ sizeBytes });
   t.same(
     [(await later.spares.take()).sizeBytes, later.files.size('open-1')],
-    [mib + 4096, mib + 4096],
+    [sizeBytes, sizeBytes],
   );
   await later.spares.close(false);
 });
@@ -117,9 +121,9 @@ t.test('closing waits for the segment in the making, removes it and makes no mor
 
 t.test('closing keeps the first spare as the reserve, or all on a nearly full disk', async (t) => {
   for (const [freeBytes, keepsReserve, names] of [
-    [32 * mib, false, []],
-    [32 * mib, true, ['reserve']],
-    [32 * mib - 1, true, ['open-1', 'open-2']],
+    [minFreeBytes, false, []],
+    [minFreeBytes, true, ['reserve']],
+    [minFreeBytes - 1, true, ['open-1', 'open-2']],
   ]) {
     const { files, spares } = await supply({ kept: [1, 2] });
     t.equal(await mustKeepSpares(files.disk, directory), false);

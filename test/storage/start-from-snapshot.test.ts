@@ -1,17 +1,20 @@
 import t from 'tap';
+import { maxGrowthFactor } from '../../src/storage/log/segment-writer.ts';
+import { maxBytesBefore } from '../../src/storage/recovery/needed-segments.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, content, entry, metaAt, storeOn, vote } from './store-support.ts';
 
-const mib = 1024 ** 2;
-const options = { segmentBytes: 2 * mib, trailingBytes: 128 * mib };
+const entryBytes = maxBytesBefore / 16;
+const options = { segmentBytes: maxBytesBefore / maxGrowthFactor, trailingBytes: 128 * entryBytes };
 
 t.test('a start from a snapshot reads a bounded part of the log before it', async (t) => {
   const disk = new MemoryDisk(['/data']);
   const first = storeOn(disk, '/data', options);
   await first.load();
   await first.persist(vote(1, 1n));
-  // These entries fill four segments of 15 MiB each.
-  for (let index = 1; index <= 60; index++) await first.persist(append(entry(index, 1, mib)));
+  // These entries fill four segments, each of which grows to hold 15.
+  for (let index = 1; index <= 60; index++)
+    await first.persist(append(entry(index, 1, entryBytes)));
   await first.writeSnapshot({ meta: metaAt(58, 1), data: content(Buffer.alloc(100)) });
   await first.close();
   const opened = t.capture(disk, 'openForReading', disk.openForReading);

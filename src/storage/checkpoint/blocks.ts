@@ -5,7 +5,7 @@ import { assert } from '../../base/assert.ts';
  * prefers entirely free rows, because contiguous blocks can be filled with a single write.
  */
 const rowBits = 6;
-const longRow = 2 ** rowBits;
+export const longRow = 2 ** rowBits;
 
 /**
  * Returns the length in blocks up to which the allocator extends a file with this much data, rather
@@ -20,7 +20,7 @@ export function roomyLengthFor(dataCount: number): number {
  * A file with fewer blocks than this always reuses a free block instead of growing. Such a small
  * file is quick to write even if the writes are scattered.
  */
-const shortFile = 4 * longRow;
+export const shortFile = 4 * longRow;
 
 /**
  * The block allocator of a checkpoint file. Each checkpoint written to the file is a new

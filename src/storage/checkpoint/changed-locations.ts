@@ -8,7 +8,7 @@ import { blocksOf, type Generation, pagesOf, type Table } from './generation.ts'
  * The number of page tables compared per event loop turn, which takes about a tenth of a
  * millisecond.
  */
-const tablesPerTurn = 64;
+export const tablesPerTurn = 64;
 
 /**
  * Compares two checkpoints in the same file. Returns the pages that are stored in a different block

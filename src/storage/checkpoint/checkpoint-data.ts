@@ -6,7 +6,7 @@ import type { StoredDatabase } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';
 
 /** The number of pages per read (1 MiB). */
-const slicePages = 256;
+export const slicePages = 256;
 
 export interface CheckpointDataDependencies {
   readonly path: string;

@@ -341,13 +341,13 @@ export class CheckpointFile {
 }
 
 /** Files below this many blocks (1 MiB) are never compacted. */
-const shortFile = 256;
+export const shortFile = 256;
 
 /** A file is compacted once its utilization drops below this fraction. */
-const minUsedShare = 0.5;
+export const minUsedShare = 0.5;
 
 /** The tolerance of `isOversizedFor`, which keeps a file of the usual size from being compacted. */
-const oversizeFactor = 1.03;
+export const oversizeFactor = 1.03;
 
 const nowhere: BlockLocation = { block: 0, checksum: 0 };
 

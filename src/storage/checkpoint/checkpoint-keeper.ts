@@ -37,7 +37,7 @@ export interface ReceivedCheckpoint {
  * The number of page tables searched per event loop turn, which takes about a tenth of a
  * millisecond.
  */
-const tablesPerTurn = 64;
+export const tablesPerTurn = 64;
 
 /**
  * Maintains the latest checkpoint in the data directory. A damaged file is abandoned, and the next

@@ -6,13 +6,13 @@ import { weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
  * The minimum wait between a checkpoint and the next early one, as a multiple of the time that the
  * checkpoint took to write.
  */
-const pauseFactor = 2;
+export const pauseFactor = 2;
 
 /**
  * The shortest wait before an early checkpoint is requested, either after the previous checkpoint
  * or after startup.
  */
-const minPauseMs = 1000;
+export const minPauseMs = 1000;
 
 /** The thresholds for taking a checkpoint early. */
 export interface EarlyCheckpoints {

@@ -10,7 +10,7 @@ const slowMs = { now: 0.5, later: 5 } as const;
  * How long the disk is considered slow after a slow read. During that time, SQL statements on the
  * main thread avoid synchronous reads from it.
  */
-const rememberedMs = 1000;
+export const rememberedMs = 1000;
 /**
  * A file is cold after `reads` synchronous reads in a row that each take at least `ms`. A single slow
  * read usually means only that the thread was preempted.

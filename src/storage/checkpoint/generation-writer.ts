@@ -42,8 +42,8 @@ export interface ChangedPage {
 }
 
 /** The limits on the writes in flight. Contiguous blocks are coalesced into one write. */
-const maxBytesInFlight = 1024 * 1024;
-const maxWritesInFlight = 32;
+export const maxBytesInFlight = 1024 * 1024;
+export const maxWritesInFlight = 32;
 
 /**
  * Writes one new checkpoint (a generation) into a checkpoint file. It only writes to free blocks,

@@ -4,7 +4,7 @@ import type { GenerationReader } from './generation-reader.ts';
 import type { ChangedPage, DatabaseChange } from './generation-writer.ts';
 
 /** The maximum number of pages per read (256 KiB). */
-const maxRun = 64;
+export const maxRun = 64;
 
 /**
  * Yields the pages stored at or beyond block `end` of the checkpoint file, as if they had changed.

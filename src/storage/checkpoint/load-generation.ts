@@ -26,12 +26,12 @@ const readsAtOnce = 8;
  * Page tables that are close together are read in one call, in runs of up to this many blocks (512
  * KiB).
  */
-const maxRun = 128;
+export const maxRun = 128;
 /**
  * A read spans gaps of up to this many blocks between page tables, because that is faster than two
  * reads.
  */
-const maxGap = 32;
+export const maxGap = 32;
 
 /**
  * Called with a checkpoint's last log entry before its page tables are read, which is slow. The
@@ -71,7 +71,7 @@ export async function loadGeneration(from: LoadedFrom, blocks?: Blocks): Promise
 }
 
 /** The number of page tables processed per step, which takes about a millisecond. */
-const tablesPerStep = 64;
+export const tablesPerStep = 64;
 
 /**
  * Incrementally marks a generation's blocks as in use.

@@ -125,7 +125,7 @@ export function writeWhole(disk: Disk, path: string, bytes: Uint8Array): Promise
  * unflushed data that a concurrent write to the Raft log may have to wait for, and is still large
  * enough not to slow down the large file.
  */
-const stepBytes = 1024 * 1024;
+export const stepBytes = 1024 * 1024;
 
 /**
  * Wraps a file so that it is synced incrementally as it is written. Otherwise, the operating system

@@ -10,7 +10,7 @@ import type { Disk } from './disk.ts';
  * takes seconds.
  */
 
-const stepBytes = 8 * 1024 * 1024;
+export const stepBytes = 8 * 1024 * 1024;
 
 /**
  * Frees an unlinked file's space and closes it, without blocking the thread. The file must have no

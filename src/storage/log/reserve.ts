@@ -8,7 +8,7 @@ import { openSegments } from './segment-names.ts';
  * start. Without room for one log entry, a new leader could not even serve reads.
  */
 const reserveName = 'reserve';
-const reserveBytes = 1024 * 1024;
+export const reserveBytes = 1024 * 1024;
 
 /** Turns an unused spare segment into the reserve. The caller syncs the directory. */
 export async function keepAsReserve(disk: Disk, directory: string, path: string): Promise<void> {

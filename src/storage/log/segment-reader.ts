@@ -223,7 +223,7 @@ class Window {
   }
 }
 
-const windowBytes = 1024 * 1024;
+export const windowBytes = 1024 * 1024;
 
 /**
  * The read size for scanning only batch headers. It is large enough for all the headers of one

@@ -31,13 +31,13 @@ const bufferBytes = batchBytesLimit + 2 * blockBytes;
  * A batch above this size is considered large. Such batches come from large transactions, and may
  * be written beyond a segment's preallocated space (see `lengthenFor`).
  */
-const largeBatchBytes = 500 * 1024;
+export const largeBatchBytes = 500 * 1024;
 
 /**
  * To make room for large batches, a segment file may be extended to this many times its
  * preallocated size.
  */
-const maxGrowthFactor = 8;
+export const maxGrowthFactor = 8;
 
 /** An open segment to which no more batches will be appended. */
 export interface FinishedSegment {

@@ -9,10 +9,10 @@ import type { OpenSegment } from './segment-names.ts';
  * The size of the first log segment created after startup. It is smaller than usual, so that it is
  * ready quickly.
  */
-const firstBytes = 1024 * 1024;
+export const firstBytes = 1024 * 1024;
 
 /** With less free space than this, a spare segment that is released may be impossible to replace. */
-const minFreeBytes = 32 * 1024 * 1024;
+export const minFreeBytes = 32 * 1024 * 1024;
 
 /** Returns true if the disk is so full that the spare segments must outlive a restart. */
 export async function mustKeepSpares(disk: Disk, directory: string): Promise<boolean> {

@@ -16,7 +16,7 @@ import { moveAside, nanosecondsOf } from './corrupt-files.ts';
 import { examineSnapshot } from './scan-snapshots.ts';
 
 /** How long a snapshot counts as verified after it was written or read in full. */
-const trustMs = 10 * 60_000;
+export const trustMs = 10 * 60_000;
 
 /**
  * The only way to remove a snapshot, the checkpoint or a segment with committed entries. It removes

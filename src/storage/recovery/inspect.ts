@@ -16,7 +16,7 @@ import { findStaleSegments } from './stale-segments.ts';
 import { newestConfiguration, reachVerdict, type Verdict } from './verdict.ts';
 
 /** A truncated checkpoint can have millions of damaged pages. */
-const maxListedDamages = 10;
+export const maxListedDamages = 10;
 
 /** Describes a data directory's contents and any problems with them. */
 export interface DirectoryReport {

@@ -25,13 +25,13 @@ import {
  * part of a large transaction, this is enough for that part's metadata, including up to a thousand
  * page numbers.
  */
-const firstBytes = 8192;
+export const firstBytes = 8192;
 
 /**
  * Batches below this size are read together with those that follow, which is faster than one read
  * each.
  */
-const shortBatchBytes = 128 * 1024;
+export const shortBatchBytes = 128 * 1024;
 
 /** The maximum size of a read that spans short batches. */
 const maxReadBytes = 1024 * 1024;

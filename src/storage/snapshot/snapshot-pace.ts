@@ -8,7 +8,7 @@ import { entryHeaderBytes } from '../log/segment.ts';
  * The number of snapshot bytes compressed per event loop turn, which takes a few tenths of a
  * millisecond.
  */
-const stepBytes = 128 * 1024;
+export const stepBytes = 128 * 1024;
 
 /**
  * A snapshot only pauses to make way for log writes if there has been a log write within this many

@@ -4,9 +4,9 @@ import type { Disk } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 
 /** The fraction of the free space that an incoming snapshot must leave for the log. */
-const shareLeft = 0.1;
+export const shareLeft = 0.1;
 /** Free space is rechecked after this many snapshot bytes, or sooner if space is tight. */
-const recheckAfterBytes = 16 * 1024 * 1024;
+export const recheckAfterBytes = 16 * 1024 * 1024;
 
 /** Returns the total size of a directory's snapshots, segments and checkpoint. */
 export async function storeBytes(disk: Disk, directory: string): Promise<number> {
