@@ -20,7 +20,8 @@ COPY packages/client/package.json packages/client/
 COPY packages/console/package.json packages/console/
 RUN npm install --no-save --ignore-scripts
 COPY tsconfig.json ./
-COPY scripts/*.mjs scripts/*.cjs scripts/
+COPY scripts/*.mjs scripts/
+COPY scripts/build scripts/build
 COPY src src
 COPY packages packages
 RUN npm run build && npm prune --omit=dev --ignore-scripts

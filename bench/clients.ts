@@ -8,13 +8,13 @@ import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
-import { type Cell, nameOf } from './cells.ts';
-import { ourKind } from './kinds.ts';
-import { buildLoad, type LoadReport, prepareTables, runLoad } from './load.ts';
-import { spreadOf, titleOf } from './report.ts';
-import { surroundingsFor } from './surroundings.ts';
-import { number, table } from './table.ts';
-import { ThreeServers } from './three-servers.ts';
+import { type Cell, nameOf } from './comparison/cells.ts';
+import { spreadOf, titleOf } from './comparison/report.ts';
+import { number, table } from './comparison/table.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
+import { ourKind } from './systems/kinds.ts';
+import { ThreeServers } from './systems/three-servers.ts';
+import { buildLoad, type LoadReport, prepareTables, runLoad } from './traffic/load.ts';
 
 const cells: readonly Cell[] = (['read', 'insert'] as const).flatMap((workload) =>
   [1, 16, 64].map((connections) => ({ workload, connections })),
@@ -29,7 +29,7 @@ const warmUp = 2;
 async function buildNodeLoad(): Promise<string> {
   const outfile = join(import.meta.dirname, 'bin/load-node.mjs');
   await build({
-    entryPoints: [join(import.meta.dirname, 'node-load.ts')],
+    entryPoints: [join(import.meta.dirname, 'traffic/node-load.ts')],
     outfile,
     bundle: true,
     platform: 'node',

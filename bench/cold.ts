@@ -10,13 +10,13 @@ import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Cluster } from '../src/admin/cluster.ts';
-import { titles, type Workload } from './cells.ts';
-import { ourKind } from './kinds.ts';
-import { buildLoad, prepareTables, runLoad } from './load.ts';
-import { spreadOf } from './report.ts';
-import { surroundingsFor } from './surroundings.ts';
-import { number, table } from './table.ts';
-import { ThreeServers } from './three-servers.ts';
+import { titles, type Workload } from './comparison/cells.ts';
+import { spreadOf } from './comparison/report.ts';
+import { number, table } from './comparison/table.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
+import { ourKind } from './systems/kinds.ts';
+import { ThreeServers } from './systems/three-servers.ts';
+import { buildLoad, prepareTables, runLoad } from './traffic/load.ts';
 
 const { values } = parseArgs({
   options: {

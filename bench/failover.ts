@@ -6,9 +6,10 @@
  */
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import { type Contestant, dqliteServers } from './contestant.ts';
-import { etcd } from './etcd.ts';
-import { ourKind } from './kinds.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
+import { type Contestant, dqliteServers } from './systems/contestant.ts';
+import { etcd } from './systems/etcd.ts';
+import { ourKind } from './systems/kinds.ts';
 import {
   goClient,
   insert,
@@ -16,8 +17,7 @@ import {
   timeFailover,
   timeWrites,
   type Writer,
-} from './leader-faults.ts';
-import { surroundingsFor } from './surroundings.ts';
+} from './systems/leader-faults.ts';
 
 /** Writes over HTTP to a follower, which forwards the requests to the leader. */
 const httpAtFollower: Writer = ({ addresses }, leader, fault) => {

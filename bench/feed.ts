@@ -22,12 +22,12 @@ import { dqlited } from '../test/support/command-line.ts';
 import { program } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { until } from '../test/support/until.ts';
-import { writeEvenly } from './even-writes.ts';
-import { ourKind } from './kinds.ts';
-import { buildLoad, prepareTables, runLoad } from './load.ts';
-import { cpuTimeUs, watchMemory } from './processes.ts';
-import { surroundingsFor } from './surroundings.ts';
-import { ThreeServers } from './three-servers.ts';
+import { cpuTimeUs, watchMemory } from './machine/processes.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
+import { ourKind } from './systems/kinds.ts';
+import { ThreeServers } from './systems/three-servers.ts';
+import { writeEvenly } from './traffic/even-writes.ts';
+import { buildLoad, prepareTables, runLoad } from './traffic/load.ts';
 
 /** The database that the load generator uses. */
 const database = 'bench';

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { program, startDaemon } from '../test/support/daemon.ts';
-import { table } from './table.ts';
+import { table } from './comparison/table.ts';
 
 const what = process.argv[2] ?? '256';
 /** Larger databases skip the SQL script benchmarks, which take minutes per gigabyte. */

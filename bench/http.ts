@@ -7,15 +7,15 @@
 import { mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
-import { ourKind } from './kinds.ts';
-import { buildLoad, prepareTables } from './load.ts';
-import { cpuTimeUs } from './processes.ts';
-import { spreadOf } from './report.ts';
-import { rqlite } from './rqlite.ts';
-import { surroundingsFor } from './surroundings.ts';
-import { number, table } from './table.ts';
-import { type HttpRead, libsqlRead, plainRead, readRow, runWrk } from './wrk.ts';
+import { spreadOf } from './comparison/report.ts';
+import { number, table } from './comparison/table.ts';
+import { cpuTimeUs } from './machine/processes.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
+import { type Contestant, dqliteServers, type RunningCluster } from './systems/contestant.ts';
+import { ourKind } from './systems/kinds.ts';
+import { rqlite } from './systems/rqlite.ts';
+import { buildLoad, prepareTables } from './traffic/load.ts';
+import { type HttpRead, libsqlRead, plainRead, readRow, runWrk } from './traffic/wrk.ts';
 
 /** A cluster, and a request that reads one row from it. */
 interface Way extends HttpRead {

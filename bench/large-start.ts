@@ -17,10 +17,10 @@ import { parseArgs } from 'node:util';
 import { daemonCommand } from '../test/support/daemon.ts';
 import { type ServerProcess, startServer } from '../test/support/server-process.ts';
 import { SqlConnection } from '../test/support/sql-connection.ts';
-import { environment } from './kinds.ts';
-import { cpuTimeUs } from './processes.ts';
-import { spreadOf } from './report.ts';
-import { table } from './table.ts';
+import { spreadOf } from './comparison/report.ts';
+import { table } from './comparison/table.ts';
+import { cpuTimeUs } from './machine/processes.ts';
+import { environment } from './systems/kinds.ts';
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

@@ -10,13 +10,13 @@ import { parseArgs } from 'node:util';
 import { connect } from '../packages/client/src/index.ts';
 import { TestAuthority } from '../test/support/certificates.ts';
 import { directoryUntilExit } from '../test/support/daemon.ts';
-import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
-import { etcd } from './etcd.ts';
-import { checkoutOf, cKind, ourKind } from './kinds.ts';
-import { ourClient, timeFailover } from './leader-faults.ts';
-import { spreadOf } from './report.ts';
-import { surroundingsFor } from './surroundings.ts';
-import { number, table } from './table.ts';
+import { spreadOf } from './comparison/report.ts';
+import { number, table } from './comparison/table.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
+import { type Contestant, dqliteServers, type RunningCluster } from './systems/contestant.ts';
+import { etcd } from './systems/etcd.ts';
+import { checkoutOf, cKind, ourKind } from './systems/kinds.ts';
+import { ourClient, timeFailover } from './systems/leader-faults.ts';
 
 const { values: options } = parseArgs({
   options: {

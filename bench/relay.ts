@@ -4,12 +4,12 @@
  */
 import { parseArgs } from 'node:util';
 import { directoryUntilExit } from '../test/support/daemon.ts';
-import { titles, type Workload } from './cells.ts';
-import { checkoutOf, type Kind, ourKind } from './kinds.ts';
-import { buildLoad, prepareTables, runLoad } from './load.ts';
-import { spreadOf } from './report.ts';
-import { surroundingsFor } from './surroundings.ts';
-import { ThreeServers } from './three-servers.ts';
+import { titles, type Workload } from './comparison/cells.ts';
+import { spreadOf } from './comparison/report.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
+import { checkoutOf, type Kind, ourKind } from './systems/kinds.ts';
+import { ThreeServers } from './systems/three-servers.ts';
+import { buildLoad, prepareTables, runLoad } from './traffic/load.ts';
 
 const { values: options } = parseArgs({
   options: {

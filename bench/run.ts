@@ -8,17 +8,23 @@ import { cpus, release, totalmem } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { TestAuthority } from '../test/support/certificates.ts';
-import { type Cell, type Conditions, connectionCounts, targetOf, workloads } from './cells.ts';
-import { isolationParts, measureIsolation } from './isolation.ts';
-import { cKind, type Kind, ourKind } from './kinds.ts';
-import { buildLoad } from './load.ts';
-import { measureInTurns, type Sample } from './measure.ts';
-import { pictureOf } from './picture.ts';
-import { perSecond, summarizeCells, titleOf } from './report.ts';
+import {
+  type Cell,
+  type Conditions,
+  connectionCounts,
+  targetOf,
+  workloads,
+} from './comparison/cells.ts';
+import { measureInTurns, type Sample } from './comparison/measure.ts';
+import { pictureOf } from './comparison/picture.ts';
+import { perSecond, summarizeCells, titleOf } from './comparison/report.ts';
+import { number, tablesOf } from './comparison/table.ts';
+import { isolationParts, measureIsolation } from './isolation/isolation.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
 import { hardwareKinds } from './shop/hardware.ts';
 import { measureShop, shopParts, shopSystems } from './shop/run.ts';
-import { surroundingsFor } from './surroundings.ts';
-import { number, tablesOf } from './table.ts';
+import { cKind, type Kind, ourKind } from './systems/kinds.ts';
+import { buildLoad } from './traffic/load.ts';
 
 interface Options {
   readonly rounds: number;

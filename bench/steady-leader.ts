@@ -8,10 +8,10 @@
  */
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import { ourKind } from './kinds.ts';
-import { buildLoad, prepareTables, runLoad } from './load.ts';
-import { surroundingsFor } from './surroundings.ts';
-import { ThreeServers } from './three-servers.ts';
+import { surroundingsFor } from './machine/surroundings.ts';
+import { ourKind } from './systems/kinds.ts';
+import { ThreeServers } from './systems/three-servers.ts';
+import { buildLoad, prepareTables, runLoad } from './traffic/load.ts';
 
 /** These workloads run concurrently, with no pauses between requests. */
 const loads = [

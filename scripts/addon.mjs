@@ -22,7 +22,7 @@ import { createRequire } from 'node:module';
 import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { lock, tryToLock } from './lock.mjs';
+import { lock, tryToLock } from './build/lock.mjs';
 
 const program = fileURLToPath(import.meta.url);
 

@@ -14,8 +14,8 @@ import {
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { buildAmazon } from './amazon.mjs';
-import { buildPrograms } from './programs.mjs';
+import { buildAmazon } from './build/amazon.mjs';
+import { buildPrograms } from './build/programs.mjs';
 
 /**
  * Matches the source files that are the entry points of worker threads and child processes. Each is

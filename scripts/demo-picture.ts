@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Line, screenAfter } from './terminal-screen.ts';
+import { type Line, screenAfter } from './manual/terminal-screen.ts';
 
 const command = './bin/dqlited demo';
 const [beforeKillMs, afterKillMs] = [4500, 4500];

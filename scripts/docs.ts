@@ -18,8 +18,8 @@ import {
   describeTraceParts,
   printSettingsType,
 } from '../src/settings/options-docs.ts';
-import { architecturePicture } from './architecture-picture.ts';
-import { describeCommands } from './command-reference.ts';
+import { architecturePicture } from './manual/architecture-picture.ts';
+import { describeCommands } from './manual/command-reference.ts';
 
 /**
  * A generated section of a page, delimited by `<!-- begin MARKER -->` and `<!-- end MARKER -->`.

@@ -13,7 +13,7 @@ import {
   optionsOf,
   pathOf,
   sentence,
-} from './command-tree.ts';
+} from './manual/command-tree.ts';
 
 /** Returns the dqlited(1) man page as troff. */
 function manPage(version: string): string {

@@ -5,8 +5,8 @@
 import { cpSync, existsSync, lstatSync, readFileSync, realpathSync, unlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { writeDeclarations } from './build/types.mjs';
 import { setUpOrExit } from './setup.mjs';
-import { writeDeclarations } from './types.mjs';
 
 const root = resolve(fileURLToPath(new URL('..', import.meta.url)));
 

@@ -1,6 +1,6 @@
 /** The first step of `npm run release`. Fails unless the commit has passed every test. */
 import { fileURLToPath } from 'node:url';
-import { releaseObstacle } from './passed-runs.mjs';
+import { releaseObstacle } from './runner/passed-runs.mjs';
 
 const obstacle = releaseObstacle(fileURLToPath(new URL('..', import.meta.url)));
 if (obstacle !== undefined) {

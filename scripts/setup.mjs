@@ -18,8 +18,8 @@ import {
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildAddon, buildAddonLater } from './addon.mjs';
+import { lock } from './build/lock.mjs';
 import { buildConsole, buildConsoleLater } from './console.mjs';
-import { lock } from './lock.mjs';
 
 const checkout = fileURLToPath(new URL('..', import.meta.url));
 
@@ -115,7 +115,7 @@ function installedAsLocked(root, lockText) {
 }
 
 /** The scripts that compile src/. */
-const builders = ['amazon.mjs', 'build.mjs', 'load-program.cjs', 'programs.mjs'];
+const builders = ['build.mjs', 'build/amazon.mjs', 'build/load-program.cjs', 'build/programs.mjs'];
 
 /** The step that compiles src/ to dist/js/. */
 function build(root) {

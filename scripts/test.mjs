@@ -13,13 +13,13 @@ import { appendFileSync, statSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { installedProgram } from './installed-program.mjs';
-import { oldestNodeVersion, shippedNodeVersion } from './node-releases.mjs';
-import { childCpuSeconds, runInParallel } from './parallel.mjs';
-import { cleanCommit, headCommit, recordRun } from './passed-runs.mjs';
-import { Progress } from './progress.mjs';
+import { oldestNodeVersion, shippedNodeVersion } from './packages/node-releases.mjs';
+import { installedProgram } from './runner/installed-program.mjs';
+import { childCpuSeconds, runInParallel } from './runner/parallel.mjs';
+import { cleanCommit, headCommit, recordRun } from './runner/passed-runs.mjs';
+import { Progress } from './runner/progress.mjs';
+import { startTestClock } from './runner/test-clock.mjs';
 import { setUpOrExit } from './setup.mjs';
-import { startTestClock } from './test-clock.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -78,14 +78,16 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 
 await setUpOrExit({ extras: isListing ? 'never' : 'now' });
 // Imported dynamically, because the compiler is not installed until setup has run.
-const { compiledPath, compileTests, withSourcePositions } = await import('./compile-tests.mjs');
+const { compiledPath, compileTests, withSourcePositions } = await import(
+  './runner/compile-tests.mjs'
+);
 await compileTests();
 const load = (path) => import(pathToFileURL(compiledPath(path)).href);
 const { leftToNightly, planOf, plansUnder, sharedDirectory } = await load('test/plan.ts');
 const { nodeRelease } = await load('test/suites/interop/tools.ts');
-const { changeIn } = await load('scripts/changes.ts');
+const { changeIn } = await load('scripts/runner/changes.ts');
 const { budgetMinutes, describeSelection, jobOf, nightlyJobs, runSeconds, runsNightly, select } =
-  await load('scripts/selection.ts');
+  await load('scripts/runner/selection.ts');
 
 const named = process.argv.slice(2).filter((argument) => argument !== '--list');
 const isWholeRun = named.length === 0;
@@ -225,7 +227,10 @@ function tasksFor(jobs) {
     const allowedSkips = members.flatMap(({ plan }) => plan.allowedSkips);
     const plan = { traits: new Set(), allowedSkips };
     const files = members.map((job) => job.name);
-    return testTask({ name, plan, seconds, isNightly }, ['scripts/shared-process.mjs', ...files]);
+    return testTask({ name, plan, seconds, isNightly }, [
+      'scripts/runner/shared-process.mjs',
+      ...files,
+    ]);
   });
   return [...shared, ...jobs.filter((job) => !directoryOf(job)).flatMap(ownTasks)];
 }

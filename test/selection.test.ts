@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { changeIn } from '../scripts/changes.ts';
+import { changeIn } from '../scripts/runner/changes.ts';
 import {
   budgetMinutes,
   nightlyJobs,
@@ -12,7 +12,7 @@ import {
   runsNightly,
   select,
   shareCount,
-} from '../scripts/selection.ts';
+} from '../scripts/runner/selection.ts';
 import { planOf, plansUnder } from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
 

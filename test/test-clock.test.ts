@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import { startTestClock } from '../scripts/test-clock.mjs';
+import { startTestClock } from '../scripts/runner/test-clock.mjs';
 import { daemonFor, temporaryDirectory } from './support/daemon.ts';
 import { textSetting } from './support/settings.ts';
 

@@ -4,12 +4,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { program } from '../../test/support/daemon.ts';
 import { startServer } from '../../test/support/server-process.ts';
-import { nameOf } from '../cells.ts';
-import type { Contestant, RunningCluster } from '../contestant.ts';
-import { untilWrite } from '../first-write.ts';
-import { tlsFlags } from '../kinds.ts';
-import { dqliteLoad, type LoadReport, prepareTables, runLoad } from '../load.ts';
-import type { Surroundings } from '../surroundings.ts';
+import { nameOf } from '../comparison/cells.ts';
+import type { Surroundings } from '../machine/surroundings.ts';
+import type { Contestant, RunningCluster } from '../systems/contestant.ts';
+import { untilWrite } from '../systems/first-write.ts';
+import { tlsFlags } from '../systems/kinds.ts';
+import { dqliteLoad, type LoadReport, prepareTables, runLoad } from '../traffic/load.ts';
 import { type Load, loads } from './questions.ts';
 
 /** A system under test, and the measurements that it supports. */

@@ -1,4 +1,4 @@
-import { type Cell, nameOf } from '../cells.ts';
+import { type Cell, nameOf } from '../comparison/cells.ts';
 
 /** One measurement, which is a row of the report. */
 export interface Question {

@@ -1,6 +1,6 @@
-import type { Conditions } from '../cells.ts';
-import { spreadOf } from '../report.ts';
-import { number, table } from '../table.ts';
+import type { Conditions } from '../comparison/cells.ts';
+import { spreadOf } from '../comparison/report.ts';
+import { number, table } from '../comparison/table.ts';
 import type { Sample } from './measure.ts';
 import { cellOf } from './workloads.ts';
 

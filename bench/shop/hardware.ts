@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import type { Conditions } from '../cells.ts';
-import type { RunningCluster } from '../contestant.ts';
-import { number, table } from '../table.ts';
+import type { Conditions } from '../comparison/cells.ts';
+import { number, table } from '../comparison/table.ts';
+import type { RunningCluster } from '../systems/contestant.ts';
 import { deviceCounters } from './meters.ts';
 
 /** Disks and a network, and the cells that are measured on them by default. */

@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { until } from '../../test/support/until.ts';
-import type { Conditions } from '../cells.ts';
-import type { RunningCluster } from '../contestant.ts';
-import { goClient, timeFailover } from '../leader-faults.ts';
-import { type LoadReport, prepareTables, runLoad } from '../load.ts';
-import { spreadOf } from '../report.ts';
-import { surroundingsFor } from '../surroundings.ts';
+import type { Conditions } from '../comparison/cells.ts';
+import { spreadOf } from '../comparison/report.ts';
+import { surroundingsFor } from '../machine/surroundings.ts';
+import type { RunningCluster } from '../systems/contestant.ts';
+import { goClient, timeFailover } from '../systems/leader-faults.ts';
+import { type LoadReport, prepareTables, runLoad } from '../traffic/load.ts';
 import type { ShopSize } from './database.ts';
 import { hardwareUse, type Probe, shortestRoundTripMs } from './hardware.ts';
 import {

@@ -1,5 +1,5 @@
-import { spreadOf } from '../report.ts';
-import { number, table } from '../table.ts';
+import { spreadOf } from '../comparison/report.ts';
+import { number, table } from '../comparison/table.ts';
 import type { Figures, Sample } from './measure.ts';
 
 const titles: Readonly<Record<keyof Figures, string>> = {

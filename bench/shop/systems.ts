@@ -2,11 +2,11 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { program } from '../../test/support/daemon.ts';
-import { type Contestant, dqliteServers, type RunningCluster } from '../contestant.ts';
-import { importFile } from '../import.ts';
-import { ourKind } from '../kinds.ts';
-import { postgres } from '../postgres.ts';
-import { rqlite } from '../rqlite.ts';
+import { type Contestant, dqliteServers, type RunningCluster } from '../systems/contestant.ts';
+import { importFile } from '../systems/import.ts';
+import { ourKind } from '../systems/kinds.ts';
+import { postgres } from '../systems/postgres.ts';
+import { rqlite } from '../systems/rqlite.ts';
 import { type ShopSize, shopInPostgres } from './database.ts';
 
 /** What a cluster's leader has counted since it started. */

@@ -6,11 +6,11 @@ import { promisify } from 'node:util';
 import { askControl } from '../../src/observe/control.ts';
 import { type ServerCommand, startServer } from '../../test/support/server-process.ts';
 import { SqlConnection } from '../../test/support/sql-connection.ts';
-import type { RunningCluster } from '../contestant.ts';
-import { runLoad } from '../load.ts';
+import { surroundingsFor } from '../machine/surroundings.ts';
 import type { ShopSize } from '../shop/database.ts';
 import { dqlitedSystem, type System } from '../shop/systems.ts';
-import { surroundingsFor } from '../surroundings.ts';
+import type { RunningCluster } from '../systems/contestant.ts';
+import { runLoad } from '../traffic/load.ts';
 
 export interface Setup {
   /** Where to create the data directories and the archive. */

@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseFileName } from '../../src/storage/directory/file-names.ts';
-import { spreadOf } from '../report.ts';
+import { spreadOf } from '../comparison/report.ts';
 import { deviceWriteBytes, diskWriteBytes, filesBelow, watchDirectories } from '../shop/meters.ts';
 import type { ArchivedCluster, Inserts } from './cluster.ts';
 

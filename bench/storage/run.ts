@@ -2,11 +2,11 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
-import { checkoutOf } from '../kinds.ts';
-import { buildLoad } from '../load.ts';
+import { table } from '../comparison/table.ts';
 import { shopFile, shopSize } from '../shop/database.ts';
 import { medianAndRange, pairedRatio } from '../shop/report.ts';
-import { table } from '../table.ts';
+import { checkoutOf } from '../systems/kinds.ts';
+import { buildLoad } from '../traffic/load.ts';
 import { ArchivedCluster, type Setup } from './cluster.ts';
 import { type Figures, measureArchives, measurePeak, measureWrites } from './cycles.ts';
 import { measureRecovery, measureRestart } from './recovery.ts';
@@ -37,7 +37,7 @@ const options = new Command('node --import=tsx bench/storage/run.ts')
 if (!(options.orders >= 700_000)) throw new Error('--orders must be at least 700000');
 buildLoad();
 const { setUpOrExit } = await import(join(root, 'scripts/setup.mjs'));
-const { installedProgram } = await import(join(root, 'scripts/installed-program.mjs'));
+const { installedProgram } = await import(join(root, 'scripts/runner/installed-program.mjs'));
 await setUpOrExit();
 // A checkout checks its build on every start, which would count toward the times.
 const installed = join(installedProgram(root), '../..');

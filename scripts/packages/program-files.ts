@@ -108,7 +108,7 @@ export function checkArchitecture(home: string, arch: Architecture): void {
 
 /** Installs the release of Node.js that we ship into a cache, and returns the executable's path. */
 export async function shippedNode(arch: string = process.arch): Promise<string> {
-  const { shippedNodeVersion } = await import(join(root, 'scripts/node-releases.mjs'));
+  const { shippedNodeVersion } = await import(join(root, 'scripts/packages/node-releases.mjs'));
   return join(download(`node-linux-${arch}`, shippedNodeVersion), 'bin/node');
 }
 

@@ -5,7 +5,7 @@ import t, { type Test } from 'tap';
 import { outside } from '../support/outside.ts';
 
 const scripts = join(import.meta.dirname, '../../scripts');
-const { buildPrograms } = await import(join(scripts, 'programs.mjs'));
+const { buildPrograms } = await import(join(scripts, 'build/programs.mjs'));
 
 const sources = {
   'main.ts': `

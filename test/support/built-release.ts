@@ -8,7 +8,7 @@ import { toolCache } from './tool-cache.ts';
 
 const root = join(import.meta.dirname, '../..');
 
-const { lock } = (await import(join(root, 'scripts/lock.mjs'))) as {
+const { lock } = (await import(join(root, 'scripts/build/lock.mjs'))) as {
   lock: (path: string) => { release: () => void };
 };
 

@@ -1,7 +1,7 @@
 /**
  * Re-exports everything that dqlited uses from the AWS SDK and the proxy packages.
- * scripts/amazon.mjs bundles this file separately, and load-amazon.ts loads it. Other files must
- * import only its types.
+ * scripts/build/amazon.mjs bundles this file separately, and load-amazon.ts loads it. Other files
+ * must import only its types.
  */
 export {
   DeleteObjectCommand,

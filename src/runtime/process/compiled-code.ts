@@ -1,6 +1,6 @@
 /**
- * Provided to compiled programs by their loader (scripts/load-program.cjs). Undefined when running
- * from source.
+ * Provided to compiled programs by their loader (scripts/build/load-program.cjs). Undefined when
+ * running from source.
  */
 declare const keepCompiled: (() => void) | undefined;
 declare const loadPart: { holdAll(): void } | undefined;

@@ -35,7 +35,7 @@ t.test(
     );
     t.equal(checked.status, 0, String(checked.stdout));
 
-    const loader = join(root, 'scripts/typescript.mjs');
+    const loader = join(root, 'scripts/runner/typescript.mjs');
     const run = spawnSync(...outside(process.execPath, ['--import', loader, file]));
     t.equal(run.status, 0, String(run.stderr));
     t.match(

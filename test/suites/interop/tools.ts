@@ -22,12 +22,12 @@ export type Tool =
   | { readonly command: string; readonly args: readonly string[]; readonly missing?: undefined }
   | { readonly missing: string };
 
-const { lock } = (await import(join(import.meta.dirname, '../../../scripts/lock.mjs'))) as {
+const { lock } = (await import(join(import.meta.dirname, '../../../scripts/build/lock.mjs'))) as {
   lock: (path: string) => { release: () => void };
 };
 
 const { shippedNodeVersion } = await import(
-  join(import.meta.dirname, '../../../scripts/node-releases.mjs')
+  join(import.meta.dirname, '../../../scripts/packages/node-releases.mjs')
 );
 
 /** Runs `install` under a lock, since several test processes may need the same program at once. */

@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { compiledPath } from '../../../scripts/compile-tests.mjs';
+import { compiledPath } from '../../../scripts/runner/compile-tests.mjs';
 
 /** A top-level test of a file. */
 export interface Case {

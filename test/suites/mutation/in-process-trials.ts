@@ -1,5 +1,9 @@
 import { rmSync } from 'node:fs';
-import { compileFile, compileTests, compileVariant } from '../../../scripts/compile-tests.mjs';
+import {
+  compileFile,
+  compileTests,
+  compileVariant,
+} from '../../../scripts/runner/compile-tests.mjs';
 import type { Plan } from '../../plan.ts';
 import { type Case, CaseProcess, noMutant } from './case-process.ts';
 import { Coverage } from './coverage.ts';

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
-import { changeIn } from '../../../scripts/changes.ts';
+import { changeIn } from '../../../scripts/runner/changes.ts';
 import { plansUnder } from '../../plan.ts';
 import { BuiltTrials } from './built-trials.ts';
 import { InProcessTrials } from './in-process-trials.ts';

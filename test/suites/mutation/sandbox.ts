@@ -20,7 +20,7 @@ const root = join(import.meta.dirname, '../../..');
 /** Does all the work that the test runner would do before its first test. */
 const buildScript = `
   await (await import('./scripts/setup.mjs')).setUpOrExit();
-  await (await import('./scripts/compile-tests.mjs')).compileTests();`;
+  await (await import('./scripts/runner/compile-tests.mjs')).compileTests();`;
 
 /** The time that a runner gets to stop its tests, before it is killed itself. */
 const stopTimeoutMs = 5000;

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { buildAmazon } from '../../../scripts/amazon.mjs';
+import { buildAmazon } from '../../../scripts/build/amazon.mjs';
 
 t.test('checkouts that share node_modules each get paths that they can resolve', async (t) => {
   const checkout = (modules) => ({

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { copyFile, cp, mkdir, readdir, realpath, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { lock } from '../../../scripts/lock.mjs';
-import { shippedNodeVersion } from '../../../scripts/node-releases.mjs';
+import { lock } from '../../../scripts/build/lock.mjs';
+import { shippedNodeVersion } from '../../../scripts/packages/node-releases.mjs';
 import { textSetting } from '../../support/settings.ts';
 import { toolCache } from '../../support/tool-cache.ts';
 import { shippedNode } from '../interop/tools.ts';

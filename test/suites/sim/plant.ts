@@ -7,7 +7,7 @@ import type { Plantable } from './planted-bug.ts';
 
 const root = join(import.meta.dirname, '../../..');
 
-const compiler = (await import(join(root, 'scripts/compile-tests.mjs'))) as {
+const compiler = (await import(join(root, 'scripts/runner/compile-tests.mjs'))) as {
   compileTests(): Promise<void>;
   compileVariant(path: string, source: string): Promise<string>;
   compiledPath(path: string, tree: string): string;

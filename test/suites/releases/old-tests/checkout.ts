@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { compiledPath, compileFile } from '../../../../scripts/compile-tests.mjs';
+import { compiledPath, compileFile } from '../../../../scripts/runner/compile-tests.mjs';
 import { program } from '../../../support/daemon.ts';
 import { freePort } from '../../../support/ports.ts';
 import { releases } from '../../../support/releases.ts';
