@@ -102,7 +102,7 @@ function addService(tree) {
 }
 
 function addDocuments(tree, node) {
-  const isRead = (path) => !path.includes('/decisions') && !path.includes('/pictures');
+  const isRead = (path) => !path.includes('/pictures');
   copy(join(root, 'docs'), join(tree, docs), isRead);
   for (const name of readdirSync(join(root, 'packaging')).filter((name) =>
     /grafana|alerts\.yml/.test(name),
