@@ -1,7 +1,8 @@
+import { encodeConfiguration } from '../protocol/configuration.ts';
 import { after, becomeFollower, type Core, currentTerm, forever } from './core.ts';
 import type { Contradiction, Sender } from './events.ts';
 import type { AppendEntries, InstallSnapshot } from './messages.ts';
-import type { EntryName, Index } from './types.ts';
+import type { EntryName, Index, SnapshotMeta } from './types.ts';
 
 /*
  * Raft assumes that a disk never loses acknowledged writes. If a data directory is replaced with an
@@ -24,6 +25,12 @@ export function contradictionIn(
     return `this server has entries of another leader of term ${message.term}`;
   }
   const committed = knownCommitted(core);
+  if (
+    message.kind === 'installSnapshot' &&
+    hasOtherChange(core, committed, message.snapshot.meta)
+  ) {
+    return `its change of members in entry ${message.snapshot.meta.configurationIndex} contradicts a committed entry`;
+  }
   const differs = (entry: EntryName): boolean => contradicts(core, committed, entry);
   const found =
     message.kind === 'installSnapshot'
@@ -68,6 +75,17 @@ function knownCommitted({ commitIndex, log, options }: Core): Index {
   const noted = options.committedBefore;
   const isLater = noted !== undefined && noted.index > commitIndex;
   return isLater && log.termAt(noted.index) === noted.term ? noted.index : commitIndex;
+}
+
+/**
+ * Returns whether the snapshot's members changed in an entry at which this server has committed
+ * something else. That reveals a fork even after the leader has compacted the entries around it.
+ */
+function hasOtherChange({ log }: Core, committed: Index, meta: SnapshotMeta): boolean {
+  const { configuration, index } = log.configuration;
+  if (meta.configurationIndex <= index || meta.configurationIndex > committed) return false;
+  // A rebuilt snapshot may give its own index for unchanged members.
+  return !encodeConfiguration(meta.configuration).equals(encodeConfiguration(configuration));
 }
 
 function contradicts({ log }: Core, committed: Index, { index, term }: EntryName): boolean {

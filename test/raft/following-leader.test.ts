@@ -1,6 +1,7 @@
 import t from 'tap';
 import { readersRememberedMs } from '../../src/raft/following.ts';
 import { stallsPerTimeout } from '../../src/raft/timing.ts';
+import { TestSnapshotData } from './cluster.ts';
 import { change, command, commands, metaAt } from './marked-entries.ts';
 import { PromptedServer, peer } from './prompted-server.ts';
 
@@ -136,6 +137,26 @@ t.test('a server withdraws from a leader that contradicts a committed entry', (t
     t.has(server.raft.transition, { term: 3, contradiction: { leader: 's2', term: 3 } });
     t.match(server.raft.transition.contradiction.why, /entry 3 /);
     t.same([server.raft.nextDeadline, server.raft.status().lastIndex], [Infinity, 4]);
+  }
+  t.end();
+});
+
+t.test("a later snapshot's change of members can contradict a committed entry", (t) => {
+  const meta = metaAt(9, 3);
+  const moved = {
+    servers: meta.configuration.servers.map((one) => ({ ...one, address: `m${one.id}` })),
+  };
+  for (const [configurationIndex, configuration, said] of [
+    [1, moved, /^install/],
+    [2, moved, /^withdraw/],
+    [3, moved, /^withdraw/],
+    [3, meta.configuration, /^install/],
+    [4, moved, /^install/],
+  ]) {
+    const server = new PromptedServer({ committedBefore: { index: 3, term: 2 } });
+    const data = new TestSnapshotData({ index: 9, commands: 0 });
+    const snapshot = { meta: { ...meta, configuration, configurationIndex }, data };
+    t.match(server.install(9, 3, { snapshot }), said);
   }
   t.end();
 });
