@@ -62,6 +62,12 @@ export async function askLocalServer<Q extends OperationName>(
   throw new NotRunningError(directories, (await cloneNotice(directories)) ?? remote);
 }
 
+/** Returns whether this machine has, or is configured to have, a server. It need not be running. */
+export function hasLocalServer(environment: Environment): boolean {
+  if (namingSettings.some((name) => environment[variableOf(name)])) return true;
+  return [packagedService.config, ...dataDirectories(environment)].some((path) => existsSync(path));
+}
+
 /**
  * Defaults `--servers` to the local server's address if the option wasn't given. Returns that
  * server's status, if this user may query it.

@@ -3,8 +3,9 @@ import type { Command } from 'commander';
 import { type Dial, dialWithLogin } from '../../packages/client/src/internal.ts';
 import { UsageError } from '../base/errors.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
+import { addresses } from '../settings/setting-kinds.ts';
 import { problemOfTls, type TlsFiles, tlsFilesOf } from '../settings/tls-files.ts';
-import { findLocalServer } from './local-server.ts';
+import { findLocalServer, hasLocalServer } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
 import type { ServersOptions } from './shared-options.ts';
 
@@ -18,6 +19,7 @@ export async function prepareConnection(
   command: Command,
   environment: Terminal['environment'],
 ): Promise<void> {
+  fallBackOnVariable(command, environment);
   if (command.getOptionValueSource('servers') === undefined) return;
   const status = await findLocalServer(command, environment);
   const options: ServersOptions = command.opts();
@@ -27,6 +29,20 @@ export async function prepareConnection(
   const dial = await dialWith(files, options.tls !== 'optional');
   const password = options.authToken?.trim();
   command.setOptionValue('dial', password ? dialWithLogin(dial, { user: '', password }) : dial);
+}
+
+/**
+ * Applies DQLITED_SERVERS to a command that prefers the local server, if this machine has none. A
+ * server that is merely down still counts, so that a check of it fails.
+ */
+function fallBackOnVariable(command: Command, environment: Terminal['environment']): void {
+  const { dataDir, servers } = command.opts();
+  if (!environment.DQLITED_SERVERS || (servers ?? dataDir) !== undefined) return;
+  if (!command.options.some(({ long }) => long === '--servers') || hasLocalServer(environment))
+    return;
+  const reading = addresses.read(environment.DQLITED_SERVERS);
+  if (!('value' in reading)) throw new UsageError(`DQLITED_SERVERS must be ${reading.expected}`);
+  command.setOptionValueWithSource('servers', reading.value, 'env');
 }
 
 async function dialWith(files: TlsFiles | undefined, required: boolean): Promise<Dial> {

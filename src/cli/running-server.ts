@@ -50,7 +50,7 @@ export interface Replies<T> {
 
 /**
  * Adds the options that select a running server: `--data-dir`, or `--servers` with credentials.
- * @param variable whether DQLITED_SERVERS counts as `--servers`. It must not for a command whose
+ * @param variable whether DQLITED_SERVERS overrides a local server. It must not for a command whose
  * result describes one server, because scripts on a server's machine expect that server's result.
  */
 export function withRunningServer(

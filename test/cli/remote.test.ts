@@ -90,6 +90,18 @@ t.test('commands for a running server work through --servers', async (t) => {
     t.match(await dqlited(['status', '--servers', down.address]), { code: 1, err: named });
   });
 
+  await t.test('DQLITED_SERVERS counts on a machine without a server', async (t) => {
+    const statusIn = (cwd, servers) =>
+      spawnSync('env', [`DQLITED_SERVERS=${servers}`, program, 'status'], {
+        cwd,
+        encoding: 'utf8',
+      });
+    const base = t.testdir({ server: { data: {} } });
+    t.match(statusIn(base, leader.address).stdout, leader.address);
+    t.match(statusIn(base, 'a:b:c').stderr, /DQLITED_SERVERS must be/);
+    t.match(statusIn(`${base}/server`, leader.address).stderr, /no server is running on/);
+  });
+
   await t.test('without the flag, a command still means the local server', async (t) => {
     // Commander reads the environment of the process. An empty variable counts as unset.
     const variables = [
