@@ -175,6 +175,17 @@ export interface ServerSettings {
    */
   readonly bootstrap?: boolean;
   /**
+   * With manual, a data directory needs --confirm-move to run at a new address.
+   * Set it on every server before you [copy disks](../operations/members.md#make-a-staging-copy).
+   * Default: as at the previous start, and at first auto
+   */
+  readonly moves?: 'auto' | 'manual';
+  /**
+   * Confirm that this server has moved to this address, and is not a copy.
+   * Default: none
+   */
+  readonly confirmMove?: string;
+  /**
    * Run as a witness, which votes and stores the data but neither serves clients nor stays leader.
    * This suits a small third machine. See [witnesses](../operations/witness.md).
    * Default: `false`

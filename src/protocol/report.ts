@@ -1,7 +1,7 @@
 import { WireError } from '../base/errors.ts';
 import type { ServerId } from '../base/ids.ts';
 import type { Role, Server } from './log.ts';
-import type { Arrival, Milestone, Milestones } from './milestones.ts';
+import type { Arrival, Milestone, Milestones, MoveRules } from './milestones.ts';
 
 /** The id of a server and the address at which its peers reach it. */
 export interface ServerName {
@@ -41,7 +41,7 @@ export const knownArchiveFormat = 2;
  * - `founding`: the server is about to become a member.
  * - `member`: the server has a log, or has been instructed to join a cluster.
  */
-export interface Report {
+export interface Report extends MoveRules {
   readonly version: string;
   readonly id: ServerId;
   readonly address: string;
@@ -67,8 +67,6 @@ export interface Report {
   readonly isClone?: boolean | undefined;
   /** The milestone at which the server's data directory came to its present address. */
   readonly arrival?: Arrival | undefined;
-  /** What the server knows of each member's data directory. Releases up to 0.5.0 omit this. */
-  readonly milestones?: Milestones | undefined;
   /** Details about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
   /**
@@ -219,6 +217,7 @@ export function readReport(text: string): Report {
     ...(found.isWitness === true && { isWitness: true }),
     ...(found.run !== undefined && { run: textOf(found.run) }),
     ...(found.isClone === true && { isClone: true }),
+    ...(found.isPinned === true && { isPinned: true }),
     ...(found.arrival !== undefined && { arrival: arrivalOf(found.arrival) }),
     ...(found.milestones !== undefined && { milestones: milestonesOf(found.milestones) }),
     ...(found.pageAccess === true && { pageAccess: true }),
@@ -264,9 +263,14 @@ function arrivalOf(value: unknown): Arrival {
 }
 
 function milestoneOf(value: unknown): Milestone {
-  const { address, index, starts } = objectOf(value);
+  const { address, hasLostCount, index, starts } = objectOf(value);
   if (typeof starts !== 'number' || typeof index !== 'number') throw malformed('milestone');
-  return { address: textOf(address), starts, index };
+  return {
+    address: textOf(address),
+    starts,
+    index,
+    ...(hasLostCount === true && { hasLostCount }),
+  };
 }
 
 function failuresOf(value: unknown): MemberReport['failures'] {

@@ -2,7 +2,6 @@ import type { Dial } from '../../packages/client/src/internal.ts';
 import { withNewAddress } from '../cluster/forming/own-entry.ts';
 import { listeningAddress } from '../cluster/forming/own-name.ts';
 import { getCertificate } from '../cluster/members/get-certificate.ts';
-import { establishIdentity } from '../cluster/members/identity.ts';
 import { checkOwnAddress } from '../cluster/members/own-address.ts';
 import { type PortProtection, protectPort } from '../cluster/members/port-protection.ts';
 import { Listener } from '../frontends/dqlite/listener.ts';
@@ -17,6 +16,7 @@ import { DataDirectory } from '../storage/directory/directory.ts';
 import { type OpenedDisk, openDiskFor } from '../storage/disk/open-disk.ts';
 import { awaitOwnName } from './await-own-name.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { establishPinnedIdentity } from './manual-moves.ts';
 
 /** The files and ports that a server holds on its machine, and the identity derived from them. */
 export interface Resources {
@@ -86,11 +86,16 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
     let protection: PortProtection | undefined;
     // The address cannot change once other servers know it, so verify that it is usable before
     // storing it.
-    const identity = await establishIdentity(config, directory, disk.disk, async (address) => {
-      const listen = await check(address);
-      protection = await protect(listen, true);
-      await listener.open(listen);
-    });
+    const identity = await establishPinnedIdentity(
+      config,
+      directory,
+      disk.disk,
+      async (address) => {
+        const listen = await check(address);
+        protection = await protect(listen, true);
+        await listener.open(listen);
+      },
+    );
     const listen = await listenFor(identity.address);
     protection ??= await protect(listen, false);
     const connect: Dial = tls?.dial ?? connectTo;

@@ -85,7 +85,10 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
       await recordLoss(new NodeDisk(), deps.directory, what);
     },
     otherAddresses: async () => otherMembers(deps).map(({ address }) => address),
-    isVacant: (address: string) => isVacant(address, AbortSignal.timeout(vacancyTimeoutMs)),
+    // Silence at the old address could be a firewall, unless an operator has confirmed the move.
+    isVacant: async (address: string) =>
+      deps.config.confirmMove === deps.identity.address ||
+      isVacant(address, AbortSignal.timeout(vacancyTimeoutMs)),
     membersKnowFormat: () => membersKnowFormat(deps),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };

@@ -1,4 +1,4 @@
-import { addresses, flag, integer, joinTarget, time } from './setting-kinds.ts';
+import { address, addresses, choice, flag, integer, joinTarget, time } from './setting-kinds.ts';
 import { optional, setting } from './setting-row.ts';
 
 const hour = 3_600_000;
@@ -33,6 +33,19 @@ export const clusterSettings = {
     group: 'cluster',
     doc: 'Whether an empty server with a local address starts a cluster; on by default',
     note: 'With --no-bootstrap, the server waits until `dqlited cluster add` adds it to a cluster.',
+  }),
+  moves: optional({
+    kind: choice(['auto', 'manual']),
+    unset: 'as at the previous start, and at first auto',
+    group: 'cluster',
+    doc: 'With manual, a data directory needs --confirm-move to run at a new address',
+    note: 'Set it on every server before you [copy disks](../operations/members.md#make-a-staging-copy).',
+  }),
+  confirmMove: optional({
+    kind: address,
+    unset: 'none',
+    group: 'cluster',
+    doc: 'Confirm that this server has moved to this address, and is not a copy',
   }),
   witness: setting({
     kind: flag,

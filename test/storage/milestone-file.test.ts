@@ -1,4 +1,4 @@
-import { cp, readFile, truncate } from 'node:fs/promises';
+import { cp, readFile, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { readCommitNote } from '../../src/storage/directory/commit-note.ts';
@@ -25,12 +25,18 @@ t.test('format 1 is read, with the later milestones that follow the commit note'
   );
 });
 
-t.test("a damaged record, or another server's, is no evidence", async (t) => {
+t.test("intact copies survive damage, but another server's record is no evidence", async (t) => {
   t.strictSame(await readMilestones(fixture, '2'), { server: '2', members: {} });
   const directory = await temporaryDirectory(t);
   await cp(fixture, directory, { recursive: true });
   await truncate(join(directory, 'committed1'), 60);
   t.strictSame(await readMilestones(directory, '1'), recordAt(7));
   await truncate(join(directory, 'milestones'), 60);
-  t.strictSame(await readMilestones(directory, '1'), { server: '1', members: {} });
+  const lost = { server: '1', members: {}, hasLostCount: true };
+  t.strictSame(await readMilestones(directory, '1'), lost);
+  await cp(join(fixture, 'committed1'), join(directory, 'committed1'));
+  const noted = { ...lost, members: recordAt(40).members };
+  t.strictSame(await readMilestones(directory, '1'), noted);
+  await rm(join(directory, 'milestones'));
+  t.strictSame(await readMilestones(directory, '1'), noted);
 });

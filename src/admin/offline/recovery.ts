@@ -9,6 +9,7 @@ import { encodeConfiguration } from '../../protocol/configuration.ts';
 import type { Server } from '../../protocol/log.ts';
 import { archiveNameOf } from '../../protocol/report.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { readPin, writePin } from '../../storage/directory/address-pin.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { newClusterName } from '../../storage/directory/bootstrap.ts';
 import { clearClone, readOriginal } from '../../storage/directory/clone-marker.ts';
@@ -229,6 +230,7 @@ async function applyRecovery(directory: DataDirectory, recovery: Recovery): Prom
   await directory.writeCluster(after);
   const self = after.find(({ id }) => id === identity?.id);
   if (self !== undefined) await directory.writeIdentity({ id: self.id, address: self.address });
+  if ((await readPin(directory.path)) !== undefined) await writePin(directory.path, self?.address);
   await directory.markJoining(false);
   // This log is the new cluster's history, whatever it may have lost.
   await removeLogNotes(new NodeDisk(), directory.path);

@@ -82,7 +82,7 @@ export interface LeaseDependencies {
   readonly self: Pick<Holder, 'server' | 'address' | 'cluster'>;
   /** Returns the addresses of the other members. */
   readonly otherAddresses: () => Promise<readonly string[]>;
-  /** Checks whether the network says that no process is at an address. */
+  /** Checks whether the server that was at an address is known to be gone. */
   readonly isVacant: (address: string) => Promise<boolean>;
   readonly clock: Clock;
   /** Returns the wall-clock time, in milliseconds since the Unix epoch. */

@@ -5,7 +5,7 @@ import type { Instant, ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
 import { noTrace, type Trace } from '../../base/trace.ts';
-import type { Milestones } from '../../protocol/milestones.ts';
+import type { MoveRules } from '../../protocol/milestones.ts';
 import { Driver, type DriverDependencies } from '../../raft/driver.ts';
 import type { Persist, Sender, Transition } from '../../raft/events.ts';
 import type { RaftOptions } from '../../raft/options.ts';
@@ -68,6 +68,8 @@ export interface RaftNodeStatus {
   readonly peers: readonly PeerStatus[];
   /** See `Peers.wasDialed`. */
   readonly wasDialed: boolean;
+  /** See `MovedMembers.refusal`. */
+  readonly refusedMove: string | undefined;
   /** See `Peers.origins`. */
   readonly origins: ReadonlyMap<ServerId, string>;
   /**
@@ -177,9 +179,9 @@ export class RaftNode {
     this.#peers.useCluster(name);
   }
 
-  /** See `Peers.useMilestones`. */
-  useMilestones(milestones: Milestones): void {
-    this.#peers.useMilestones(milestones);
+  /** See `Peers.useMoveRules`. */
+  useMoveRules(rules: MoveRules): void {
+    this.#peers.useMoveRules(rules);
   }
 
   /**
@@ -203,6 +205,7 @@ export class RaftNode {
       raft: this.driver.status(),
       peers: this.#peers.status(),
       origins: this.#peers.origins,
+      refusedMove: this.#peers.refusedMove,
       wasDialed: this.#peers.wasDialed,
       backlogBytes: this.#backlog.bytes,
       appendMs: this.#appendTimes.milliseconds(this.#deps.clock.now()),

@@ -8,7 +8,7 @@ import type { Logger } from '../../base/logger.ts';
 import { resolver } from '../../runtime/native/resolver.ts';
 import type { Config } from '../../settings/config.ts';
 
-/** How long an attempt waits for lookups. A later answer serves the next attempt. */
+/** An attempt waits this long for lookups. A later answer serves the next attempt. */
 const attemptMs = 1000;
 const pauseMs = 250;
 

@@ -9,17 +9,16 @@ import { isListening } from '../../admin/listening.ts';
 import { hostOf } from '../../base/address.ts';
 import { errorTable } from '../../base/error-table.ts';
 import type { Logger } from '../../base/logger.ts';
-import { shellWord } from '../../base/shell-word.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { CloneState } from '../../gateway/ports/cluster-view.ts';
 import type { Report } from '../../protocol/report.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
 import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
-import { cloneMarkerPath, markClone, readOriginal } from '../../storage/directory/clone-marker.ts';
+import { cloneAdvice, markClone, readOriginal } from '../../storage/directory/clone-marker.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
-import { type CloneVerdict, cloneVerdict, type Sighting } from './clone-verdict.ts';
+import { type CloneVerdict, cloneVerdict, type Sighting, unheardMembers } from './clone-verdict.ts';
 import { isLeftOut, type MilestoneTracker } from './milestone-tracker.ts';
 import type { RaftStateTracker } from './raft-state-tracker.ts';
 
@@ -30,7 +29,7 @@ const lookupTimeoutMs = 12_000;
 const startTimeoutMs = 500;
 /** The pause between checks while a server waits. */
 const unsureMs = 500;
-/** How long servers that have moved together wait for each other while their cluster is running. */
+/** Servers that have moved together wait this long for each other while their cluster is running. */
 const companionsMs = 10_000;
 /** The pause between checks while a running server has no leader. Most elections are shorter. */
 const leaderlessMs = 3000;
@@ -56,14 +55,16 @@ export class CloneGuard {
   readonly #run = randomUUID();
   #verdict: CloneVerdict = { kind: 'genuine' };
   #isOnlyMember = false;
-  /** When a doubt that `expires` stops counting. */
+  /** The members that had no part in the latest check of a move. */
+  #unheard: readonly string[] = [];
+  /** The time at which a doubt that `expires` stops counting. */
   #doubtEndsAt: number | undefined;
 
   constructor(deps: CloneGuardDependencies) {
     this.#deps = deps;
   }
 
-  /** Why this server stays out of its cluster, or undefined if it may take part. */
+  /** The reason why this server stays out of its cluster, or undefined if it may take part. */
   get because(): string | undefined {
     if (this.#verdict.kind === 'unsure') return this.#verdict.because;
     return this.state === 'excluded' ? this.advice : undefined;
@@ -78,17 +79,10 @@ export class CloneGuard {
   /** The operator's choices, if this server is a clone. */
   get advice(): string | undefined {
     if (this.#verdict.kind !== 'clone') return undefined;
-    const { path } = this.#deps.directory;
-    const limits = this.#isOnlyMember
-      ? ', which serves no dqlite drivers and writes no archive'
-      : '';
-    const otherwise = this.#isOnlyMember
-      ? `To let it replace the original, stop both, delete ${shellWord(cloneMarkerPath(path))}, and start only this one`
-      : 'Keep this directory: if it is the original and a copy took its place, it may hold writes that the cluster lacks, which you can read after that command. To join as a new member, start with another, empty directory';
-    return `server ID already in use: it was seen responding at ${this.#verdict.original} with another copy of this data, so this server is a clone${limits}. To make it a separate cluster, stop it and run \`dqlited recover ${shellWord(path)} --new-archive\`. ${otherwise}`;
+    return cloneAdvice(this.#deps.directory.path, this.#verdict.original, this.#isOnlyMember);
   }
 
-  /** What other servers need to know for their own checks. */
+  /** The facts that other servers need for their own checks. */
   get report(): Pick<Report, 'isClone' | 'run'> {
     return { run: this.#run, ...(this.#verdict.kind === 'clone' && { isClone: true }) };
   }
@@ -122,8 +116,8 @@ export class CloneGuard {
   }
 
   /**
-   * Repeats the check whenever no leader contacts this server, since those who know better may have
-   * been down or slow at first.
+   * Repeats the check whenever no leader contacts this server, since the members with evidence may
+   * have been down or slow at first.
    * @throws StartFailure if this server turns out to be a clone
    */
   async watch(signal: AbortSignal): Promise<void> {
@@ -183,15 +177,9 @@ export class CloneGuard {
     const self = { address, id, cluster, run: this.#run, arrival: milestones.report.arrival };
     const wasDialed = this.#verdict.kind === 'unsure' && (await raft.status()).wasDialed;
     const { hasNewHost } = milestones;
-    const verdict = cloneVerdict({
-      self,
-      members,
-      former,
-      listed,
-      sightings,
-      hasNewHost,
-      wasDialed,
-    });
+    const evidence = { self, members, former, listed, sightings, hasNewHost, wasDialed };
+    this.#unheard = former === undefined ? [] : unheardMembers(evidence);
+    const verdict = cloneVerdict(evidence);
     if (verdict.kind !== 'unsure' || !verdict.expires) return verdict;
     this.#doubtEndsAt ??= performance.now() + companionsMs;
     return performance.now() < this.#doubtEndsAt ? verdict : { kind: 'genuine' };
@@ -218,6 +206,12 @@ export class CloneGuard {
     const before = this.because;
     this.#verdict = verdict;
     if (this.state === 'isolated') logger.warn({ because: this.advice }, 'this server is a clone');
+    if (verdict.kind === 'genuine' && this.#unheard.length > 0) {
+      logger.warn(
+        { unheard: this.#unheard },
+        'moving to a new address without a check by every member: if this is an outdated copy, acknowledged writes may be lost (see --moves)',
+      );
+    }
     const { because } = this;
     if (because === undefined || because === before) return;
     logger.warn({ because }, 'this server stays out of its cluster');

@@ -1,16 +1,16 @@
 import { isOutdated, mergeMilestones } from '../../protocol/milestones.ts';
 import type { Report, ServerName } from '../../protocol/report.ts';
 
-/** What a process that accepts connections has said. */
+/** The responses of a process that accepts connections. */
 export interface Sighting {
   /** Undefined for a C server, and for a process that does not respond. */
   readonly report?: Report | undefined;
   readonly isStalled?: boolean | undefined;
-  /** What it finds at the address that it has for the asking server's id, if it can look. */
+  /** The server that this process reaches under the asking server's id, if it can look. */
   readonly reaches?: Report | 'nobody' | undefined;
 }
 
-/** What a server knows when it checks whether it is a clone. */
+/** The facts from which a server decides whether it is a clone. */
 export interface CloneEvidence {
   readonly self: Pick<Report, 'address' | 'arrival' | 'cluster' | 'id' | 'run'>;
   /** The other members, according to the data directory. */
@@ -48,6 +48,14 @@ export function cloneVerdict(given: CloneEvidence): CloneVerdict {
   const { former } = evidence;
   const doubt = former === undefined ? doubtAboutHost(evidence) : doubtAboutMove(evidence, former);
   return doubt === undefined ? { kind: 'genuine' } : { kind: 'unsure', ...doubt };
+}
+
+/** Returns the addresses of the members whose milestones are missing from the evidence. */
+export function unheardMembers({ members, self, sightings }: CloneEvidence): string[] {
+  const heard = [...sightings.values()].map(({ report }) =>
+    report?.milestones && report.cluster === self.cluster ? report.id : undefined,
+  );
+  return members.filter(({ id }) => !heard.includes(id)).map(({ address }) => address);
 }
 
 type Doubt = Omit<Extract<CloneVerdict, { kind: 'unsure' }>, 'kind'>;

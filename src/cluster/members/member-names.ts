@@ -5,7 +5,7 @@ import type { Timer } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../settings/config.ts';
 
-/** When to look again after a member may have moved. Caches in DNS lag behind the move. */
+/** The delays of further lookups after a member may have moved, because DNS caches lag. */
 const followUpsMs = [2000, 10_000, 60_000, 600_000];
 
 export interface MemberNamesDependencies {
@@ -37,7 +37,7 @@ export class MemberNames {
     this.follow([]);
   }
 
-  /** What to do if a name makes this server listen on loopback while other servers are elsewhere. */
+  /** The advice to give if a name makes this server listen on loopback while other servers are elsewhere. */
   get loopbackAdvice(): string | undefined {
     const { address, config, listen, resolver } = this.#deps;
     const name = hostOf(config.listen ?? address);

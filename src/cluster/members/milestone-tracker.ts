@@ -9,6 +9,7 @@ import type { Transition } from '../../raft/events.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import { coarseClock } from '../../runtime/process/node-clock.ts';
 import type { Config } from '../../settings/config.ts';
+import { readPin } from '../../storage/directory/address-pin.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { readCheckedNote } from '../../storage/directory/commit-note.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
@@ -34,7 +35,7 @@ export interface MilestoneTrackerDependencies {
   readonly directory: DataDirectory;
   readonly disk: Disk;
   readonly dial: Dial;
-  readonly raft: Pick<RaftThread, 'consensus' | 'status' | 'useMilestones'>;
+  readonly raft: Pick<RaftThread, 'consensus' | 'useMoveRules'>;
   readonly machine: Pick<SqlStateMachine, 'commits' | 'listen'>;
   readonly clusterName: () => string | undefined;
   readonly logger: Logger;
@@ -59,6 +60,7 @@ export class MilestoneTracker {
   /** The number of this start, once it is on disk. */
   #starts: number | undefined;
   #writing: Promise<unknown> = Promise.resolve();
+  #isPinned = false;
   #isClosed = false;
 
   constructor(deps: MilestoneTrackerDependencies) {
@@ -77,8 +79,9 @@ export class MilestoneTracker {
     return this.#host !== (this.#record.host ?? this.#host);
   }
 
-  get report(): Pick<Report, 'arrival' | 'milestones'> {
-    return { arrival: this.#record.arrival, milestones: this.#record.members };
+  get report(): Pick<Report, 'arrival' | 'isPinned' | 'milestones'> {
+    const { arrival, members } = this.#record;
+    return { arrival, isPinned: this.#isPinned, milestones: members };
   }
 
   /**
@@ -86,16 +89,19 @@ export class MilestoneTracker {
    * @param isMoving whether the directory's other files show a new address
    */
   async load(isMoving: boolean): Promise<void> {
-    const { directory, disk, identity, raft } = this.#deps;
+    const { directory, disk, identity, logger, raft } = this.#deps;
     const [{ path }, { address }] = [directory, identity];
     this.#record = await readMilestones(path, this.#record.server);
-    const { arrival, members } = this.#record;
-    raft.useMilestones(members);
+    this.#isPinned = (await readPin(path)) !== undefined;
+    const { arrival, hasLostCount } = this.#record;
+    if (hasLostCount)
+      logger.warn({ path }, 'the milestones file is damaged or missing: rebuilding it');
+    raft.useMoveRules(this.report);
     if (arrival === undefined ? !isMoving : arrival.address === address) return;
     // A log that has been damaged since is no sign of a copy.
     const noted = [this.own?.index ?? 0, readCheckedNote(path)?.index ?? 0];
     const index = Math.max((await inspectDirectory(disk, path)).lastIndex, ...noted);
-    const reached = { starts: this.own?.starts ?? 0, index };
+    const reached = { starts: this.own?.starts ?? 0, index, ...(hasLostCount && { hasLostCount }) };
     const left = arrival
       ? [...(arrival.departures ?? []), { ...reached, address: arrival.address }]
       : [];
@@ -131,7 +137,7 @@ export class MilestoneTracker {
     if (milestones === undefined) return false;
     if (cluster !== this.#deps.clusterName()) return false;
     const before = this.#record.members;
-    // What the members have seen under this id says nothing about this directory.
+    // The members' milestone for this id may come from another copy of this directory.
     const { [this.#record.server]: _, ...others } = milestones;
     this.#merge(others);
     const after = Object.entries(this.#record.members);
@@ -172,11 +178,11 @@ export class MilestoneTracker {
       const seen = report.milestones?.[this.#record.server]?.starts ?? 0;
       if (seen === this.#starts) return;
       await this.#countStart(seen);
-      // This makes the member fetch this server's report.
+      // The request makes the member fetch this server's report.
       await memberReportVia(address, identity.id, inTime(), dial);
     };
     if (this.#starts !== undefined) {
-      // The leader updates its milestones when it is asked. One that has none runs an older release.
+      // A request makes the leader update its milestones. Leaders up to 0.5.0 have none.
       if (!leader || leader.id === identity.id || !this.#record.members[String(leader.id)]) return;
       return exchange(leader.address, await queries.briefReport());
     }
@@ -204,6 +210,7 @@ export class MilestoneTracker {
       const counted = (record: MilestoneRecord): MilestoneRecord => ({
         ...record,
         host: this.#host,
+        hasLostCount: undefined,
         arrival: record.arrival ?? own,
         members: { ...record.members, [record.server]: own },
       });
@@ -213,7 +220,7 @@ export class MilestoneTracker {
     });
   }
 
-  /** Also forgets the servers that are no longer members. */
+  /** Adopts later milestones, and forgets the servers that are no longer members. */
   #merge(milestones: Milestones): void {
     const { raft } = this.#deps;
     const { configuration, leader } = raft.consensus.latest;
@@ -221,7 +228,7 @@ export class MilestoneTracker {
     const merged = Object.entries(mergeMilestones(this.#record.members, milestones));
     const members = Object.fromEntries(merged.filter(([id]) => !leader || ids.includes(id)));
     this.#record = { ...this.#record, members };
-    raft.useMilestones(members);
+    raft.useMoveRules(this.report);
   }
 
   #save(): Promise<void> {

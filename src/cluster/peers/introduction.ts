@@ -1,6 +1,5 @@
 import { isLocal, parseAddress } from '../../base/address.ts';
 import type { ServerId } from '../../base/ids.ts';
-import type { Arrival } from '../../protocol/milestones.ts';
 import { peerAbilities, type RequestOf } from '../../protocol/requests.ts';
 import type { Sender } from '../../raft/events.ts';
 
@@ -22,8 +21,6 @@ export interface Introduction extends Sender {
   readonly meant?: bigint | undefined;
   /** Whether the peer can report which pages of a snapshot it is missing. */
   readonly comparesPages?: boolean | undefined;
-  /** See `Report.arrival`. Known only if this server has asked the peer for its identity. */
-  readonly arrival?: Arrival | undefined;
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
-import { isOutdated, type Milestones } from '../../protocol/milestones.ts';
+import { type MoveRules, moveRefusal } from '../../protocol/milestones.ts';
+import type { Report } from '../../protocol/report.ts';
 import type { Sender, Transition } from '../../raft/events.ts';
 import type { Server } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
@@ -14,6 +15,7 @@ export interface MovedMembersDependencies {
   readonly limits: Pick<PeerLimits, 'askTimeoutMs' | 'searchIntervalMs'>;
   readonly clock: Clock;
   readonly queries: Pick<PeerQueries, 'identity' | 'listens'>;
+  readonly warn: (member: Sender, reason: string, message: string) => void;
 }
 
 /**
@@ -27,7 +29,9 @@ export interface MovedMembersDependencies {
 export class MovedMembers {
   /** The cluster name, or undefined until it is known. */
   cluster: string | undefined;
-  milestones: Milestones = {};
+  rules: MoveRules = {};
+  /** Explains the latest move that this server has refused since it last had a leader. */
+  refusal: string | undefined;
   readonly #deps: MovedMembersDependencies;
   /**
    * The members that have been found at an address other than the one in the Raft configuration. A
@@ -68,6 +72,7 @@ export class MovedMembers {
   raftStateChanged({ configuration, leader }: Transition): void {
     this.#followConfiguration(configuration.servers);
     this.#isLed = leader !== undefined;
+    if (this.#isLed) this.refusal = undefined;
     void this.#search();
   }
 
@@ -87,10 +92,19 @@ export class MovedMembers {
     if (this.#clones.get(id) === address) return false;
     const [here, there] = await Promise.all([this.#ask(address), this.#stateOf(member)]);
     if (here?.id !== id || here.cluster !== cluster) return false;
-    if (isOutdated(here.arrival, this.milestones[String(id)])) return false;
+    const refusal = moveRefusal(this.rules, here);
+    if (refusal !== undefined) {
+      if (this.#isLost()) this.refusal = `this server has refused server ${id}, because ${refusal}`;
+      this.#deps.warn(sender, refusal, 'refused the move of a member');
+      return false;
+    }
     // The old address must no longer respond. If both do, two servers are running on copies of one
     // data directory, and would vote under the same id.
     if (there === 'running' && address !== member.address) this.#clones.set(id, address);
+    if (there === 'gone' && this.#isLost() && this.addressOf(member) !== address) {
+      const risk = `if it is an outdated copy of ${member.address}, acknowledged writes may be lost`;
+      this.#deps.warn(sender, risk, 'accepted the move of a member without a leader to check it');
+    }
     return there === 'gone';
   }
 
@@ -172,7 +186,7 @@ export class MovedMembers {
     if (isThere || (await this.hasMoved(found))) this.found(found.id, found.address);
   }
 
-  #ask(address: string): Promise<Introduction | undefined> {
+  #ask(address: string): Promise<Report | undefined> {
     const { clock, limits, queries } = this.#deps;
     return queryWithTimeout(clock, limits.askTimeoutMs, (signal) =>
       queries.identity(address, signal),

@@ -3,8 +3,8 @@ import { leaderKnownBy, membersKnownBy, reportOf } from '../../admin/cluster.ts'
 import { isListening } from '../../admin/listening.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
+import type { Report } from '../../protocol/report.ts';
 import type { Sender } from '../../raft/events.ts';
-import type { Introduction } from './introduction.ts';
 
 /**
  * Queries to the server at `address` about its cluster. Each rejects if the server does not
@@ -21,7 +21,7 @@ export interface PeerQueries {
    * Returns the server's identity and cluster name. Rejects for a C dqlite server, which does not
    * support this request, and for a clone that stays out of the cluster.
    */
-  identity(address: string, signal: AbortSignal): Promise<Introduction>;
+  identity(address: string, signal: AbortSignal): Promise<Report>;
   /**
    * Returns whether any process accepts connections at the address, even one that is too slow to
    * respond (see `isListening`).
@@ -64,12 +64,7 @@ export function peerQueriesWith(dial: Dial): PeerQueries {
     identity: async (address, signal) => {
       const report = await reportOf(address, undefined, signal, dial);
       if (report.isClone) throw new Error(`${address} is a clone`);
-      return {
-        id: report.id,
-        address: report.address,
-        cluster: report.cluster,
-        arrival: report.arrival,
-      };
+      return report;
     },
     listens: isListening,
   };

@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
-import type { Milestones } from '../../protocol/milestones.ts';
+import type { MoveRules } from '../../protocol/milestones.ts';
 import type { ContactFailure } from '../../protocol/report.ts';
 import { keepaliveOffer } from '../../protocol/snapshot-messages.ts';
 import type { Outbound, Sender, Transition } from '../../raft/events.ts';
@@ -106,7 +106,7 @@ export class Peers implements Transport {
     const queries = deps.queries ?? peerQueriesWith(connectTo);
     const { join: cluster, self } = deps;
     const listed = async () => (await listedServers({ address: self.address, cluster })).entries;
-    this.#moved = new MovedMembers({ ...deps, listed, queries });
+    this.#moved = new MovedMembers({ ...deps, listed, queries, warn: this.#warn.bind(this) });
     this.#admission = new PeerAdmission({
       ...deps,
       get join() {
@@ -193,9 +193,14 @@ export class Peers implements Transport {
     this.#moved.cluster = name;
   }
 
-  /** Updates the evidence by which outdated copies of members are refused. */
-  useMilestones(milestones: Milestones): void {
-    this.#moved.milestones = milestones;
+  /** Updates the facts by which copies of members are refused. */
+  useMoveRules(rules: MoveRules): void {
+    this.#moved.rules = rules;
+  }
+
+  /** See `MovedMembers.refusal`. */
+  get refusedMove(): string | undefined {
+    return this.#moved.refusal;
   }
 
   /** Call this whenever the membership or the leader changes. */

@@ -20,7 +20,7 @@ export interface MainThreadWatchdogDependencies {
 }
 
 const pingMs = 1000;
-/** How many times a silent main thread is checked within the hang timeout (`limitMs`). */
+/** The number of checks of a silent main thread within the hang timeout (`limitMs`). */
 const checksPerLimit = 10;
 
 /**
@@ -74,7 +74,7 @@ export class MainThreadWatchdog {
     const everyMs = limitMs / checksPerLimit;
     this.#timer = clock.after(everyMs, () => {
       const now = activity();
-      // One check adds at most the check interval, even if the check itself was delayed for longer.
+      // Each check adds at most the check interval, even if the check itself was delayed for longer.
       const ranMs = before ? Math.min(now.processorMs - before.processorMs, everyMs) : everyMs;
       const totalMs = silentMs + (now.sleeps ? everyMs * sleepingShare : ranMs);
       if (!leads()) this.#rest();

@@ -3,7 +3,7 @@ import type { Worker } from 'node:worker_threads';
 import { needsRestart } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { Milestones } from '../../protocol/milestones.ts';
+import type { MoveRules } from '../../protocol/milestones.ts';
 import type { Transition } from '../../raft/events.ts';
 import type { Proposer } from '../../replica/proposer.ts';
 import { resolver } from '../../runtime/native/resolver.ts';
@@ -161,9 +161,9 @@ export class RaftThread {
     this.#thread.tell('useCluster', name);
   }
 
-  /** Updates the evidence by which outdated copies of members are refused. */
-  useMilestones(milestones: Milestones): void {
-    this.#thread.tell('useMilestones', milestones, String(milestoneTrailer(milestones)));
+  /** See `Peers.useMoveRules`. The milestones are also stored with the next commit note. */
+  useMoveRules(rules: MoveRules): void {
+    this.#thread.tell('useMoveRules', rules, milestoneTrailer(rules.milestones));
   }
 
   /** Shares the answer to a lookup. So does the Raft thread, since DNS may answer only one. */

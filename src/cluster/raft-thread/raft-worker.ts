@@ -4,7 +4,7 @@ import { loadHashing } from '../../base/hashing.ts';
 import type { Index, ServerId } from '../../base/ids.ts';
 import { openTrace } from '../../observe/trace-writer.ts';
 import type { Server } from '../../protocol/log.ts';
-import type { Milestones } from '../../protocol/milestones.ts';
+import type { MoveRules } from '../../protocol/milestones.ts';
 import type { Ticket } from '../../raft/events.ts';
 import { loadNativeAddon } from '../../runtime/native/addon.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
@@ -174,9 +174,9 @@ class RaftWorker implements RaftThreadService {
     this.#node.useCluster(name);
   }
 
-  useMilestones(milestones: Milestones, trailer: string): void {
-    this.#node.useMilestones(milestones);
-    if (Object.keys(milestones).length > 0) this.#note.trailer = Buffer.from(trailer);
+  useMoveRules(rules: MoveRules, trailer: string): void {
+    this.#node.useMoveRules(rules);
+    this.#note.trailer = Buffer.from(trailer);
   }
 
   useAddresses(host: string, ips: readonly string[]): void {

@@ -2,7 +2,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Index, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { TraceOptions } from '../../observe/trace-writer.ts';
-import type { Milestones } from '../../protocol/milestones.ts';
+import type { MoveRules } from '../../protocol/milestones.ts';
 import type { Settlement, Ticket, Transition } from '../../raft/events.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import type { LongTurn } from '../../runtime/process/turn-monitor.ts';
@@ -92,7 +92,7 @@ export interface RaftThreadService {
   adopt(number: number, leftover: Uint8Array, sender: Introduction | undefined): void;
   adoptRelayed(socket: Address<RelayedSocket>, leftover: Uint8Array, sender: Introduction): void;
   useCluster(name: string): void;
-  useMilestones(milestones: Milestones, trailer: string): void;
+  useMoveRules(rules: MoveRules, trailer: string): void;
   useAddresses(host: string, ips: readonly string[]): void;
   useTls(tls: PeerTlsOptions): void;
   status(): RaftThreadStatus;

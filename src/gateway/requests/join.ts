@@ -2,7 +2,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { supports } from '../../protocol/capabilities.ts';
 import type { Server } from '../../protocol/log.ts';
-import { isOutdated } from '../../protocol/milestones.ts';
+import { moveRefusal } from '../../protocol/milestones.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Change } from '../../raft/events.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
@@ -70,10 +70,8 @@ async function changeFor(
     if (there?.id === id && there.address === known.address) {
       throw DqliteError.of('duplicateServerId', `it is responding at ${there.address}`);
     }
-    const seen = here.arrival && (await cluster.report(undefined)).milestones?.[String(id)];
-    if (isOutdated(here.arrival, seen)) {
-      throw DqliteError.of('duplicateServerId', `its data at ${known.address} is newer`);
-    }
+    const refusal = moveRefusal(await cluster.report(undefined), here);
+    if (refusal !== undefined) throw DqliteError.of('duplicateServerId', refusal);
     return { kind: 'move', id, address };
   }
   const knowsExtensions = supports(here, 'allEntries');

@@ -75,12 +75,8 @@ export function encodeCommitNote({ index, term }: EntryName): [string, Buffer][]
 }
 
 /** Never fails. A full or failing disk is reported when a write to the Raft log fails. */
-export async function writeCommitNote(
-  directory: string,
-  entry: EntryName,
-  trailer?: Buffer,
-): Promise<void> {
-  const files = new NoteFiles(directory, commitNoteNames, () => trailer);
+export async function writeCommitNote(directory: string, entry: EntryName): Promise<void> {
+  const files = new NoteFiles(directory, commitNoteNames);
   await files.write(entry);
   await files.close();
 }
@@ -89,10 +85,10 @@ export async function writeCommitNote(
 class NoteFiles {
   readonly #directory: string;
   readonly #names: readonly string[];
-  readonly #trailer: () => Buffer | undefined;
+  readonly #trailer: (() => Buffer | undefined) | undefined;
   readonly #open = new Map<string, FileHandle>();
 
-  constructor(directory: string, names: readonly string[], trailer: () => Buffer | undefined) {
+  constructor(directory: string, names: readonly string[], trailer?: () => Buffer | undefined) {
     this.#trailer = trailer;
     this.#names = names;
     this.#directory = directory;
@@ -111,7 +107,7 @@ class NoteFiles {
 
   /** Writes in place, because some file systems flush a file that is truncated and rewritten. */
   async #overwrite(name: string, note: Buffer): Promise<void> {
-    const trailer = name === plainName ? undefined : this.#trailer();
+    const trailer = name === plainName ? undefined : this.#trailer?.();
     const bytes = trailer ? Buffer.concat([note, trailer]) : note;
     const file = this.#open.get(name) ?? (await openOrCreate(join(this.#directory, name)));
     this.#open.set(name, file);
@@ -125,7 +121,7 @@ function openOrCreate(path: string): Promise<FileHandle> {
 
 /** Keeps a data directory's commit note up to date in the background. */
 export class CommitNote {
-  /** Another record to store after the note, whenever that is written anyway. */
+  /** A second record to store after the note, whenever that is written anyway. */
   trailer: Buffer | undefined;
   readonly #writers: readonly PacedWriter[];
 

@@ -58,6 +58,16 @@ t.test('a copy cannot catch up by restarting and moving again', async (t) => {
   t.same([kindIf(left), kindIf({ ...left, starts: 6 })], ['genuine', 'clone']);
 });
 
+t.test('a directory that has lost its count of starts is judged by its log', async (t) => {
+  const arrival = { address: 'new1', starts: 0, index: 100, hasLostCount: true };
+  const self = { id: 1n, address: 'new1', arrival, cluster: 'c', run: 'self' };
+  const kindIf = (index) => {
+    const milestones = { 1: { address: 'old1', starts: 5, index } };
+    return verdictIn(running(2n, 'old2', { milestones }), { self }).kind;
+  };
+  t.same([kindIf(100), kindIf(101)], ['genuine', 'clone']);
+});
+
 t.test('only a twin at the old address is an original', async (t) => {
   const beside = (old1) => verdictIn({ ...running(2n, 'old2'), old1 });
   t.same(beside({ report: reportOf(1n, 'old1') }), { kind: 'clone', original: 'old1' });

@@ -26,6 +26,7 @@ function worldWith(
   const asked: string[] = [];
   const moved = new MovedMembers({
     self: a,
+    warn: () => {},
     listed: async () => list,
     limits,
     clock,

@@ -1,0 +1,143 @@
+// Plan: long 60s, covers src/cluster/members src/cluster/peers src/server/manual-moves.ts
+
+import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import { reportOf } from '../../../src/admin/cluster.ts';
+import { readPin } from '../../../src/storage/directory/address-pin.ts';
+import { readIdentity } from '../../../src/storage/directory/app-files.ts';
+import { readMilestones } from '../../../src/storage/directory/milestone-file.ts';
+import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
+import { dqlited } from '../../support/command-line.ts';
+import { temporaryDirectory } from '../../support/daemon.ts';
+import { until } from '../../support/until.ts';
+import { Listed, untilThreeVoters } from './listed.ts';
+
+t.setTimeout(240_000);
+
+const copy = (from, to) =>
+  cp(from, to, { recursive: true, filter: (path) => !path.endsWith('.sock') });
+
+async function sql(address, text) {
+  const { code, err, out } = await dqlited(['sql', '--servers', address, 'app', text]);
+  if (code !== 0) throw new Error(err);
+  return out;
+}
+
+const untilLogged = (server, pattern) =>
+  until(
+    () => pattern.test(server.log()),
+    () => `${pattern} in ${server.log()}`,
+  );
+
+const statusOf = async (directory) => (await dqlited(['status', '--data-dir', directory])).out;
+
+/** Leaves only server 2 running, which cannot know that the copy of server 0 lacks writes. */
+async function outdatedCopy(t, flags) {
+  const [production, staging] = [await Listed.of(t, 3, flags), await Listed.of(t, 3)];
+  const [first] = production.addresses;
+  await production.startAll();
+  await untilThreeVoters(production);
+  await sql(first, 'CREATE TABLE orders (name)');
+  await production.kill(2);
+  await sql(first, "INSERT INTO orders VALUES ('early')");
+  await production.kill(0);
+  await copy(production.directory(0), staging.directory(0));
+  await production.start(0);
+  const [original, witness] = await Promise.all(
+    [0, 1].map(async (at) => String((await readIdentity(production.directory(at))).id)),
+  );
+  await until(
+    async () => {
+      await sql(first, "INSERT INTO orders VALUES ('acknowledged')");
+      const { members } = await readMilestones(production.directory(1), witness);
+      return members[original]?.index > 20;
+    },
+    () => 'server 1 has seen the original store writes',
+  );
+  await Promise.all([0, 1].map((at) => production.kill(at)));
+  await production.start(2);
+  staging.ownFlags.set(0, ['--cluster', production.addresses.join()]);
+  return { production, staging, id: original };
+}
+
+t.test('with --moves manual, only an operator moves a server', async (t) => {
+  const { id, production, staging } = await outdatedCopy(t, ['--moves', 'manual']);
+  const [copied, moved, separate] = staging.addresses;
+  const list = staging.ownFlags.get(0);
+  const checkRefused = async (...flags) => {
+    staging.ownFlags.set(0, [...list, ...flags]);
+    await t.rejects(staging.start(0));
+    await untilLogged(staging.processes[0], /is pinned to .*--confirm-move/);
+    staging.ownFlags.set(0, list);
+  };
+  await checkRefused();
+  await checkRefused('--moves', 'auto', '--confirm-move', moved);
+  t.match(await readIdentity(staging.directory(0)), { address: production.addresses[0] });
+
+  await copy(staging.directory(0), staging.directory(2));
+  await dqlited([
+    'recover',
+    staging.directory(2),
+    '--new-archive',
+    '--member',
+    `${id}=${separate}`,
+  ]);
+  t.equal(await readPin(staging.directory(2)), separate);
+  staging.ownFlags.set(2, ['--moves', 'auto']);
+  await staging.start(2);
+  t.equal(await readPin(staging.directory(2)), undefined);
+  await staging.kill(2);
+
+  // A copy from before the setting has no pin.
+  await rm(join(staging.directory(0), 'pinned-address'));
+  staging.launch(0).catch(() => {});
+  await untilLogged(production.processes[2], /its move is not confirmed/);
+  t.match(await statusOf(production.directory(2)), `--confirm-move ${copied}`);
+  await staging.kill(0);
+  await checkRefused('--moves', 'manual');
+
+  await production.start(1);
+  await copy(production.directory(0), staging.directory(1));
+  await rm(join(staging.directory(1), 'pinned-address'));
+  for (const name of ['milestones', 'committed1', 'committed2'])
+    await writeFile(join(staging.directory(1), name), 'damaged');
+  staging.ownFlags.set(1, list);
+  staging.launch(1).catch(() => {});
+  await untilLogged(staging.processes[1], /milestones file is damaged.*its move is not confirmed/s);
+  await staging.kill(1);
+  staging.ownFlags.set(1, [...list, '--moves', 'manual', '--confirm-move', moved]);
+  await staging.start(1);
+  await staging.kill(1);
+  staging.ownFlags.set(1, list);
+  await staging.start(1);
+  t.match(await sql(moved, 'SELECT name FROM orders'), /acknowledged/);
+  t.match(await reportOf(moved), { isPinned: true });
+});
+
+t.test('writes that a copy has displaced are kept and reported', async (t) => {
+  const { production, staging } = await outdatedCopy(t, []);
+  await staging.start(0);
+  await untilLogged(staging.processes[0], /without a check by every member/);
+  await untilLogged(production.processes[2], /accepted the move of a member without a leader/);
+  t.notMatch(await sql(staging.addresses[0], 'SELECT name FROM orders'), /acknowledged/);
+
+  await production.start(0).catch(() => {});
+  await untilLogged(production.processes[0], /a copy has taken its place.*--salvage OUT/);
+  await production.kill(0);
+  await production.start(1).catch(() => {});
+  await untilLogged(production.processes[1], /runs on an outdated copy|different history/);
+  await staging.kill(0);
+  await untilLogged(production.processes[1], /different history/);
+  await until(
+    async () => /SET ASIDE/.test(await statusOf(production.directory(1))),
+    () => `server 1 sets its files aside: ${production.processes[1].log()}`,
+  );
+  const [aside] = await asideDirectories(production.directory(1));
+  for (const directory of [production.directory(0), aside.path]) {
+    const out = join(await temporaryDirectory(t), 'out');
+    await dqlited(['doctor', directory, '--salvage', out]);
+    const name = (await readdir(out)).find((one) => one.startsWith('app'));
+    t.ok((await readFile(join(out, name))).includes('acknowledged'), directory);
+  }
+});
