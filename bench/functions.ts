@@ -5,7 +5,7 @@
  *   node --import=tsx bench/functions.ts [FUNCTION...]
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { costlyCalls, costlySchema, thousandCalls } from '../test/sql/functions/costly-calls.ts';
+import { costlyCalls, costlySchema, thousandCalls } from '../test/sql-extensions/costly-calls.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import { SqlConnection, WireFailure } from '../test/support/sql-connection.ts';
 

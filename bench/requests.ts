@@ -17,6 +17,8 @@ import type { RequestLoop } from '../src/gateway/request-loop.ts';
 import { SqlStateMachine } from '../src/replica/state-machine.ts';
 import { nodeClock } from '../src/runtime/process/node-clock.ts';
 import { loadEngine } from '../src/runtime/sql-threads/engine-loader.ts';
+import { PageServer } from '../src/sqlite-bridge/server/page-server.ts';
+import { ServerStatistics } from '../src/statistics/server-statistics.ts';
 import { PageStore } from '../src/vfs/page-store.ts';
 import { FakeConsensus, selfId } from '../test/support/fake-consensus.ts';
 import { plainReport } from '../test/support/plain-report.ts';
@@ -41,6 +43,8 @@ consensus.machine = machine;
 machine.proposeTo(consensus);
 consensus.committing = false;
 const gateway = new Gateway({
+  leases: new PageServer(machine, nodeClock),
+  observe: new ServerStatistics({ clock: nodeClock, machine, maxBytes: 8 << 20 }).observe,
   machine,
   consensus,
   clock: nodeClock,
@@ -52,10 +56,6 @@ const gateway = new Gateway({
   cluster: {
     findLeader: async () => undefined,
     memberLogs: async () => [],
-    flushArchive: async () => undefined,
-    backupSnapshot: async () => ({ state: 'refused' }),
-    archiveHeartbeat: async () => true,
-    feedPiece: () => Promise.reject(new Error('this server has no feeds')),
     newestEntry: async () => machine.newestEntry,
     report: plainReport,
     serverAt: async () => undefined,

@@ -3,6 +3,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import t from 'tap';
 import { printedPages } from '../scripts/docs.ts';
 import { settingNames, settingOf } from '../src/settings/options.ts';
+import { core, isOptional } from './support/layers.ts';
 
 /**
  * Maps each module to the modules that it may import besides `base`. docs/design/architecture.md describes
@@ -25,15 +26,19 @@ const imports = {
   'gateway/waiting': 'sql gateway/ports',
   'gateway/reads': 'vfs sql replica gateway/ports gateway/statements gateway/waiting',
   'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/waiting',
-  'gateway/leases': 'protocol replica gateway/ports',
-  'gateway/pages': 'protocol vfs sql replica gateway/waiting gateway/reads gateway/writes',
   'gateway/execution':
     'protocol vfs sql gateway/ports gateway/waiting gateway/statements gateway/reads gateway/writes',
   'gateway/sessions':
-    'protocol vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution gateway/pages gateway/leases',
+    'protocol vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution',
   'gateway/requests':
-    'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/pages gateway/leases gateway/sessions',
+    'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/sessions',
   gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
+  'sql-extensions': 'vfs sql',
+  'statistics/normalize': 'sql',
+  statistics:
+    'protocol sql replica gateway/statements gateway/waiting gateway/sessions client admin runtime/slices statistics/normalize',
+  'sqlite-bridge/server':
+    'protocol vfs sql replica gateway/ports gateway/waiting gateway/reads gateway/writes gateway/sessions gateway/requests observe',
   client: 'protocol',
   admin: 'protocol vfs runtime/native client',
   'archive/store': '',
@@ -58,13 +63,14 @@ const imports = {
   'changes/feed': 'protocol storage vfs replica changes/diff formats client runtime/slices observe',
   'admin/offline':
     'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore runtime/process cluster/consensus',
-  'runtime/sql-threads': 'runtime/native storage vfs sql gateway/ports runtime/process',
+  'runtime/sql-threads':
+    'runtime/native storage vfs sql sql-extensions statistics/normalize gateway/ports runtime/process',
   'frontends/relay': 'protocol client gateway/ports gateway/sessions runtime/sockets',
   'frontends/dqlite':
     'frontends/relay protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
     'protocol runtime/native gateway/ports runtime/process observe frontends/dqlite',
-  'sqlite-file': 'protocol sql client admin formats runtime/sql-threads',
+  'sqlite-file': 'protocol sql-extensions client admin formats runtime/sql-threads',
   'observe/explain': 'protocol runtime/native sql runtime/sql-threads',
   'sqlite-bridge': 'protocol runtime/native client admin',
   undo: 'protocol vfs storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',
@@ -121,6 +127,8 @@ const pureDirectories = [
   'sql',
   'replica',
   'gateway',
+  'sql-extensions',
+  'sqlite-bridge/server',
 ];
 
 const root = join(import.meta.dirname, '..');
@@ -147,8 +155,8 @@ const code = ['src', 'packages', 'test', 'scripts', 'bench']
   .filter((path) => /\.(tsx?|mjs)$/.test(path));
 
 /** Returns the repository files that a file imports. */
-function importsOf(path: string): string[] {
-  return [...read(path).matchAll(/(?:from|import) '(\.[^']+)'/g)].map(([, target = '']) =>
+function importsOf(path: string, pattern = /(?:from|import) '(\.[^']+)'/g): string[] {
+  return [...read(path).matchAll(pattern)].map(([, target = '']) =>
     relative(root, resolve(root, dirname(path), target)),
   );
 }
@@ -166,6 +174,31 @@ t.test('each module imports only what the table allows', (t) => {
     }
   }
   t.strictSame(wrong, []);
+  t.end();
+});
+
+t.test('the core reaches no optional feature, not even lazily or through other modules', (t) => {
+  const chains = new Map(sources.filter((path) => core.test(path)).map((path) => [path, path]));
+  const wrong: string[] = [];
+  for (const [path, chain] of chains) {
+    for (const to of importsOf(path, /(?:from |import[ (])'(\.[^']+)'/g)) {
+      if (isOptional(to)) wrong.push(`${chain} -> ${to}`);
+      else if (!chains.has(to)) chains.set(to, `${chain} -> ${to}`);
+    }
+  }
+  t.ok(chains.has('src/base/errors.ts'), 'the imports were followed');
+  t.strictSame(wrong, []);
+  t.end();
+});
+
+t.test('storage knows the archive only as a reader of the log', (t) => {
+  // Advice to operators may mention it.
+  const namesIn = (path) => withoutComments(read(path)).replace(/'.*?'/g, '');
+  const files = sources.filter((path) => path.startsWith('src/storage/'));
+  t.strictSame(
+    files.filter((path) => /archiv/i.test(namesIn(path))),
+    [],
+  );
   t.end();
 });
 
@@ -202,7 +235,7 @@ const sharedWithClient = {
 t.test('the client imports only the files that are shared with it', (t) => {
   const imported = sources
     .filter((path) => path.startsWith('packages/client/'))
-    .flatMap(importsOf)
+    .flatMap((path) => importsOf(path))
     .filter((path) => !path.startsWith('packages/client/'));
   const shared = Object.entries(sharedWithClient).flatMap(([directory, names]) =>
     names.map((name) => `src/${directory}/${name}.ts`),
@@ -339,7 +372,7 @@ t.test('the architecture page names files that exist, and every module', (t) => 
   t.strictSame(gone, []);
   const modules = Object.keys(mayImport).map((module) => module.split('/').at(-1));
   t.strictSame(
-    modules.filter((module) => !new RegExp(`^\\| \`[a-z/]*${module}\` \\|`, 'm').test(page)),
+    modules.filter((module) => !new RegExp(`^\\| \`[a-z/-]*${module}\` \\|`, 'm').test(page)),
     [],
   );
   t.end();

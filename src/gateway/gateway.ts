@@ -6,6 +6,7 @@ import type { Identity } from './ports/access.ts';
 import type { Output } from './ports/output.ts';
 import type { Interruption, RunningStatement, SessionStatus } from './ports/session-status.ts';
 import { RequestLoop } from './request-loop.ts';
+import { coreHandlers, type FeatureHandlers, type Handlers } from './requests/handlers.ts';
 import { ClientMemory } from './sessions/client-memory.ts';
 import { EngineInUse } from './sessions/engine-in-use.ts';
 import { RequestTrace } from './sessions/request-trace.ts';
@@ -29,6 +30,8 @@ export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' |
    * memory limit, in which case they don't wait. See `ClientMemory`.
    */
   readonly clientPacingBytes?: number | undefined;
+  /** A request without a handler is rejected as unrecognized. */
+  readonly handlers?: Partial<FeatureHandlers>;
   readonly trace?: Trace;
 }
 
@@ -40,6 +43,7 @@ export class Gateway implements LeadershipListener {
   readonly #loops = new Map<number, RequestLoop>();
   /** Sessions that have opened a database. */
   readonly #admitted = new Set<Session>();
+  readonly #handlers: Partial<Handlers>;
   readonly #trace: Trace;
   #lastConnection = 0;
 
@@ -58,6 +62,7 @@ export class Gateway implements LeadershipListener {
         deps.clientPacingBytes,
       ),
     });
+    this.#handlers = { ...coreHandlers, ...deps.handlers };
     this.#trace = deps.trace ?? noTrace;
     deps.machine.listen(this);
   }
@@ -115,15 +120,19 @@ export class Gateway implements LeadershipListener {
       ended: (session: Session) => this.#forget(session, connection),
     };
     const client = { output, identity };
-    const loop = new RequestLoop(this.shared, client, events, this.#traceOf(connection));
+    const loop = new RequestLoop(
+      this.shared,
+      this.#handlers,
+      client,
+      events,
+      this.#traceOf(connection),
+    );
     this.#sessions.add(loop.session);
     this.#loops.set(connection, loop);
     return loop;
   }
 
   leadershipReady(): void {
-    this.shared.leadingSince = this.shared.clock.now();
-    this.shared.leaseKeeper.leadershipReady();
     this.followingEnded();
     this.shared.readyQueue.ready();
   }

@@ -6,7 +6,7 @@ import { decodeRequest } from '../protocol/requests.ts';
 import { accessErrors } from './ports/access.ts';
 import type { Output } from './ports/output.ts';
 import type { RunningStatement, SessionStatus } from './ports/session-status.ts';
-import { handle } from './requests/handlers.ts';
+import { type Handlers, handle } from './requests/handlers.ts';
 import type { ClientStage } from './sessions/input.ts';
 import type { OpenDatabase } from './sessions/open-database.ts';
 import { errorOf } from './sessions/replies.ts';
@@ -28,6 +28,7 @@ const flushBytes = 16 * 1024;
  */
 export class RequestLoop {
   readonly session: Session;
+  readonly #handlers: Partial<Handlers>;
   readonly #output: Output;
   readonly #watch: RequestMonitor;
   /**
@@ -44,6 +45,7 @@ export class RequestLoop {
 
   constructor(
     shared: Shared,
+    handlers: Partial<Handlers>,
     client: Client,
     events: Pick<SessionEvents, 'admit' | 'ended'>,
     trace: RequestTrace | undefined,
@@ -55,6 +57,7 @@ export class RequestLoop {
       events.ended(session);
     };
     this.session = new Session(shared, client, { requestEnded, admit, ended }, trace);
+    this.#handlers = handlers;
     this.#output = client.output;
     this.#watch = new RequestMonitor(shared, this.session.phases, trace);
   }
@@ -179,7 +182,7 @@ export class RequestLoop {
       if (request.kind === 'unrecognized') throw DqliteError.of(request.error);
       if (session.identity.rights !== undefined) session.authorize(request);
       this.#watch.begin(request, session.open);
-      steps = handle(session, request);
+      steps = handle(this.#handlers, session, request);
     } catch (error) {
       if (error instanceof WireError) {
         session.end(error);

@@ -24,6 +24,8 @@ export interface Commit {
  */
 export interface CommitSubscriber {
   committed?(commit: Commit): void;
+  /** Called at the end of each batch of entries. */
+  applied?(): void;
   /**
    * Called when a snapshot ending at `entry` has replaced all databases. The commits that it covers
    * are not reported.
@@ -68,6 +70,10 @@ export class CommitStream {
 
   committed(commit: Commit): void {
     for (const subscriber of this.#subscribers) subscriber.committed?.(commit);
+  }
+
+  applied(): void {
+    for (const subscriber of this.#subscribers) subscriber.applied?.();
   }
 
   replaced(entry: EntryName): void {

@@ -1,5 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { Index, ServerId, Term } from '../base/ids.ts';
+import type { CapabilityReport } from '../protocol/capabilities.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Applied, Transition } from '../raft/events.ts';
 import type { Snapshot, SnapshotData } from '../raft/types.ts';
@@ -8,13 +9,11 @@ import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { Applier } from './applier.ts';
 import { Catalog } from './catalog.ts';
 import { Checkpointing } from './checkpointing.ts';
-import { CommitLedger } from './commit-ledger.ts';
 import { CommitStream, type Commits } from './commit-stream.ts';
 import { DatabaseSettings } from './database-settings.ts';
 import { DeletedData } from './deleted-data.ts';
 import { freeInLaterTurns } from './free-in-later-turns.ts';
 import { Leadership, type LeadershipListener } from './leadership.ts';
-import { Leases } from './leases.ts';
 import type { Proposer } from './proposer.ts';
 import type { Replica } from './replica.ts';
 import { Restorer } from './restorer.ts';
@@ -29,8 +28,6 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
  */
 export class SqlStateMachine implements CheckpointedMachine {
   readonly settings: DatabaseSettings = new DatabaseSettings(this);
-  readonly ledger: CommitLedger = new CommitLedger(this);
-  readonly leases: Leases;
   readonly #deps: StateMachineDependencies;
   readonly #commits = new CommitStream();
   readonly #marks = new SnapshotMarks();
@@ -53,7 +50,6 @@ export class SqlStateMachine implements CheckpointedMachine {
         for (const replica of catalog.replicas.values()) catalog.disposeOf(replica);
       },
     });
-    this.leases = new Leases(this, deps.clock);
     this.#deps = deps;
     this.#catalog = catalog;
     this.#leadership = leadership;
@@ -85,9 +81,9 @@ export class SqlStateMachine implements CheckpointedMachine {
     this.#applier.own.proposeTo(proposer);
   }
 
-  /** Whether each member that has responded to this server enforces leases. */
-  get leaseSupport(): Map<ServerId, boolean> {
-    return this.#deps.store.leaseSupport;
+  /** See `PageStore.memberCapabilities`. */
+  get memberCapabilities(): Map<ServerId, CapabilityReport> {
+    return this.#deps.store.memberCapabilities;
   }
 
   get commits(): Commits {
@@ -235,7 +231,7 @@ export class SqlStateMachine implements CheckpointedMachine {
   apply(entries: readonly Applied[]): void {
     if (this.#restorer.hold(entries) || this.stopped !== undefined) return;
     const touched = this.#applier.apply(entries);
-    this.leases.applied();
+    this.#commits.applied();
     const { proposals } = this.#applier.own;
     proposals.proposeReady();
     this.#checkpointing.watch();

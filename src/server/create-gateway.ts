@@ -1,13 +1,19 @@
 import { Gateway } from '../gateway/gateway.ts';
 import type { ClusterView } from '../gateway/ports/cluster-view.ts';
 import type { SessionLimits } from '../gateway/ports/limits.ts';
+import type { FeatureHandlers } from '../gateway/requests/handlers.ts';
 import type { SlowStatements } from '../observe/slow-statements.ts';
 import { rateLimited } from '../observe/warnings.ts';
 import { MemoryReservations } from '../runtime/process/memory-reservations.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientPacingBytes } from '../settings/config.ts';
+import { bridgeHandlers } from '../sqlite-bridge/server/handlers.ts';
+import type { ServerStatistics } from '../statistics/server-statistics.ts';
+import { serveStatistics } from '../statistics/statistics-request.ts';
+import { type ArchiveService, archiveHandlers } from './archive-requests.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { serveFeedPiece } from './feed-request.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 import type { StartedSql } from './start-sql.ts';
@@ -21,15 +27,21 @@ interface GatewayModules {
   readonly entry: Pick<ClusterEntry, 'archiveName' | 'clone' | 'clusterName'>;
   readonly limits: SessionLimits;
   readonly slowStatements: SlowStatements;
+  readonly statistics: ServerStatistics;
+  readonly archive: ArchiveService;
 }
 
-/** Creates the gateway, which executes the requests of all front ends. */
+/** Creates the gateway, which executes the requests of all front ends, and attaches the features. */
 export function createGateway(
   { config, logger }: DaemonDependencies,
-  { cluster, entry, limits, replication, resources, slowStatements, sql }: GatewayModules,
+  modules: GatewayModules,
 ): Gateway {
+  const { cluster, entry, limits, replication, resources, slowStatements, sql } = modules;
   const { access, identity } = resources;
   const gateway = new Gateway({
+    handlers: featureHandlers(modules),
+    leases: replication.pageServer,
+    observe: modules.statistics.observe,
     machine: replication.machine,
     consensus: replication.raft.consensus,
     clock: nodeClock,
@@ -99,4 +111,14 @@ export function createGateway(
     memoryQueue.admitForwarded = (bytes) => forwarded.reserve(bytes);
   }
   return gateway;
+}
+
+/** The return type makes a request without a handler a compile error. */
+function featureHandlers({ archive, replication, statistics }: GatewayModules): FeatureHandlers {
+  return {
+    ...bridgeHandlers(replication.pageServer),
+    ...archiveHandlers(archive),
+    changes: (session, request) => serveFeedPiece(replication.feeds, session, request),
+    statistics: (session, request) => serveStatistics(statistics, session, request),
+  };
 }

@@ -17,6 +17,7 @@ import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { Invitations } from '../security/certificates/invitations.ts';
 import { memoryBudget } from '../settings/config.ts';
+import { ServerStatistics } from '../statistics/server-statistics.ts';
 import { isStorageError } from '../storage/errors.ts';
 import { type AfterStart, afterStart } from './after-start.ts';
 import { awaitOwnName } from './await-own-name.ts';
@@ -133,16 +134,6 @@ export class Daemon {
       machine,
       dial,
       signal: this.#stopping.signal,
-      backupSnapshot: (request) => this.#operations.backupSnapshot(request),
-      // A server without an archive never competes for its lease.
-      archiveHeartbeat: async (text) => this.#archive?.hear(text) ?? config.backupTo === undefined,
-      flushArchive: async (isForwarded) => {
-        const members = isForwarded ? [] : raft.consensus.latest.configuration.servers;
-        return config.backupTo === undefined
-          ? undefined
-          : requestFlush(this.#archive, members, dial);
-      },
-      feedPiece: (request) => replication.feeds.piece(request),
       report: async (proposal, isBrief) =>
         isBrief
           ? entry.briefReport()
@@ -150,6 +141,8 @@ export class Daemon {
               this.#deltas.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
             ),
     });
+    const maxBytes = config.maxStatisticsMemory;
+    const statistics = new ServerStatistics({ clock: nodeClock, machine, maxBytes });
     const gateway = createGateway(deps, {
       resources,
       replication,
@@ -158,6 +151,19 @@ export class Daemon {
       entry,
       limits,
       slowStatements,
+      statistics,
+      archive: {
+        backupSnapshot: (request) => this.#operations.backupSnapshot(request),
+        // A server without an archive never competes for its lease.
+        archiveHeartbeat: async (text) =>
+          this.#archive?.hear(text) ?? config.backupTo === undefined,
+        flushArchive: async (isForwarded) => {
+          const members = isForwarded ? [] : raft.consensus.latest.configuration.servers;
+          return config.backupTo === undefined
+            ? undefined
+            : requestFlush(this.#archive, members, dial);
+        },
+      },
     });
     const { memoryQueue: queue } = gateway.shared;
     this.#memoryGuard = guardMemory(deps, { queue, raft, store, sql });
@@ -204,6 +210,7 @@ export class Daemon {
       subscriptions,
       settings,
       slowStatements,
+      statistics,
       memoryGuard: this.#memoryGuard,
       archive: () => this.#archive,
     });

@@ -93,7 +93,7 @@ export class PageDeltas {
     const { machine, raft } = this.#replication;
     if (machine.appliedIndex === 0) return;
     const state = await raft.removeDeltas(machine.appliedIndex, this.#archivedIndex as Index);
-    if (state !== 'unarchived') return;
+    if (state !== 'unread') return;
     this.#archiveRequest ??= { id: randomUUID(), index: machine.appliedIndex };
     const { id, index } = this.#archiveRequest;
     const progress = await this.#backupSnapshot({ id, acknowledges: false }).catch(() => undefined);

@@ -22,6 +22,7 @@ import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { resolver } from '../runtime/native/resolver.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { Engine } from '../sql/engine.ts';
+import { PageServer } from '../sqlite-bridge/server/page-server.ts';
 import { timed } from '../storage/checkpoint/disk-speed.ts';
 import { openPageFile } from '../storage/checkpoint/open-page-file.ts';
 import { writeCommitNote } from '../storage/directory/commit-note.ts';
@@ -44,6 +45,7 @@ export interface Replication {
   readonly machine: SqlStateMachine;
   readonly machineClock: StoppableClock;
   readonly feeds: Feeds;
+  readonly pageServer: PageServer;
   readonly names: MemberNames;
   readonly raft: RaftThread;
   readonly raftState: RaftStateTracker;
@@ -161,6 +163,7 @@ export async function createReplication(
     machine,
     machineClock,
     feeds,
+    pageServer: new PageServer(machine, machineClock),
     names,
     raft,
     raftState,

@@ -40,15 +40,16 @@ import type {
   InvitationRequest,
   Invitations,
 } from '../security/certificates/invitations.ts';
+import { leaseStatuses } from '../sqlite-bridge/server/lease-status.ts';
+import { ClusterStatements } from '../statistics/cluster-statements.ts';
+import type { ServerStatistics } from '../statistics/server-statistics.ts';
 import { readLosses } from '../storage/directory/losses.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
-import { ClusterStatements } from './cluster-statements.ts';
 import { contendedDatabases } from './contended-databases.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { LeaderProbe } from './leader-probe.ts';
-import { leaseStatuses } from './lease-status.ts';
 import type { Replication } from './replication.ts';
 import { requestSnapshot } from './request-snapshot.ts';
 import type { Resources } from './resources.ts';
@@ -67,6 +68,7 @@ interface ObservedModules {
   readonly entry: ClusterEntry;
   readonly sql: StartedSql;
   readonly gateway: Gateway;
+  readonly statistics: ServerStatistics;
   readonly invitations: Invitations;
   readonly settings: LiveSettings;
   readonly slowStatements: SlowStatements;
@@ -91,7 +93,11 @@ export class ServerOperations implements Operations {
   constructor(deps: DaemonDependencies, modules: ObservedModules) {
     this.#modules = modules;
     this.#deps = deps;
-    this.#statements = new ClusterStatements(modules.gateway.shared, modules.resources.dial);
+    this.#statements = new ClusterStatements(
+      modules.statistics,
+      modules.gateway.shared,
+      modules.resources.dial,
+    );
     this.#probe = new LeaderProbe(modules.resources.dial);
     this.#history = new LoadHistory(() => this.#load());
   }
@@ -478,7 +484,7 @@ export class ServerOperations implements Operations {
       scrub: scrub.status,
       connections: listener.connectionCount,
       databases: [...machine.visibleReplicas().keys()].map(textOfName),
-      leases: leaseStatuses(machine.leases.committed),
+      leases: leaseStatuses(this.#modules.replication.pageServer.leases.committed),
       longestTurns: { main: this.#turns.longest, raft: node.longestTurn },
       statements: gateway.runningStatements().slice(0, 100),
       servers: members,

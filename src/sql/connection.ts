@@ -8,8 +8,6 @@ import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { PragmaResult } from '../vfs/files/vfs.ts';
 import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
-import { alterColumn } from './alter-column.ts';
-import { columnChangeOf } from './alter-column-syntax.ts';
 import { Attachments } from './attachments.ts';
 import type { PragmaCall } from './authorizer.ts';
 import { Confinement } from './confinement.ts';
@@ -43,16 +41,15 @@ import type {
   WriteWatcher,
 } from './engine.ts';
 import { briefAllocations, maxAllocations } from './engines/compile-budget.ts';
-import type { CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
+import type { AddedStatement, CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { LoadedSchemas } from './engines/loaded-schemas.ts';
 import { enforceForeignKeys, withoutForeignKeys } from './foreign-keys.ts';
-import { createVectorIndex } from './functions/vector-index.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
-import { isRecording, runRecorded } from './provisional-drops.ts';
+import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
+import { SchemaLog } from './rebuild/schema-log.ts';
 import { reservableTable } from './reservable-table.ts';
-import { SchemaLog } from './schema-log.ts';
 import { ServerStatement } from './server-statement.ts';
 import { SqliteStatement } from './sqlite-statement.ts';
 import { excessIn } from './statement-text.ts';
@@ -338,34 +335,37 @@ export class SqliteConnection implements CoreConnection {
    */
   #prepared({ pointer, tail }: CompiledText, sql: Uint8Array, offset: number): Prepared {
     if (pointer === 0) return { statement: undefined, tail };
-    const { namesVectorIndex, pragmaCount } = this.uses;
-    const isPragma = pragmaCount > 0 && firstKeyword(sql, offset) === 'PRAGMA';
+    const { core } = this;
+    const isPragma = this.uses.pragmaCount > 0 && firstKeyword(sql, offset) === 'PRAGMA';
     // Only the first pragma that SQLite compiled belongs to the client. Later pragmas, and any
     // compiled for other kinds of statement, were issued by virtual tables.
     const result = isPragma ? this.#emulated : undefined;
-    const isVectorIndex =
-      namesVectorIndex && leadingTokens(sql, 2, offset).join() === 'CREATE,INDEX';
-    if (result === undefined && !isVectorIndex)
+    const replacement = result ?? core.extensions?.override(this, sql, offset, tail);
+    if (replacement === undefined)
       return { statement: new SqliteStatement(this, pointer, isPragma), tail };
-    this.core.finalize(pointer);
+    core.finalize(pointer);
+    if ('tail' in replacement) return this.#preparedAdded(replacement, sql, offset);
     const text = Buffer.from(sql.subarray(offset, tail));
-    const create = (): void => createVectorIndex(this, text.toString());
-    return { statement: new ServerStatement(text, result ?? this.#recorded(text, create)), tail };
+    return { statement: new ServerStatement(text, replacement, core.fingerprintOf), tail };
   }
 
   /** Wraps a write that the server executes, so that a rebuild can repeat it like any other. */
-  #recorded(sql: Uint8Array, write: () => void): () => void {
+  #preparedAdded(added: AddedStatement, sql: Uint8Array, offset: number): Prepared {
+    const { tail } = added;
+    const text = Buffer.from(sql.subarray(offset, tail));
     const run = (): boolean => {
-      write();
+      added.run(text);
       return false;
     };
-    return () => void (isRecording(this) ? runRecorded(this, { sql }, run) : run());
+    const write = (): void =>
+      void (isRecording(this) ? runRecorded(this, { sql: text }, run) : run());
+    return { statement: new ServerStatement(text, write, this.core.fingerprintOf), tail };
   }
 
   /**
    * Handles SQL that SQLite failed to compile but that this server supports as an extension.
-   * @throws DqliteError SQLite's error, unless the statement is BEGIN CONCURRENT or libSQL's ALTER
-   * COLUMN
+   * @throws DqliteError SQLite's error, unless the statement is BEGIN CONCURRENT or one of the
+   * `SqlExtensions`
    */
   #prepareExtension(sql: Uint8Array, offset: number): Prepared {
     const failure = this.failure('compile');
@@ -378,16 +378,10 @@ export class SqliteConnection implements CoreConnection {
       const text = Buffer.from(sql.subarray(offset, end));
       return { statement: new SqliteStatement(this, pointer, false, text), tail: end };
     }
-    const change = failure.code === 'sqlite' ? columnChangeOf(sql, offset) : undefined;
-    if (change === undefined) throw failure;
-    const text = Buffer.from(sql.subarray(offset, change.tail));
-    return {
-      statement: new ServerStatement(
-        text,
-        this.#recorded(text, () => alterColumn(this, change)),
-      ),
-      tail: change.tail,
-    };
+    const added =
+      failure.code === 'sqlite' ? this.core.extensions?.parse(this, sql, offset) : undefined;
+    if (added === undefined) throw failure;
+    return this.#preparedAdded(added, sql, offset);
   }
 
   #loadSchema(): void {

@@ -10,7 +10,7 @@ import type { Version } from '../vfs/versions/version.ts';
 import type { ConnectionHistory } from './connection-history.ts';
 import type { Settings } from './connection-settings.ts';
 import type { ReplaySeed } from './engines/host.ts';
-import type { Fingerprint } from './normalize/fingerprint.ts';
+import type { Fingerprint } from './fingerprint.ts';
 import type { TableRowid } from './table-rowid.ts';
 
 export type { ReplaySeed, Settings };

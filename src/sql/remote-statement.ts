@@ -2,7 +2,7 @@ import { assertSession } from '../base/assert.ts';
 import { changesRows, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
 import type { PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Statement, StatementDetails, StorageClass } from './engine.ts';
-import type { Fingerprint } from './normalize/fingerprint.ts';
+import type { Fingerprint } from './fingerprint.ts';
 
 export function detailsOf(statement: Statement): StatementDetails {
   const { analyzes, columnCount, connectionBound, explains, parameterCount, readOnly } = statement;

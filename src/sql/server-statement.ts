@@ -2,7 +2,7 @@ import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import { outOfRange } from './connection-errors.ts';
 import type { EmulatedPragma, PragmaValue } from './emulated-pragmas.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
-import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
+import type { Fingerprint, Fingerprinter } from './fingerprint.ts';
 import { valueByValue } from './sqlite-statement.ts';
 
 /**
@@ -25,11 +25,16 @@ export class ServerStatement implements Statement {
   readonly repeats: boolean;
   readonly #names: readonly string[];
   readonly #action: EmulatedPragma | (() => void);
+  readonly #fingerprintOf: Fingerprinter;
   #values: readonly PragmaValue[] = [];
   #stepped = false;
 
   /** @param action a pragma, or a function that performs the write */
-  constructor(sql: Uint8Array, action: EmulatedPragma | (() => void)) {
+  constructor(
+    sql: Uint8Array,
+    action: EmulatedPragma | (() => void),
+    fingerprintOf: Fingerprinter,
+  ) {
     const isWrite = typeof action === 'function';
     this.sql = sql;
     this.readOnly = !isWrite;
@@ -37,10 +42,11 @@ export class ServerStatement implements Statement {
     this.repeats = isWrite || action.repeats;
     this.#names = isWrite ? [] : action.columns;
     this.#action = action;
+    this.#fingerprintOf = fingerprintOf;
   }
 
   get fingerprint(): Fingerprint {
-    return fingerprintOf(this.sql, this.readOnly);
+    return this.#fingerprintOf(this.sql, this.readOnly);
   }
 
   get columnCount(): number {

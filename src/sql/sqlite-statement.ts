@@ -18,18 +18,18 @@ import type { TableRead } from './connection-uses.ts';
 import { type Statement, type StorageClass, storageClass, type Work } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
+import type { Fingerprint } from './fingerprint.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
-import { type Fingerprint, fingerprintOf } from './normalize/fingerprint.ts';
-import { isRecording, runRecorded } from './provisional-drops.ts';
-import { type Binding, type SchemaChange, schemaChangeOf } from './schema-log.ts';
+import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
+import { type Binding, type SchemaChange, schemaChangeOf } from './rebuild/schema-log.ts';
+import { dropTable, finishDrops, runInTransaction } from './rebuild/table-rebuild.ts';
+import { tablesRead } from './rebuild/tables-read.ts';
 import {
   refreshFullTextIndexes,
   refreshPlannedTables,
   refreshSchemaPragmas,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
-import { dropTable, finishDrops, runInTransaction } from './table-rebuild.ts';
-import { tablesRead } from './tables-read.ts';
 import { WatchedWrite } from './watched-write.ts';
 
 const nothing = new Uint8Array(0);
@@ -199,7 +199,7 @@ export class SqliteStatement implements Statement {
 
   get fingerprint(): Fingerprint {
     if (this.#fingerprint === undefined) {
-      this.#fingerprint = fingerprintOf(
+      this.#fingerprint = this.#connection.core.fingerprintOf(
         this.#sql ?? this.#sqlInPlace(),
         this.readOnly,
         this.#names,

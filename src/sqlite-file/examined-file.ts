@@ -5,7 +5,10 @@ import { Failure, UsageError } from '../base/errors.ts';
 import { quotedName } from '../formats/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { looksLikeDump } from '../protocol/library-version.ts';
-import { addedFunctionNames, addedTableFunctionNames } from '../sql/functions/added-functions.ts';
+import {
+  addedFunctionNames,
+  addedTableFunctionNames,
+} from '../sql-extensions/functions/added-functions.ts';
 import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';

@@ -167,9 +167,9 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     return this.#snapshots.isWriting;
   }
 
-  /** Reports that the archive needs no entry before `index` (see `maxUnarchivedBytes`). */
-  retainForArchive(index: Index): void {
-    this.#snapshots.retainForArchive(index);
+  /** Reports that the log's reader needs no entry before `index` (see `maxUnreadBytes`). */
+  retainForReader(index: Index): void {
+    this.#snapshots.retainForReader(index);
   }
 
   /** Whether the log may contain deltas. */
@@ -180,12 +180,12 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
   /**
    * Takes the next step toward a log without deltas. Call this periodically, and request a snapshot
    * whenever it returns `needsSnapshot`.
-   * @param archived the archive needs no entry up to this one
+   * @param read the log's reader needs no entry up to this one
    * @param onRemoved called with the last entry that has been removed
    */
   async removeDeltas(
     applied: Index,
-    archived: Index,
+    read: Index,
     onRemoved: (index: Index) => void,
   ): Promise<DeltaRemoval> {
     const last = this.#deltas.lastIndex;
@@ -201,7 +201,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     });
     if (applied < end) return 'waiting';
     if (!this.#snapshots.requireCover(end)) return 'needsSnapshot';
-    if (archived < Math.max(last, end)) return 'unarchived';
+    if (read < Math.max(last, end)) return 'unread';
     if (!(await this.#snapshots.removeLogUpTo(end))) return 'needsSnapshot';
     onRemoved(Math.max(last, end) as Index);
     await this.#queue.between(async () => {

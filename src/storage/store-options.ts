@@ -20,10 +20,10 @@ export interface DiskRaftStoreOptions {
    */
   readonly trailingBytes?: number;
   /**
-   * The maximum size of the old log that is retained because it has not been archived yet. None is
-   * retained by default.
+   * The maximum size of the old log that is retained for a reader outside Raft, such as a backup,
+   * which reports its progress through `retainForReader`. None is retained by default.
    */
-  readonly maxUnarchivedBytes?: number;
+  readonly maxUnreadBytes?: number;
   /**
    * Makes `load` repair a corrupt log that it would otherwise reject, moving the corrupt segments
    * aside. This may lose acknowledged writes.

@@ -1,4 +1,5 @@
 import type { ServerId } from '../base/ids.ts';
+import type { CapabilityReport } from '../protocol/capabilities.ts';
 import { ReplayedLog } from './backing/replayed-log.ts';
 import { BufferPool, type BufferPoolDependencies } from './pool/buffer-pool.ts';
 import { Freeing } from './versions/freeing.ts';
@@ -131,10 +132,8 @@ export class PageStore {
   takesParts = false;
   /** Returns whether all cluster members accept pages as deltas. */
   takesDeltas: () => boolean = () => false;
-  /** The address of a member that is known not to support commits of raw pages, if there is one. */
-  memberWithoutPageAccess: string | undefined;
-  /** Whether each member that has responded enforces the leases of `dqlited run --exclusive`. */
-  readonly leaseSupport = new Map<ServerId, boolean>();
+  /** The capabilities of this server, and of each member that has responded to it. */
+  readonly memberCapabilities = new Map<ServerId, CapabilityReport>();
 
   constructor(limits: Partial<PageStoreLimits> = {}, deps?: BufferPoolDependencies) {
     this.limits = { ...defaultLimits, ...limits };

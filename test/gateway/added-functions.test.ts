@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { addedFunctionNames } from '../../src/sql/functions/added-functions.ts';
+import { addedFunctionNames } from '../../src/sql-extensions/functions/added-functions.ts';
 import { Harness } from './harness.ts';
 
 const long = 'SELECT count(*) FROM generate_series(1, 100000)';

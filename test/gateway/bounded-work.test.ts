@@ -1,4 +1,4 @@
-// Plan: long 35s, nightly 3x300s, covers src/sql
+// Plan: long 35s, nightly 3x300s, covers src/sql-extensions src/sql
 
 /**
  * Whatever a statement does, the main thread's share of it is bounded. The functions and modules

@@ -16,8 +16,14 @@ import { decodeResponse, type MemberLog, type Response } from '../../src/protoco
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import type { StateMachineLimits } from '../../src/replica/state-machine-dependencies.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
+import { archiveHandlers } from '../../src/server/archive-requests.ts';
+import { serveFeedPiece } from '../../src/server/feed-request.ts';
 import type { DropReport, Engine } from '../../src/sql/engine.ts';
 import { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
+import { bridgeHandlers } from '../../src/sqlite-bridge/server/handlers.ts';
+import { PageServer } from '../../src/sqlite-bridge/server/page-server.ts';
+import { ServerStatistics } from '../../src/statistics/server-statistics.ts';
+import { serveStatistics } from '../../src/statistics/statistics-request.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { FakeConsensus, selfId } from '../support/fake-consensus.ts';
@@ -52,6 +58,7 @@ function moveAtRandom(limits: SessionLimits): void {
 
 export interface HarnessOptions {
   readonly limits?: Partial<SessionLimits>;
+  readonly statisticsBytes?: number;
   readonly machineLimits?: Partial<StateMachineLimits>;
   readonly configuration?: Configuration;
   /** Wraps the engine, so that a test can count its calls or make them fail. */
@@ -95,6 +102,8 @@ export class Harness {
   readonly machine: SqlStateMachine;
   readonly consensus: FakeConsensus;
   readonly gateway: Gateway;
+  readonly statistics: ServerStatistics;
+  readonly pageServer: PageServer;
   readonly pool: ThreadPool | undefined;
   readonly stopped: string[] = [];
   readonly engineFailures: unknown[] = [];
@@ -155,7 +164,22 @@ export class Harness {
             store: this.store,
             maxThreads: 4,
           });
+    this.pageServer = new PageServer(this.machine, this.clock);
+    const maxBytes = options.statisticsBytes ?? 8 << 20;
+    this.statistics = new ServerStatistics({ clock: this.clock, machine: this.machine, maxBytes });
     this.gateway = new Gateway({
+      handlers: {
+        ...bridgeHandlers(this.pageServer),
+        ...archiveHandlers({
+          flushArchive: async () => undefined,
+          backupSnapshot: async () => ({ state: 'refused' }),
+          archiveHeartbeat: async () => true,
+        }),
+        changes: (...call) => serveFeedPiece({ piece: async () => noPiece('lacking') }, ...call),
+        statistics: (...call) => serveStatistics(this.statistics, ...call),
+      },
+      leases: this.pageServer,
+      observe: this.statistics.observe,
       machine: this.machine,
       consensus: this.consensus,
       clock: this.clock,
@@ -170,10 +194,6 @@ export class Harness {
       cluster: {
         findLeader: async () => this.leaderOfVoters,
         memberLogs: async () => this.memberLogs,
-        flushArchive: async () => undefined,
-        backupSnapshot: async () => ({ state: 'refused' }),
-        archiveHeartbeat: async () => true,
-        feedPiece: async () => noPiece('lacking'),
         newestEntry: () => this.askLeader(),
         report: plainReport,
         serverAt: async () => undefined,

@@ -4,16 +4,16 @@ import t from 'tap';
 import { pageType, readVarint, varintBytes } from '../../src/base/btree-format.ts';
 import { settingsSchema } from '../../src/protocol/database-settings.ts';
 import { leasesSchema } from '../../src/protocol/internal-files.ts';
-import { pagesOfLeases, readLeases } from '../../src/replica/lease-file.ts';
+import { pagesOfSettings, readSettings } from '../../src/replica/settings-file.ts';
+import { leafCell, parentsOf, withCells } from '../../src/replica/table-file.ts';
+import { pagesOfTextRows, readTextRows } from '../../src/replica/text-table.ts';
+import { pagesOfLeases, readLeases } from '../../src/sqlite-bridge/server/state/lease-file.ts';
 import {
   databaseKey,
   ledgerCapacity,
   newestSerial,
   pagesWithRecord,
-} from '../../src/replica/ledger-file.ts';
-import { pagesOfSettings, readSettings } from '../../src/replica/settings-file.ts';
-import { leafCell, parentsOf, withCells } from '../../src/replica/table-file.ts';
-import { pagesOfTextRows, readTextRows } from '../../src/replica/text-table.ts';
+} from '../../src/sqlite-bridge/server/state/ledger-file.ts';
 
 const table = (schema: string) => ({ name: 't', schema, formatVersion: 1 });
 const readerOf = (pages: Uint8Array[]) => (number: number) => pages[number - 1];

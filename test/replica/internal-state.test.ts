@@ -4,6 +4,7 @@ import { settingsDatabase } from '../../src/protocol/database-settings.ts';
 import { leasesDatabase } from '../../src/protocol/internal-files.ts';
 import { checkReserved } from '../../src/replica/internal-databases.ts';
 import { pagesOfSettings } from '../../src/replica/settings-file.ts';
+import { PageServer } from '../../src/sqlite-bridge/server/page-server.ts';
 import { headerPage, machineWithConsensus } from './state-support.ts';
 
 const builtIn = { transactions: 'locking', changes: false, ids: 'ordered', foreignKeys: 'auto' };
@@ -23,7 +24,8 @@ function leaderWith(rows: Record<string, Record<string, string>> = {}) {
   if (stored.length > 0) server.receive(settingsDatabase, pages);
   server.receive('app');
   server.consensus.lead();
-  const { settings, leases } = server.machine;
+  const { settings } = server.machine;
+  const { leases } = new PageServer(server.machine, server.clock);
   const own = (name: string) => Object.fromEntries(settings.ownValuesOf(name));
   const proposedNames = () => server.consensus.proposed.map((data) => decodeCommand(data).name);
   return { ...server, settings, leases, own, proposedNames };

@@ -16,7 +16,7 @@ import { nightlyOnly } from '../support/settings.ts';
 
 t.setTimeout(3600_000);
 
-const transaction = 'src/gateway/pages/page-transaction.ts';
+const transaction = 'src/sqlite-bridge/server/page-transaction.ts';
 const client = 'src/sqlite-bridge/page-client.ts';
 const extension = 'native-aio/vfs/src/database.rs';
 
@@ -45,7 +45,7 @@ const serverBugs = [
   },
   {
     why: "a writer is credited with other writers' commits",
-    file: 'src/replica/commit-ledger.ts',
+    file: 'src/sqlite-bridge/server/state/commit-ledger.ts',
     patches: [{ find: 'endCounter = record.counter;', replace: '' }],
     caughtBy: 'the outcome of a commit is known after others have written',
   },
@@ -110,7 +110,7 @@ t.test('the source still holds the text that each bug replaces', async (t) => {
 
 for (const bug of serverBugs) {
   t.test(bug.why, nightlyOnly, async (t) => {
-    const { out } = await runPlanted(bug, 'test/gateway/page-access.test.ts');
+    const { out } = await runPlanted(bug, 'test/sqlite-bridge/server/page-access.test.ts');
     t.ok(failuresIn(out).includes(bug.caughtBy), bug.caughtBy);
   });
 }

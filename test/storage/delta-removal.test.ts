@@ -24,7 +24,7 @@ class Life {
     await store.load();
     await store.persist(vote(1));
     for (const data of [64, ...Array(7).fill(delta), 64]) await log(data);
-    while (!['removed', 'unarchived'].includes(this.states.at(-1) ?? '')) {
+    while (!['removed', 'unread'].includes(this.states.at(-1) ?? '')) {
       this.states.push(await store.removeDeltas(this.acknowledged, archived, () => {}));
       if (this.states.at(-1) === 'needsSnapshot') {
         await store.writeSnapshot({ meta: metaAt(this.acknowledged, 1), data: content(delta) });
@@ -47,7 +47,7 @@ async function recover(disk: MemoryDisk) {
 t.test('deltas are removed once a snapshot and the archive have replaced them', async (t) => {
   for (const [archived, end, deltas] of [
     [everything, 'removed', 0],
-    [7, 'unarchived', 7],
+    [7, 'unread', 7],
   ] as const) {
     const [life, disk] = [new Life(), new MemoryDisk(['/data'])];
     await life.run(disk, archived);

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
+import { checkDisk } from '../../src/admin/offline/disk-check.ts';
 import { run } from '../../src/cli/main.ts';
-import { checkDisk } from '../../src/storage/disk/disk-check.ts';
 import { bufferedText } from '../support/buffered-text.ts';
 
 const directory = await mkdtemp(join(tmpdir(), 'dqlited-check-'));

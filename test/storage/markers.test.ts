@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import t from 'tap';
+import { knownArchivePath, readKnownArchive } from '../../src/archive/format/known-archive.ts';
 import { readAppendNote } from '../../src/storage/directory/append-note.ts';
 import { readCommitNote } from '../../src/storage/directory/commit-note.ts';
-import { knownArchivePath, readKnownArchive } from '../../src/storage/directory/known-archive.ts';
 import { readLosses } from '../../src/storage/directory/losses.ts';
 import { readPositions } from '../../src/storage/directory/positions.ts';
 import { asideDirectories } from '../../src/storage/directory/set-aside.ts';

@@ -35,9 +35,9 @@ const yaml = (own, ...members) => ({
   'cluster.yaml': JSON.stringify(members),
 });
 
-async function inspected(t, files: Files[], texts = {}, archivedEnd?) {
+async function inspected(t, files: Files[], texts = {}, knownEnd?) {
   const path = realDirectory(t, texts);
-  return inspectDirectory(await diskWith([metadata(2, 1n), ...files], path), path, archivedEnd);
+  return inspectDirectory(await diskWith([metadata(2, 1n), ...files], path), path, knownEnd);
 }
 
 t.test('the report describes an intact directory', async (t) => {

@@ -1,9 +1,9 @@
 import { resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
-import { checkDisk, type DiskReport } from '../../storage/disk/disk-check.ts';
+import { checkDisk, type DiskReport } from './disk-check.ts';
 
-export type { AppendTimes, DiskReport } from '../../storage/disk/disk-check.ts';
+export type { AppendTimes, DiskReport } from './disk-check.ts';
 
 /**
  * Measures how fast a server could write its Raft log to this directory.

@@ -4,9 +4,9 @@ import {
   openLocation,
   readKey,
 } from '../../archive/format/archive-location.ts';
+import { knownArchivePath } from '../../archive/format/known-archive.ts';
 import { archiveNameOf } from '../../protocol/report.ts';
 import { readFoundingFile } from '../../storage/directory/app-files.ts';
-import { knownArchivePath } from '../../storage/directory/known-archive.ts';
 import { readLogNotes } from '../../storage/directory/log-notes.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 

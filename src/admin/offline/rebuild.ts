@@ -113,7 +113,7 @@ async function withReplacement(
   if (self === undefined) return undefined;
   const isAlone =
     isRecovery || (servers ?? []).every(({ id, role }) => role !== 'voter' || id === self.id);
-  const remains = await findRemains(disk, directory, { archivedEnd, isAlone });
+  const remains = await findRemains(disk, directory, { knownEnd: archivedEnd, isAlone });
   const vote = await readVote(disk, directory);
   const attempt = async (plan: Plan | undefined): Promise<Rebuilt | undefined> =>
     plan &&

@@ -21,11 +21,7 @@ import { NewestEntryQueries } from './newest-entry.ts';
 /** The timeout for asking a server to identify itself. */
 const reportTimeoutMs = 2000;
 
-export interface ClusterViewDependencies
-  extends Pick<
-    ClusterView,
-    'archiveHeartbeat' | 'backupSnapshot' | 'feedPiece' | 'flushArchive' | 'report'
-  > {
+export interface ClusterViewDependencies extends Pick<ClusterView, 'report'> {
   readonly config: Config;
   readonly self: ServerId;
   /** This server's address. */
@@ -58,10 +54,6 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
     report,
     members: memberRequests(dial, (found) => deps.milestones.learn(found)),
     currentAt: () => age.currentAt,
-    backupSnapshot: deps.backupSnapshot,
-    archiveHeartbeat: deps.archiveHeartbeat,
-    flushArchive: deps.flushArchive,
-    feedPiece: deps.feedPiece,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {
       const inTime = () => anySignal([signal, AbortSignal.timeout(reportTimeoutMs)]);

@@ -1,6 +1,11 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
-import { type Capability, type CapabilityReport, supports } from '../../protocol/capabilities.ts';
+import {
+  type Capability,
+  type CapabilityReport,
+  ownCapabilities,
+  supports,
+} from '../../protocol/capabilities.ts';
 import type { Report } from '../../protocol/report.ts';
 import type { Transition } from '../../raft/events.ts';
 
@@ -16,8 +21,7 @@ const tracked: readonly Capability[] = ['parts', 'pageAccess', 'leases'];
 export interface SupportedFeatures {
   takesParts: boolean;
   takesDeltas: () => boolean;
-  memberWithoutPageAccess: string | undefined;
-  readonly leaseSupport: Map<ServerId, boolean>;
+  readonly memberCapabilities: Map<ServerId, CapabilityReport>;
 }
 
 export interface MemberCapabilitiesDependencies {
@@ -67,7 +71,7 @@ export class MemberCapabilities {
 
   constructor(deps: MemberCapabilitiesDependencies) {
     this.#deps = deps;
-    deps.features.leaseSupport.set(deps.self, true);
+    deps.features.memberCapabilities.set(deps.self, ownCapabilities);
     deps.features.takesDeltas = () => this.#allAcceptDeltas();
   }
 
@@ -108,7 +112,9 @@ export class MemberCapabilities {
     this.#leads = state === 'leader';
     // An id may come back with another release.
     for (const id of this.#members.keys()) {
-      if (!others.some((one) => one.id === id)) this.#members.delete(id);
+      if (others.some((one) => one.id === id)) continue;
+      this.#members.delete(id);
+      this.#deps.features.memberCapabilities.delete(id);
     }
     for (const { address, id, role } of others) {
       const member = this.#members.get(id) ?? { askAt: 0, delayMs: 0 };
@@ -134,10 +140,6 @@ export class MemberCapabilities {
     features.takesParts =
       servers.length > 0 &&
       servers.every(({ id }) => id === self || supports(reportOf(id), 'parts'));
-    // An unreachable member does not count, or one failed server would stop all applications.
-    features.memberWithoutPageAccess = servers.find(
-      ({ id }) => reportOf(id) !== undefined && !supports(reportOf(id), 'pageAccess'),
-    )?.address;
   }
 
   async #ask(id: ServerId, address: string, member: Member): Promise<void> {
@@ -164,7 +166,7 @@ export class MemberCapabilities {
   #record(id: ServerId, member: Member, report: Report | undefined): void {
     const before = member.report;
     member.report = report ?? {};
-    this.#deps.features.leaseSupport.set(id, supports(report, 'leases'));
+    this.#deps.features.memberCapabilities.set(id, member.report);
     const hasChanged = tracked.some((one) => supports(before, one) !== supports(report, one));
     if (before === undefined || hasChanged) this.#publish();
     // A server that is still starting does not report its settings yet.

@@ -222,8 +222,8 @@ export class RaftThread {
   }
 
   /** See `DiskRaftStore.removeDeltas`. */
-  removeDeltas(applied: Index, archived: Index): Promise<DeltaRemoval> {
-    return this.#thread.call('removeDeltas', applied, archived);
+  removeDeltas(applied: Index, read: Index): Promise<DeltaRemoval> {
+    return this.#thread.call('removeDeltas', applied, read);
   }
 
   /** Requests another attempt at a checkpoint that could not be written. */

@@ -229,11 +229,9 @@ class RaftWorker implements RaftThreadService {
     this.#logger.setLevel(level);
   }
 
-  async removeDeltas(applied: Index, archived: Index): Promise<DeltaRemoval> {
+  async removeDeltas(applied: Index, read: Index): Promise<DeltaRemoval> {
     const { driver } = this.#node;
-    const state = await this.#store.removeDeltas(applied, archived, (last) =>
-      driver.logRemoved(last),
-    );
+    const state = await this.#store.removeDeltas(applied, read, (last) => driver.logRemoved(last));
     // Like a damaged file, the segment must be replaced even if the log has not grown.
     if (state === 'needsSnapshot') driver.filesDamaged();
     return state;

@@ -61,7 +61,7 @@ export function serveLog(
       );
     },
     wantSnapshot: () => driver.wantSnapshot(),
-    retainFrom: (index) => store.retainForArchive(index),
+    retainFrom: (index) => store.retainForReader(index),
     async openSnapshot() {
       const snapshot = await driver.openSnapshot().catch(repair.failed);
       return (

@@ -106,7 +106,7 @@ export interface RaftThreadService {
   reclaim(): Promise<void>;
   setLogLevel(level: string): void;
   wantSnapshot(): void;
-  removeDeltas(applied: Index, archived: Index): Promise<DeltaRemoval>;
+  removeDeltas(applied: Index, read: Index): Promise<DeltaRemoval>;
   retryCheckpoint(): void;
   keepCompiledCode(): void;
   stop(): Promise<void>;

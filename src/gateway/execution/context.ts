@@ -10,11 +10,11 @@ import type { Database } from '../../vfs/versions/database.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import type { ResponseConditions } from '../reads/response-conditions.ts';
 import type { RunningTime } from '../statements/running-time.ts';
-import type { StatementMeter } from '../statements/statement-meter.ts';
+import type { StatementObserver } from '../statements/statement-observer.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import type { Commits } from '../writes/commits.ts';
 import type { WriteAccess } from '../writes/write-access.ts';
-import type { ReservedIds } from './reserved-ids.ts';
+import type { ReservedIds } from './concurrent/reserved-ids.ts';
 import type { Transaction } from './transaction.ts';
 import type { TransactionRecord } from './transaction-record.ts';
 
@@ -81,7 +81,7 @@ export interface ExecutionContext {
   readonly repeated: KeptStatements;
   readonly ids: ReservedIds;
   readonly tally: Tally;
-  readonly meter: StatementMeter;
+  readonly observer: StatementObserver | undefined;
   /**
    * Returns true if the session is about to close its database, because leadership was lost, the
    * engine failed, or the session itself is closing.

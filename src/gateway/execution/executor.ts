@@ -23,7 +23,8 @@ import type {
   TooLongAttempt,
 } from './attempt.ts';
 import { sent, streams, textOf, withoutRows } from './attempt.ts';
-import { ConcurrentTransaction } from './concurrent-transaction.ts';
+import { ConcurrentTransaction } from './concurrent/concurrent-transaction.ts';
+import { RemedyTracker } from './concurrent/remedy-tracker.ts';
 import type { ExecutionContext } from './context.ts';
 import { sessionSurvives } from './context.ts';
 import { writeOnThread } from './long-write.ts';
@@ -31,7 +32,6 @@ import { MainThread } from './main-thread.ts';
 import type { Wanted } from './moved-transaction.ts';
 import { MovedTransaction } from './moved-transaction.ts';
 import { PageFaults } from './page-faults.ts';
-import { RemedyTracker } from './remedy-tracker.ts';
 import type { PausedRead } from './streamed-reads.ts';
 import { StreamedReads } from './streamed-reads.ts';
 import { inspectOnThread, readOnThread } from './thread-call.ts';
@@ -103,7 +103,7 @@ export class Executor {
       !connection.autocommit &&
       this.#concurrent.planFor(call, undefined) === 'run';
     if (!mayBegin) return this.run(call);
-    this.#context.meter.identify(call.statement);
+    this.#context.observer?.identify(call.statement);
     let begun: BegunRead;
     try {
       begun = this.#reads.attempt(call, true);
@@ -142,7 +142,7 @@ export class Executor {
   /** Runs a statement returned by `compile`. */
   run(call: OwnCall): Steps<StatementResult> {
     const { control } = call.statement;
-    this.#context.meter.identify(call.statement);
+    this.#context.observer?.identify(call.statement);
     return this.#statement(control, this.#run(call, control));
   }
 
@@ -158,9 +158,9 @@ export class Executor {
     cursor: ParameterCursor,
     dispose: (statement: Statement, isWholeText: boolean) => void,
   ): Steps<number> {
-    const { meter, transaction } = this.#context;
+    const { observer, transaction } = this.#context;
     const thread = transaction.thread();
-    meter.startNext();
+    observer?.startNext();
     if (thread !== undefined) {
       const steps = thread.execute({
         sql: sql.subarray(offset),
@@ -169,7 +169,7 @@ export class Executor {
       });
       const taken = yield* this.#statement(transactionControlOf(sql, offset), steps);
       cursor.skip(taken.types, taken.values);
-      if (!isBlankFrom(sql, offset + taken.sql)) meter.finishEarly();
+      if (!isBlankFrom(sql, offset + taken.sql)) observer?.finishEarly();
       return offset + taken.sql;
     }
     const { statement, tail } = yield* this.compile(sql, offset, 'run');
@@ -177,7 +177,7 @@ export class Executor {
     const isLast = isBlankFrom(sql, tail);
     try {
       yield* this.run({ statement, cursor, isLast, wantsRows: false });
-      if (!isLast) meter.finishEarly();
+      if (!isLast) observer?.finishEarly();
     } finally {
       dispose(statement, offset === 0 && tail >= sql.length);
     }

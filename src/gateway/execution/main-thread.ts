@@ -199,11 +199,11 @@ export class MainThread {
    * called after every attempt on the session's own connection, including failed ones.
    */
   end(statement: Statement): void {
-    const { commits, connection, meter, onRan } = this.#context;
+    const { commits, connection, observer, onRan } = this.#context;
     this.stop(statement);
     try {
       onRan?.(statement);
-      meter.attempted(statement);
+      observer?.attempted(statement);
       statement.reset();
       if (statement.parameterCount > 0) statement.clearBindings();
     } finally {

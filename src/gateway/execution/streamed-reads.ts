@@ -92,7 +92,7 @@ export class StreamedReads {
     const reader = this.#readers.take(this.#user, text);
     const statement = reader?.lent?.statement;
     if (statement === undefined) return refused;
-    this.#context.meter.identify(statement);
+    this.#context.observer?.identify(statement);
     return this.#begin({ statement, parameters, reader }, mayFault);
   }
 
@@ -248,10 +248,10 @@ export class StreamedReads {
       this.#mainThread.end(statement);
       return;
     }
-    const { connection, meter, onRan } = this.#context;
+    const { connection, observer, onRan } = this.#context;
     if (statement.plannedTables) addPlanned(connection.history, statement.plannedTables);
     onRan?.(reader.lent?.statement);
-    if (!reader.gone) meter.attempted(statement);
+    if (!reader.gone) observer?.attempted(statement);
     this.#mainThread.stop(statement);
     if (!reader.gone) reader.connection.confined = false;
     this.#mainThread.suspend(reader.connection);

@@ -267,7 +267,7 @@ export class ThreadCall {
       message = running.take();
     }
     if (message.type !== 'rows') {
-      if (message.executions !== undefined) this.#context.meter.ranOnThread(message.executions);
+      if (message.executions !== undefined) this.#context.observer?.ranOnThread(message.executions);
       const { defersForeignKeys } = message;
       if (defersForeignKeys !== undefined && connection.autocommit)
         connection.defersForeignKeys = defersForeignKeys;

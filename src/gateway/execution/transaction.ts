@@ -10,9 +10,9 @@ import type { BoundText, Done, Taken } from '../../sql/thread/messages.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
 import type { StatementResult } from './attempt.ts';
+import type { ReservedIds } from './concurrent/reserved-ids.ts';
 import type { LostWritesMonitor } from './lost-writes-monitor.ts';
 import { ReplayBuffer } from './replay-buffer.ts';
-import type { ReservedIds } from './reserved-ids.ts';
 
 /*
  * The state machine of a session's explicit transaction.

@@ -1,9 +1,7 @@
 import type { Instant, ServerId } from '../../base/ids.ts';
-import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import type { CapabilityReport } from '../../protocol/capabilities.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
-import type { RequestOf } from '../../protocol/requests.ts';
 import type { MemberLog, ResponseOf } from '../../protocol/responses.ts';
 import type { Transition } from '../../raft/events.ts';
 
@@ -76,12 +74,4 @@ export interface ClusterView {
    * @param isBrief whether the identity and the milestones are enough
    */
   report(proposal: Founding | undefined, isBrief?: boolean): Promise<Report>;
-  /** Passes a request for a snapshot to the server that writes the archive. */
-  backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress>;
-  /** Has the log archived now. Resolves to the last archived index, or undefined without an archive. */
-  flushArchive(isForwarded: boolean): Promise<number | undefined>;
-  /** Receives a heartbeat from the archive's writer. Resolves to true if this server accepts it. */
-  archiveHeartbeat(heartbeat: string): Promise<boolean>;
-  /** Returns the change feed records that another server has requested. */
-  feedPiece(request: RequestOf<'changes'>): Promise<ResponseOf<'changes'>>;
 }

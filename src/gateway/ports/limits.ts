@@ -61,8 +61,6 @@ export interface SessionLimits {
   readonly maxConcurrentPages: number;
   /** Statements that take longer than this are reported as slow. 0 disables the reports. */
   readonly slowStatementMs: number;
-  /** The memory for the statement statistics of all databases. 0 disables them. */
-  readonly maxStatisticsBytes: number;
   /** SQL is truncated to this length in logs and in the trace. */
   readonly maxLoggedSqlBytes: number;
   /**
@@ -131,7 +129,6 @@ export const defaultSessionLimits: SessionLimits = {
   maxTextBytesHere: 32 * 1024,
   maxConcurrentPages: 1024,
   slowStatementMs: 0,
-  maxStatisticsBytes: 8 * 1024 * 1024,
   maxLoggedSqlBytes: 1000,
   maxStalledQueryMs: 60_000,
   maxStatementsPerSession: 10_000,

@@ -5,10 +5,9 @@ import type { Server } from '../../protocol/log.ts';
 import { routeQuery } from '../../protocol/relay.ts';
 import { readFounding, toWireJson } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
-import { type MemberLog, olderResponses, type ResponseOf } from '../../protocol/responses.ts';
+import { type MemberLog, olderResponses } from '../../protocol/responses.ts';
 import { roleOfClient } from '../../protocol/roles.ts';
 import type { Change, Transition } from '../../raft/events.ts';
-import { checkNewMember } from '../leases/lease-support.ts';
 import type { Leader, MemberRequests } from '../ports/cluster-view.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -139,17 +138,6 @@ export function page(session: Session, { filename, format, number }: RequestOf<'
   session.reply({ kind: 'page', content });
 }
 
-/** Sends a range of a change feed to a server that is missing it. */
-export function* changes(session: Session, request: RequestOf<'changes'>): Steps {
-  if (request.format !== 0n && request.format !== 2n) throw DqliteError.of('badFormatVersion');
-  let piece: ResponseOf<'changes'> | undefined;
-  const response = session.shared.cluster.feedPiece(request).then((found) => {
-    piece = found;
-  });
-  yield* session.task.pause((task) => waitForPromise(response, task, 'the disk'), undefined);
-  if (piece !== undefined) session.reply(piece);
-}
-
 export function weight(session: Session, request: RequestOf<'weight'>): undefined {
   session.shared.weight = request.weight;
   session.login.audit('cluster changed', request);
@@ -226,14 +214,13 @@ export function* transfer(session: Session, { id }: RequestOf<'transfer'>): Step
 
 /** Submits a membership change to Raft and responds to the client. */
 export function* change(session: Session, wanted: Change): Steps {
-  const { cluster, consensus, machine } = session.shared;
+  const { cluster, consensus, leases, machine } = session.shared;
   mustLead(session);
   if (wanted.id === 0n)
     throw DqliteError.of(wanted.kind === 'assign' ? 'serverNotFound' : 'badServerId');
-  if (machine.leases.newest.claims.length > 0) {
-    const added = addedBy(wanted, consensus.latest.configuration.servers);
-    if (added !== undefined) yield* resultOf(session.task, checkNewMember(machine, cluster, added));
-  }
+  const added = addedBy(wanted, consensus.latest.configuration.servers);
+  const checked = added && leases?.checkNewMember(added, cluster);
+  if (checked !== undefined) yield* resultOf(session.task, checked);
   // Before adding a server, stop splitting large transactions into several log entries. The new
   // server may support neither those nor deltas, and one could otherwise be logged just as it joins.
   const changed = consensus.change(wanted);

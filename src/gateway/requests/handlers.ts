@@ -2,11 +2,9 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
-import { archiveHeartbeat, archiveName, backupSnapshot, flushArchive } from './backup.ts';
 import {
   add,
   assign,
-  changes,
   cluster,
   describe,
   describeMember,
@@ -36,17 +34,14 @@ import {
 import { checkedDump, dump } from './dump.ts';
 import { exec, execSql } from './execute.ts';
 import { join } from './join.ts';
-import * as leaseHandlers from './leases.ts';
 import { list } from './list.ts';
 import { load } from './load.ts';
-import * as pageHandlers from './pages.ts';
 import { query } from './query.ts';
 import { endRelay, relay, relayFor, serveOrRelay, standsInForLeader } from './relay.ts';
 import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
 import { changeSetting, settings } from './settings.ts';
 import { finalize, prepare } from './statements.ts';
-import { statistics } from './statistics.ts';
 
 /**
  * Handles one kind of request by writing the response, or by throwing the DqliteError to send to
@@ -54,8 +49,15 @@ import { statistics } from './statistics.ts';
  */
 type Handler<R> = (session: Session, request: R) => Steps | undefined;
 
-/** The handler for each kind of request. Omitting one is a compile error. */
-const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
+/** The handlers for the given kinds of request. */
+export type Handlers<Kind extends Request['kind'] = Request['kind']> = {
+  readonly [K in Kind]: Handler<RequestOf<K>>;
+};
+
+/** The handlers for all requests that the gateway leaves to optional features. */
+export type FeatureHandlers = Omit<Handlers, keyof typeof coreHandlers>;
+
+export const coreHandlers = {
   accept,
   leader,
   newestEntry,
@@ -85,23 +87,15 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   dump: unlessWitness(dump),
   checkedDump: unlessWitness(checkedDump),
   load,
-  ...pageHandlers,
-  ...leaseHandlers,
   list: unlessWitness(list),
   cluster,
   logs,
   transfer,
   describe,
   inquire,
-  statistics,
   page,
-  changes,
   settings,
   changeSetting,
-  backupSnapshot,
-  archiveHeartbeat,
-  archiveName,
-  flushArchive,
   weight,
   relay,
   relayFor,
@@ -109,7 +103,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   describeMember,
   weighMember,
   inquireMember,
-};
+} satisfies Partial<Handlers>;
 
 /**
  * Wraps a handler so that a witness rejects the request. Any other server can serve it from its
@@ -123,8 +117,13 @@ function unlessWitness<R>(handler: Handler<R>): Handler<R> {
   };
 }
 
-export function handle(session: Session, request: Request): Steps | undefined {
-  const handler = handlers[request.kind] as Handler<Request>;
+export function handle(
+  handlers: Partial<Handlers>,
+  session: Session,
+  request: Request,
+): Steps | undefined {
+  const handler = handlers[request.kind] as Handler<Request> | undefined;
+  if (handler === undefined) throw DqliteError.of('unrecognizedType');
   if (session.open === undefined) return handleBeforeOpen(session, request, handler);
   const { clientMemory, memoryQueue } = session.shared;
   if ((memoryQueue.isHolding || clientMemory.delaysRequest()) && beginsWork(session, request)) {

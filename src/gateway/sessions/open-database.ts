@@ -6,24 +6,32 @@ import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, Engine } from '../../sql/engine.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
+import { ReservedIds } from '../execution/concurrent/reserved-ids.ts';
 import type { ExecutionContext, Tally } from '../execution/context.ts';
 import { Executor } from '../execution/executor.ts';
 import { LostWritesMonitor } from '../execution/lost-writes-monitor.ts';
-import { ReservedIds } from '../execution/reserved-ids.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
-import { PageTransaction } from '../pages/page-transaction.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import { ResponseConditions } from '../reads/response-conditions.ts';
 import { RepeatedStatements } from '../statements/repeated-statements.ts';
 import { RunningTime } from '../statements/running-time.ts';
-import { StatementMeter } from '../statements/statement-meter.ts';
+import type { StatementObserver } from '../statements/statement-observer.ts';
 import { Commits } from '../writes/commits.ts';
 import { WriteAccess } from '../writes/write-access.ts';
 import type { OpenOptions } from './open-options.ts';
 import { SessionStatements } from './session-statements.ts';
 import type { Shared } from './shared.ts';
 import type { SharedDatabase } from './shared-database.ts';
+
+/** A transaction that does not run in this server's SQLite, but is subject to the session's limits. */
+export interface ExternalTransaction {
+  readonly isOpen: boolean;
+  readonly holdsLock: boolean;
+  /** Ends the transaction against the client's will. */
+  abort(cause: DqliteError): void;
+  close(): void;
+}
 
 /**
  * A database opened by one session. It wires together the SQL connection, the statements and the
@@ -40,19 +48,20 @@ export class OpenDatabase {
   readonly running: RunningTime;
   readonly commits: Commits;
   readonly tally: Tally = { rowsSent: 0, writes: false };
-  readonly meter: StatementMeter;
+  readonly observer: StatementObserver | undefined;
   readonly format: RowFormat;
   readonly use: DatabaseUse;
   /** True for a read-only session on a follower. */
   readonly follows: boolean;
+  readonly replica: Replica;
+  /** Creates a claim on the write lock that is independent of the session's SQL transaction. */
+  readonly createWriteAccess: () => WriteAccess;
+  external: ExternalTransaction | undefined;
   readonly #machine: SqlStateMachine;
   readonly #term: Term | undefined;
-  readonly #replica: Replica;
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
   readonly #repeated: RepeatedStatements;
-  readonly #createPages: () => PageTransaction;
-  #pages: PageTransaction | undefined;
   #isClosed = false;
   #beganWithLock = false;
 
@@ -88,8 +97,7 @@ export class OpenDatabase {
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
-    const { statistics } = shared;
-    const meter = new StatementMeter({ clock, connection, statistics, table: common.statements });
+    const observer = shared.observe?.(replica, connection);
     const createWriteAccess = (onWaited?: (waitedMs: number) => void): WriteAccess =>
       new WriteAccess({
         clock,
@@ -97,15 +105,14 @@ export class OpenDatabase {
         connection,
         replica,
         locks: common.locks,
+        leases: shared.leases,
         leaderMonitor,
         task,
         limits,
         onWaited,
         isLost: () => this.lost,
       });
-    const writeAccess = createWriteAccess((waitedMs) => {
-      meter.lockWaitMs += waitedMs;
-    });
+    const writeAccess = createWriteAccess((waitedMs) => observer?.waitedForLock(waitedMs));
     connection.guardWrites(() => writeAccess.isLockedOut);
     const commits = new Commits({
       machine,
@@ -150,7 +157,7 @@ export class OpenDatabase {
       repeated,
       ids,
       tally: this.tally,
-      meter,
+      observer,
       isLost,
       convertsBegin: () => machine.settings.of(database.name).transactions === 'concurrent',
       onConflict: (table) => common.countConflict(textOfName(table)),
@@ -169,52 +176,33 @@ export class OpenDatabase {
     this.conditions = conditions;
     this.running = running;
     this.commits = commits;
-    this.meter = meter;
+    this.observer = observer;
     this.format = format;
     this.use = common.use;
     this.follows = follows;
     this.#machine = machine;
     this.#term = machine.leadingTerm;
-    this.#replica = replica;
+    this.replica = replica;
     this.#common = common;
     this.#writeAccess = writeAccess;
     this.#repeated = repeated;
-    // Page requests get their own claim on the write lock, so that they cannot interfere with an SQL
-    // transaction even if a client mixes the two on one connection.
-    this.#createPages = () =>
-      new PageTransaction({
-        clock,
-        commits,
-        conditions,
-        machine,
-        replica,
-        task,
-        writeAccess: createWriteAccess(),
-        reservation: common.lockReservation,
-        writers: common.pageWriters,
-      });
+    this.createWriteAccess = createWriteAccess;
     common.join();
   }
 
-  /** The transaction of a client that runs SQLite itself, and reads and commits raw pages. */
-  get pages(): PageTransaction {
-    this.#pages ??= this.#createPages();
-    return this.#pages;
-  }
-
-  /** True if the client has an open transaction, whether through SQL or through page requests. */
+  /** True if the client has an open transaction, including an external one. */
   get inTransaction(): boolean {
-    return this.transaction.isOpen || this.#pages?.isOpen === true;
+    return this.transaction.isOpen || this.external?.isOpen === true;
   }
 
   /** Rolls back the open transaction. The client receives `cause` when it tries to continue. */
   abort(cause: DqliteError): void {
-    this.#pages?.abort(cause);
+    this.external?.abort(cause);
     this.transaction.abort(cause);
   }
 
   get name(): string {
-    return this.#replica.database.name;
+    return this.replica.database.name;
   }
 
   /**
@@ -227,7 +215,7 @@ export class OpenDatabase {
 
   /** True if this session is blocking other writers to the database. */
   get holdsLock(): boolean {
-    return this.#writeAccess.holdsLock || this.#pages?.holdsLock === true;
+    return this.#writeAccess.holdsLock || this.external?.holdsLock === true;
   }
 
   /** @throws DqliteError `mayOnlyRead`, `leased` */
@@ -248,7 +236,7 @@ export class OpenDatabase {
     this.running.reset();
     this.tally.rowsSent = 0;
     this.tally.writes = false;
-    this.meter.lockWaitMs = 0;
+    this.observer?.startRequest();
     this.commits.hasProposed = false;
     this.#beganWithLock = this.holdsLock;
     if (this.#beganWithLock) this.#common.locks.lock.waits.holderContinued();
@@ -307,8 +295,8 @@ export class OpenDatabase {
     this.#common.leave();
     this.statements.close();
     this.#repeated.close();
-    this.#pages?.close();
+    this.external?.close();
     this.transaction.close();
-    this.#machine.close(this.#replica);
+    this.#machine.close(this.replica);
   }
 }

@@ -84,7 +84,12 @@ export class RequestMonitor {
   abandon(): void {
     if (this.#request === undefined) return;
     const now = this.#shared.clock.now();
-    this.#open?.meter.finish(this.#waitingSince ?? now, now, this.#open.tally.rowsSent, 'failed');
+    this.#open?.observer?.finish(
+      this.#waitingSince ?? now,
+      now,
+      this.#open.tally.rowsSent,
+      'failed',
+    );
     this.#request = undefined;
   }
 
@@ -125,7 +130,7 @@ export class RequestMonitor {
     if (isSlow) this.#report(request, open, durationMs, phases, present === open, failed);
   }
 
-  /** Adds the request's last statement to the statistics. */
+  /** Reports the end of the request's last statement to the observer. */
   #measure(
     open: OpenDatabase,
     present: OpenDatabase | undefined,
@@ -135,10 +140,10 @@ export class RequestMonitor {
     const code = this.#failure?.code;
     const isOpen = present === open;
     // After these errors, the client sends the statement to the leader, which counts it.
-    if (code === 'notLeader' || (code === 'interrupted' && !isOpen)) open.meter.discard();
+    if (code === 'notLeader' || (code === 'interrupted' && !isOpen)) open.observer?.discard();
     else {
       const outcome = code !== undefined ? 'failed' : isOpen ? 'succeeded' : 'closed';
-      open.meter.finish(startedAt ?? endedAt, endedAt, open.tally.rowsSent, outcome);
+      open.observer?.finish(startedAt ?? endedAt, endedAt, open.tally.rowsSent, outcome);
     }
   }
 

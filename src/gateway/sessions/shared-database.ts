@@ -1,12 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Replica } from '../../replica/replica.ts';
-import { IdReservations } from '../execution/id-reservations.ts';
-import type { LockReservation } from '../pages/page-lock.ts';
-import type { PageWriters } from '../pages/page-transaction.ts';
+import { IdReservations } from '../execution/concurrent/id-reservations.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import type { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { ReadConnections } from '../reads/read-connections.ts';
-import type { StatementTable } from '../statements/statement-statistics.ts';
 import type { WriteLocks } from '../writes/write-lock.ts';
 import { WriteLock } from '../writes/write-lock.ts';
 
@@ -22,10 +19,7 @@ export class SharedDatabase {
   /** The read connections stay open as long as any session has the database open. */
   readonly readers: ReadConnections;
   readonly reservations: IdReservations;
-  readonly pageWriters: PageWriters = new Map();
-  readonly lockReservation: LockReservation = {};
   readonly use: DatabaseUse = { reads: 0, writes: 0, spentMs: 0 };
-  readonly statements: StatementTable = new Map();
   /**
    * The number of conflicts in concurrent transactions, per table. A conflict is counted against
    * the table used by the statement that gave a different result when it was replayed.
@@ -37,8 +31,6 @@ export class SharedDatabase {
     const lock = new WriteLock(replica, clock);
     const longWrites = new WriteLock({ hasCapacity: true, onCapacity: undefined }, clock);
     replica.waitingWriters = () => lock.waiting;
-    // The name may go to another tenant next.
-    replica.onDeleted = () => this.statements.clear();
     this.locks = { lock, longWrites };
     this.readers = new ReadConnections(replica.database, budget);
     this.reservations = new IdReservations(replica.database);

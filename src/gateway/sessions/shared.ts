@@ -1,13 +1,10 @@
 import type { SessionBug } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
-import { textOfName } from '../../protocol/kinds.ts';
-import type { MemberStatement } from '../../protocol/statement-statistics.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
-import type { DropReport } from '../../sql/engine.ts';
+import type { Connection, DropReport } from '../../sql/engine.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
-import { LeaseKeeper } from '../leases/lease-keeper.ts';
 import type { AuditEvent, Identity, Login } from '../ports/access.ts';
 import type { CloneState, ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
@@ -15,17 +12,14 @@ import type { Grant } from '../ports/grant.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import { type DatabaseUse, RequestTimes } from '../ports/request-times.ts';
 import type { SlowStatement } from '../ports/slow-statement.ts';
+import type { WriteLeases } from '../ports/write-leases.ts';
 import { FollowerProof } from '../reads/follower-proof.ts';
 import { FollowerReads } from '../reads/follower-reads.ts';
 import { LeaderProof, type ReadProof } from '../reads/leader-proof.ts';
 import { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { MainThreadBudget } from '../statements/main-thread-budget.ts';
 import { StatementCaches } from '../statements/statement-cache.ts';
-import {
-  StatementStatistics,
-  type StatementTable,
-  statementsOf,
-} from '../statements/statement-statistics.ts';
+import type { StatementObserver } from '../statements/statement-observer.ts';
 import { LeaderMonitor } from '../waiting/leader-monitor.ts';
 import { MemoryQueue } from '../waiting/memory-queue.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
@@ -46,6 +40,9 @@ export interface SharedDependencies {
   readonly clientMemory: ClientMemory;
   /** If undefined, every statement runs to completion on the main thread. */
   readonly sqlThreads?: SqlThreads | undefined;
+  readonly leases?: WriteLeases;
+  /** Called when a session opens a database. */
+  readonly observe?: (replica: Replica, connection: Connection) => StatementObserver | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
   readonly onSlowStatement: (statement: SlowStatement) => void;
   /** Called when a DROP TABLE commits that has skipped its foreign key actions, or affected rows. */
@@ -104,6 +101,8 @@ export class Shared {
   readonly engine: EngineInUse;
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads | undefined;
+  readonly leases: WriteLeases | undefined;
+  readonly observe: SharedDependencies['observe'];
   readonly onSlowStatement: (statement: SlowStatement) => void;
   readonly onDropped: SharedDependencies['onDropped'];
   readonly onWritesLost: SharedDependencies['onWritesLost'];
@@ -117,11 +116,6 @@ export class Shared {
    * It is not persisted across restarts.
    */
   weight = 0n;
-  /** When this server last became ready to serve as the leader. */
-  leadingSince = Number.NEGATIVE_INFINITY;
-  /** The name of the cluster, once a request has needed it. Some clusters have none. */
-  clusterName: string | undefined;
-  readonly leaseKeeper: LeaseKeeper;
   readonly leaderProof: LeaderProof;
   readonly followerReads: FollowerReads;
   readonly leaderMonitor: LeaderMonitor;
@@ -131,7 +125,6 @@ export class Shared {
   readonly statementCaches: StatementCaches;
   readonly readConnectionBudget: ReadConnectionBudget;
   readonly times = new RequestTimes();
-  readonly statistics: StatementStatistics;
   readonly #databases = new WeakMap<Replica, SharedDatabase>();
 
   constructor(deps: SharedDependencies) {
@@ -147,6 +140,8 @@ export class Shared {
     this.readyQueue = new ReadyQueue(clock, () => deps.machine.refusesWrites);
     this.memoryQueue = new MemoryQueue(clock);
     this.sqlThreads = deps.sqlThreads;
+    this.leases = deps.leases;
+    this.observe = deps.observe;
     this.onSlowStatement = deps.onSlowStatement;
     this.onDropped = deps.onDropped;
     this.onWritesLost = deps.onWritesLost;
@@ -155,15 +150,6 @@ export class Shared {
     this.logIn = deps.logIn;
     this.identifyGrant = deps.identifyGrant;
     this.identify = deps.identify ?? ((name) => ({ name, proof: 'server', rights: undefined }));
-    this.leaseKeeper = new LeaseKeeper({
-      clock,
-      machine: deps.machine,
-      fence: (name, id) => {
-        const replica = deps.machine.replicas.get(name);
-        const writers = replica && this.#databases.get(replica)?.pageWriters.values();
-        for (const writer of [...(writers ?? [])]) writer.leaseEnded(id);
-      },
-    });
     this.leaderProof = new LeaderProof(consensus);
     this.followerReads = new FollowerReads({
       clock,
@@ -177,9 +163,6 @@ export class Shared {
       self: deps.server.id,
       limitMs: limits.leaderWaitMs,
     });
-    this.statistics = new StatementStatistics(limits.maxStatisticsBytes, () =>
-      this.#statementTables().map(([, table]) => table),
-    );
     this.budget = new MainThreadBudget(limits.budgetMs);
     this.statementCaches = new StatementCaches({
       perSession: limits.maxCachedStatementsPerSession,
@@ -213,27 +196,6 @@ export class Shared {
       this.#databases.set(replica, database);
     }
     return database;
-  }
-
-  /** Describes this server's statistics on the statements of one database, or of all. */
-  *statementsOf(name: string | undefined): Generator<MemberStatement> {
-    const epochOffsetMs = (this.clock.wallMs?.() ?? 0) - this.clock.now();
-    for (const [database, table] of this.#statementTables(name)) {
-      yield* statementsOf(table, textOfName(database), epochOffsetMs);
-    }
-  }
-
-  resetStatements(name: string | undefined): void {
-    for (const [, table] of this.#statementTables(name)) table.clear();
-  }
-
-  #statementTables(only?: string): [name: string, table: StatementTable][] {
-    const tables: [string, StatementTable][] = [];
-    for (const [name, replica] of this.machine.replicas) {
-      const table = this.#databases.get(replica)?.statements;
-      if (table !== undefined && (only ?? name) === name) tables.push([name, table]);
-    }
-    return tables;
   }
 
   /** Lists the databases that have had writers on this server, and how those spent their time. */

@@ -11,6 +11,7 @@ import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { SessionLimits } from '../ports/limits.ts';
+import type { LeaseHolder, WriteLeases } from '../ports/write-leases.ts';
 import type { LeaderMonitor } from '../waiting/leader-monitor.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import { waitForTurn } from '../waiting/waits.ts';
@@ -18,6 +19,7 @@ import type { WriteLock, WriteLocks } from './write-lock.ts';
 
 export interface WriteAccessDependencies {
   readonly locks: WriteLocks;
+  readonly leases: WriteLeases | undefined;
   readonly clock: Clock;
   readonly machine: SqlStateMachine;
   readonly connection: Connection;
@@ -68,9 +70,9 @@ export class WriteAccess {
     if (!this.#holdsLock || this.lease !== undefined) this.#checkLease();
   }
 
-  #leaseHolder(): { readonly id: string; readonly name: string } | undefined {
-    const { machine, replica } = this.#deps;
-    return machine.leases.newest.holders.get(replica.database.name);
+  #leaseHolder(): LeaseHolder | undefined {
+    const { leases, replica } = this.#deps;
+    return leases?.holderOf(replica.database.name);
   }
 
   #checkLease(): void {

@@ -9,6 +9,8 @@ import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { instantiateSqliteWasm } from '../../sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../sql/engines/wasm-engine.ts';
+import { extensions } from '../../sql-extensions/extensions.ts';
+import { fingerprintOf } from '../../statistics/normalize/fingerprint.ts';
 import { localZone } from '../process/local-zone.ts';
 import { wallClockMs } from '../process/wall-clock.ts';
 
@@ -55,7 +57,7 @@ export function compileEngine(name: EngineName): CompiledEngine {
 
 /**
  * Returns a factory for SQLite engines. Each call creates a new WebAssembly instance, so a failed
- * engine can be replaced.
+ * engine can be replaced. The extensions are attached here, so that all threads accept the same SQL.
  *
  * @param openScratchFile creates a file for temporary data that does not fit in memory. If
  * undefined, all temporary data stays in memory
@@ -73,7 +75,7 @@ export function loadEngine(
     glue === undefined
       ? instantiateSqliteWasm(module, { ...whole, onQuotedString })
       : instantiateWaSqlite(module, glue, whole);
-  return () => new WasmEngine(instantiate(), { host: whole, limits });
+  return () => new WasmEngine(instantiate(), { host: whole, limits, extensions, fingerprintOf });
 }
 
 function compile(file: string): WebAssembly.Module {

@@ -15,7 +15,8 @@ import type { Confinement } from '../confinement.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
 import type { Connection, SqliteTransactionState, Statement, StopCheck } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
-import type { SchemaLog } from '../schema-log.ts';
+import { type Fingerprinter, uncounted } from '../fingerprint.ts';
+import type { SchemaLog } from '../rebuild/schema-log.ts';
 import { hookAttach } from './attach-hook.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
@@ -100,6 +101,29 @@ interface FunctionMemory {
   close(): void;
 }
 
+/** A write in a syntax that SQLite lacks. */
+export interface AddedStatement {
+  /** The offset just past the statement. */
+  readonly tail: number;
+  /** @param text a copy of the statement, since the original may be gone by now */
+  run(text: Buffer): void;
+}
+
+/** The functions and statements that an engine offers beyond SQLite's own. */
+export interface SqlExtensions {
+  /** Called once per engine. The result registers the functions on each connection. */
+  functions(core: SqliteCore): { addTo(connection: CoreConnection): void } | undefined;
+  /** Returns a statement to run in place of the one that SQLite has compiled up to `tail`. */
+  override(
+    connection: CoreConnection,
+    sql: Uint8Array,
+    offset: number,
+    tail: number,
+  ): AddedStatement | undefined;
+  /** Parses a statement that SQLite has rejected. */
+  parse(connection: CoreConnection, sql: Uint8Array, offset: number): AddedStatement | undefined;
+}
+
 type MakeConnection = (core: SqliteCore, file: MainFile, pointer: number) => CoreConnection;
 
 /** Identifies a database on an SQL connection: `main`, `temp`, or an attached one. */
@@ -131,6 +155,8 @@ export class SqliteCore {
    * does not support adding them.
    */
   functionMemory: FunctionMemory | undefined;
+  extensions: SqlExtensions | undefined;
+  fingerprintOf: Fingerprinter = () => uncounted;
   readonly compileBudget: CompileBudget;
   readonly checks: StopChecks;
   readonly meter: WorkMeter;

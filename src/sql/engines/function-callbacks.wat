@@ -1,5 +1,5 @@
 ;; The callbacks through which SQLite calls the SQL functions and table-valued functions in
-;; src/sql/functions, with their C signatures.
+;; src/sql-extensions/functions, with their C signatures.
 (module
   ;; https://www.sqlite.org/c3ref/create_function.html
   (func (export "scalar") (import "js" "scalar") (param i32 i32 i32))

@@ -1,5 +1,5 @@
 ;; Computes distances between two vectors of 32-bit floats in SQLite's memory, four dimensions at a
-;; time. See src/sql/functions/vectors.ts.
+;; time. See src/sql-extensions/functions/vectors.ts.
 (module
   (import "js" "memory" (memory 0))
 

@@ -1,10 +1,10 @@
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { SqliteConnection } from '../connection.ts';
 import type { Connection, ConnectionUse, DefaultValue, Engine, KeyField } from '../engine.ts';
-import { AddedFunctions } from '../functions/added-functions.ts';
+import type { Fingerprinter } from '../fingerprint.ts';
 import { defaultsOf, scratchDatabase, storedKeyOf } from '../schema-queries.ts';
 import type { SqliteBuild } from './build.ts';
-import type { CoreConnection } from './core.ts';
+import type { CoreConnection, SqlExtensions } from './core.ts';
 import { SqliteCore } from './core.ts';
 import type { EngineHost } from './host.ts';
 import { defaultEngineLimits, type EngineLimits } from './limits.ts';
@@ -13,6 +13,9 @@ import { privateLayoutOf } from './private-layout.ts';
 export interface EngineDependencies {
   readonly host: EngineHost;
   readonly limits?: Partial<EngineLimits>;
+  readonly extensions?: SqlExtensions;
+  /** If omitted, every statement is `uncounted`. */
+  readonly fingerprintOf?: Fingerprinter;
 }
 
 // Limit ids for `sqlite3_limit` (https://www.sqlite.org/c3ref/c_limit_attached.html) and option
@@ -24,12 +27,12 @@ const option = { doubleQuotedStringsInDml: 1013, doubleQuotedStringsInDdl: 1014 
 export class WasmEngine implements Engine {
   readonly build: string;
   readonly #core: SqliteCore;
-  readonly #added: AddedFunctions | undefined;
+  readonly #added: ReturnType<SqlExtensions['functions']>;
   readonly #limits: EngineLimits;
   readonly #settings: Readonly<Record<ConnectionUse, string>>;
   #scratch: PagedDatabase | undefined;
 
-  constructor(build: SqliteBuild, { host, limits }: EngineDependencies) {
+  constructor(build: SqliteBuild, { extensions, fingerprintOf, host, limits }: EngineDependencies) {
     this.build = build.name;
     this.#limits = { ...defaultEngineLimits, ...limits };
     this.#core = new SqliteCore(
@@ -39,7 +42,9 @@ export class WasmEngine implements Engine {
       (...made) => new SqliteConnection(...made),
     );
     this.#core.patch(privateLayoutOf(this.#core));
-    this.#added = build.extensions && new AddedFunctions(this.#core, build.extensions);
+    this.#core.extensions = extensions;
+    if (fingerprintOf !== undefined) this.#core.fingerprintOf = fingerprintOf;
+    this.#added = extensions?.functions(this.#core);
     const { cachePages, readerCachePages } = this.#limits;
     const hasLongStatements = host.openScratchFile !== undefined;
     const session = settingsFor(build, cachePages, hasLongStatements);

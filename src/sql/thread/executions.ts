@@ -1,5 +1,5 @@
 import type { Connection, Statement, Work } from '../engine.ts';
-import type { Fingerprint } from '../normalize/fingerprint.ts';
+import type { Fingerprint } from '../fingerprint.ts';
 
 interface Execution {
   readonly fingerprint: Fingerprint;

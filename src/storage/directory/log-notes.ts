@@ -24,17 +24,17 @@ export interface LogNotes {
 export interface LogContext {
   /** Whether the log is that of a cluster's only voter. */
   readonly isAlone?: boolean | undefined;
-  /** The last entry in the archive, if it belongs to this log. */
-  readonly archivedEnd?: EntryName | undefined;
+  /** The last committed entry that a reader is known to have taken from this log. */
+  readonly knownEnd?: EntryName | undefined;
 }
 
 export async function readLogNotes(
   disk: Disk,
   directory: string,
-  { archivedEnd, isAlone }: LogContext = {},
+  { knownEnd, isAlone }: LogContext = {},
 ): Promise<LogNotes> {
   const noted = readCommitNote(directory);
-  const committed = (archivedEnd?.index ?? 0) > (noted?.index ?? 0) ? archivedEnd : noted;
+  const committed = (knownEnd?.index ?? 0) > (noted?.index ?? 0) ? knownEnd : noted;
   const unchecked = await readAppendNote(disk, directory);
   const positions = await readPositions(disk, directory);
   const isLiveCopy = positions !== undefined && positions.inode !== inodeOf(directory);

@@ -12,9 +12,9 @@ export const deltaMarkerName = 'deltas';
  * - `removed`: none is left.
  * - `waiting`: deltas are still arriving or unapplied, or a snapshot is being written.
  * - `needsSnapshot`: recovery could still need them.
- * - `unarchived`: the archive may still need them.
+ * - `unread`: the log's reader may still need them.
  */
-export type DeltaRemoval = 'removed' | 'waiting' | 'needsSnapshot' | 'unarchived';
+export type DeltaRemoval = 'removed' | 'waiting' | 'needsSnapshot' | 'unread';
 
 /**
  * Tracks whether the log contains deltas, which older releases cannot read. Startup does not read

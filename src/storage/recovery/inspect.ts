@@ -59,12 +59,12 @@ export interface DirectoryReport {
 /**
  * Reads and verifies every file in a dqlited or C dqlite data directory, without modifying
  * anything.
- * @param archivedEnd see `LogContext`
+ * @param knownEnd see `LogContext`
  */
 export async function inspectDirectory(
   disk: Disk,
   directory: string,
-  archivedEnd?: EntryName,
+  knownEnd?: EntryName,
 ): Promise<DirectoryReport> {
   const malformed: Finding[] = [];
   const identity = await parsedOrFinding(readIdentity, directory, malformed);
@@ -75,7 +75,7 @@ export async function inspectDirectory(
       role === 'voter' && identity && id !== identity.id && address !== identity.address,
   );
   // Read the notes first, so that those of a running server are not ahead of the scan.
-  const notes = await readLogNotes(disk, directory, { archivedEnd, isAlone: !hasOtherVoters });
+  const notes = await readLogNotes(disk, directory, { knownEnd, isAlone: !hasOtherVoters });
   const names = await disk.list(directory);
   const stale = await findStaleSegments({ disk, directory, names, notes });
   const options = { disk, directory, trailingEntries: undefined, allSnapshots: true, stale };

@@ -4,7 +4,7 @@ import { type Footprint, isOversized, minSettledBytes, wouldShrink } from './sna
 
 /**
  * The pause before a directory is measured. Each round frees what the previous one has made obsolete.
- * What remains after `quickRounds` is held by a reader or for the archive, so the pause then doubles.
+ * What remains after `quickRounds` is held for a reader, so the pause then doubles.
  */
 const pause = { minMs: 5000, maxMs: 3_600_000, quickRounds: 4 };
 /** A server is busy if its log grows by this fraction of the data during one pause. */

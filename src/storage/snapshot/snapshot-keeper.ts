@@ -74,10 +74,10 @@ export class SnapshotKeeper {
    * disk fills up.
    */
   #neededFrom: Index | undefined;
-  /** The oldest entry that the archive needs. After a restart, that may be any entry. */
-  #unarchivedFrom = 0 as Index;
-  /** Whether segments are being retained only for the archive. */
-  #holdsUnarchived = false;
+  /** The oldest entry that the log's reader needs. After a restart, that may be any entry. */
+  #unreadFrom = 0 as Index;
+  /** Whether segments are being retained only for the log's reader. */
+  #holdsUnread = false;
   /** The weight of the entries appended since startup or the last full snapshot, by kind. */
   #appended = { pages: 0, deltas: 0 };
   /** The number of `write` calls in progress. */
@@ -119,7 +119,7 @@ export class SnapshotKeeper {
     );
     this.#started = true;
     this.#resize(checkpoint.sizeBytes);
-    this.#holdsUnarchived = (this.#deps.maxUnarchivedBytes ?? 0) > 0 && meta !== undefined;
+    this.#holdsUnread = (this.#deps.maxUnreadBytes ?? 0) > 0 && meta !== undefined;
     if (meta !== undefined && lostSnapshot !== undefined) {
       this.#files.markCorrupt(lostSnapshot);
       this.#beginWhole(meta);
@@ -250,7 +250,7 @@ export class SnapshotKeeper {
         ? data
         : await space.retryWhileFull(() => this.#files.write(data.chunks()));
     await space.retryWhileFull(() => this.#publish(meta, stored));
-    // The removal of archived segments can start at any time, and must not run concurrently.
+    // The removal of segments that were read can start at any time, and must not run concurrently.
     await this.#publishing.run(() => log().restart((meta.index + 1) as Index));
     await checkpoint.drop();
     const received = stored.checkpoint;
@@ -261,22 +261,22 @@ export class SnapshotKeeper {
   /**
    * Frees disk space for the log when the disk is full. Removes the checkpoint unless it is in use,
    * any partially received snapshot, and the log segments that were only being kept for a lagging
-   * follower or the archive.
+   * follower or the log's reader.
    */
   freeSpace(): void {
     const { checkpoint, queue } = this.#deps;
     queue.watch(checkpoint.dropUnneeded()).catch(() => {});
     void this.#arriving.drop();
-    if (this.#neededFrom === undefined && !this.#holdsUnarchived) return;
+    if (this.#neededFrom === undefined && !this.#holdsUnread) return;
     this.#neededFrom = undefined;
     queue.watch(this.#publishing.run(() => this.#removeOldLog())).catch(() => {});
   }
 
-  /** Removes the segments before `index` that were retained only for the archive. */
-  retainForArchive(index: Index): void {
-    const hasAdvanced = index > this.#unarchivedFrom;
-    this.#unarchivedFrom = index;
-    if (!hasAdvanced || !this.#holdsUnarchived || this.#stopped) return;
+  /** Removes the segments before `index` that were retained only for the log's reader. */
+  retainForReader(index: Index): void {
+    const hasAdvanced = index > this.#unreadFrom;
+    this.#unreadFrom = index;
+    if (!hasAdvanced || !this.#holdsUnread || this.#stopped) return;
     this.#deps.queue.watch(this.#publishing.run(() => this.#removeOldLog())).catch(() => {});
   }
 
@@ -485,7 +485,7 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Removes the log segments that are of no more use to recovery, followers or the archive.
+   * Removes the log segments that are of no more use to recovery, followers or the log's reader.
    * @param trailingEntries how many entries before the newest snapshot stay for lagging followers
    */
   async #removeOldLog(trailingEntries = this.#deps.trailingEntries): Promise<void> {
@@ -494,7 +494,7 @@ export class SnapshotKeeper {
     // Keep the log from the oldest snapshot onward, because if the newer copy of the data turns out
     // to be corrupt, recovery loads that snapshot and replays that log.
     const older = this.#files.oldest?.index ?? newest;
-    const disposable = await this.#sparingUnarchived(
+    const disposable = await this.#sparingUnread(
       Math.min(older, this.#neededFrom ?? older) as Index,
     );
     const old = Math.min(newest - trailingEntries, disposable) as Index;
@@ -505,19 +505,14 @@ export class SnapshotKeeper {
     await log().removeCovered(old, disposable, Math.min(trailingBytes, settledBytes));
   }
 
-  /** Lowers `disposable`, the last entry that may be removed, so that unarchived entries stay. */
-  async #sparingUnarchived(disposable: Index): Promise<Index> {
-    const { directory, disk, log, maxUnarchivedBytes = 0, space } = this.#deps;
-    this.#holdsUnarchived =
-      maxUnarchivedBytes > 0 && this.#unarchivedFrom <= disposable && !space.lacking;
-    if (!this.#holdsUnarchived) return disposable;
-    // Retain no more than remains free, so that an outage of the archive cannot fill the disk.
-    const freeBytes = (await disk.freeBytes?.(directory)) ?? maxUnarchivedBytes;
-    return log().lastBefore(
-      this.#unarchivedFrom,
-      disposable,
-      Math.min(maxUnarchivedBytes, freeBytes),
-    );
+  /** Lowers `disposable`, the last entry that may be removed, so that unread entries stay. */
+  async #sparingUnread(disposable: Index): Promise<Index> {
+    const { directory, disk, log, maxUnreadBytes = 0, space } = this.#deps;
+    this.#holdsUnread = maxUnreadBytes > 0 && this.#unreadFrom <= disposable && !space.lacking;
+    if (!this.#holdsUnread) return disposable;
+    // Retain no more than remains free, so that a stalled reader cannot fill the disk.
+    const freeBytes = (await disk.freeBytes?.(directory)) ?? maxUnreadBytes;
+    return log().lastBefore(this.#unreadFrom, disposable, Math.min(maxUnreadBytes, freeBytes));
   }
 
   /**

@@ -18,7 +18,7 @@ const deltaShareOfSnapshot = 8;
 
 /**
  * Work that needs more space is postponed while a reader holds `heldShare` of the checkpoint file. A
- * full snapshot waits, for example for an upload to the archive, until it is overdue by `factor`. A
+ * full snapshot waits, for example for a reader of the last one, until it is overdue by `factor`. A
  * checkpoint waits for a full snapshot to finish.
  */
 const postponement = { heldShare: 1 / 16, factor: 1.5 };

@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { MemberCapabilities } from '../../../src/cluster/members/member-capabilities.ts';
 import { ownCapabilities } from '../../../src/protocol/capabilities.ts';
+import { checkPageAccess } from '../../../src/sqlite-bridge/server/member-checks.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 const server = (id: number) => ({ id: BigInt(id), address: String(id), role: 'voter' });
@@ -23,7 +24,7 @@ function setUp(count: number, state = 'follower', eventCount?) {
   const servers = Array.from({ length: count }, (_, at) => server(at + 1));
   const latest = { state, configuration: { servers } };
   const kinds = {};
-  const features = { leaseSupport: new Map() };
+  const features = { memberCapabilities: new Map() };
   const [asked, mismatches] = [[], []];
   const table = new MemberCapabilities({
     self: 1n,
@@ -87,15 +88,20 @@ t.test('parts wait for the last member', async (t) => {
 });
 
 t.test('only a member that has responded rules out dqlited run', async (t) => {
-  const { after, features } = setUp(3);
-  t.equal((await after({ 2: 'current' })).memberWithoutPageAccess, undefined);
-  t.equal(features.leaseSupport.get(3n), undefined);
+  const { after, features, servers, table } = setUp(3);
+  const check = () => checkPageAccess(features, servers);
+  await after({ 2: 'current' });
+  t.doesNotThrow(check);
   for (const kind of ['C', '0.2.0']) {
-    t.equal((await after({ 3: kind })).memberWithoutPageAccess, '3', kind);
-    t.equal(features.leaseSupport.get(3n), false);
+    await after({ 3: kind });
+    t.throws(check, /upgrade 3/, kind);
   }
-  t.equal((await after({ 3: 'starting' })).memberWithoutPageAccess, undefined);
-  t.equal(features.leaseSupport.get(3n), true);
+  await after({ 3: 'starting' });
+  t.doesNotThrow(check);
+  t.equal(features.memberCapabilities.get(3n).leases, true);
+  servers.pop();
+  table.raftStateChanged();
+  t.strictSame([...features.memberCapabilities.keys()], [1n, 2n], 'a former member is forgotten');
 });
 
 t.test('the leader writes deltas only while every member accepts them', async (t) => {

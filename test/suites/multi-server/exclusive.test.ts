@@ -1,4 +1,4 @@
-// Plan: long 25s, nightly 60s, covers src/sqlite-bridge src/gateway/leases
+// Plan: long 25s, nightly 60s, covers src/sqlite-bridge
 
 // Two instances under `dqlited run --exclusive`, and a job that shares the lease, increment a counter
 // while holders and leaders are killed, frozen and partitioned.

@@ -8,7 +8,8 @@ export interface Judge {
 }
 
 /** The directories whose tests call the mutated code in their own process. */
-const inProcessDirectories = /^test\/(raft|replica|storage|vfs|gateway|cluster\/consensus)\//;
+const inProcessDirectories =
+  /^test\/(raft|replica|storage|vfs|gateway|sqlite-bridge\/server|cluster\/consensus)\//;
 
 /** Whether a file's tests give the same result on every run. */
 export function isSimulation(file: string): boolean {

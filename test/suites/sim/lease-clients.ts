@@ -3,6 +3,7 @@ import { ServerList } from '../../../packages/client/src/leader.ts';
 import { whenReady } from '../../../packages/client/src/socket.ts';
 import { isExpected } from '../../../src/base/errors.ts';
 import type { Random } from '../../../src/base/random.ts';
+import { ownCapabilities } from '../../../src/protocol/capabilities.ts';
 import { minLeaseMs } from '../../../src/protocol/leases.ts';
 import { OutcomeUnknown, SnapshotLost } from '../../../src/sqlite-bridge/failures.ts';
 import { Lease } from '../../../src/sqlite-bridge/lease.ts';
@@ -173,8 +174,8 @@ export class LeaseClients implements Clients {
       (endpoint, { signal }) => {
         // Simulated servers do not poll each other for their versions.
         for (const { life } of this.#hosts) {
-          const support = life?.service.gateway?.shared.machine.leaseSupport;
-          for (const { id } of this.#hosts) support?.set(id, true);
+          const support = life?.service.gateway?.shared.machine.memberCapabilities;
+          for (const { id } of this.#hosts) support?.set(id, ownCapabilities);
         }
         return whenReady(dial(endpoint), signal);
       },

@@ -1,6 +1,6 @@
 import type { PlantedBug } from './planted-bug.ts';
 
-const transaction = 'src/gateway/execution/concurrent-transaction.ts';
+const transaction = 'src/gateway/execution/concurrent/concurrent-transaction.ts';
 
 /**
  * Deliberately planted bugs in concurrent transactions. The invariants that they violate are in

@@ -14,6 +14,11 @@ import { SqlStateMachine } from '../../../src/replica/state-machine.ts';
 import { instantiateSqliteWasm } from '../../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../../src/sql/engines/wasm-engine.ts';
 import { ThreadPool } from '../../../src/sql/thread/thread-pool.ts';
+import { extensions } from '../../../src/sql-extensions/extensions.ts';
+import { bridgeHandlers } from '../../../src/sqlite-bridge/server/handlers.ts';
+import { PageServer } from '../../../src/sqlite-bridge/server/page-server.ts';
+import { fingerprintOf } from '../../../src/statistics/normalize/fingerprint.ts';
+import { ServerStatistics } from '../../../src/statistics/server-statistics.ts';
 import { deltaCodec } from '../../../src/storage/log/delta-codec.ts';
 import { PageStore } from '../../../src/vfs/page-store.ts';
 import { inlineSqlThreads } from '../../support/inline-sql-threads.ts';
@@ -91,7 +96,16 @@ export class SqlService implements Service {
 
   attach(consensus: Consensus, proposer: Proposer): void {
     this.#machine.proposeTo(proposer);
+    const pageServer = new PageServer(this.#machine, this.#clock);
+    const statistics = new ServerStatistics({
+      clock: this.#clock,
+      machine: this.#machine,
+      maxBytes: 8 << 20,
+    });
     this.#gateway = new Gateway({
+      handlers: bridgeHandlers(pageServer),
+      leases: pageServer,
+      observe: statistics.observe,
       machine: this.#machine,
       consensus,
       clock: this.#clock,
@@ -112,10 +126,6 @@ export class SqlService implements Service {
       cluster: {
         findLeader: async () => undefined,
         memberLogs: async () => [],
-        flushArchive: async () => undefined,
-        backupSnapshot: async () => ({ state: 'refused' }),
-        archiveHeartbeat: async () => true,
-        feedPiece: () => Promise.reject(new Error('this server has no feeds')),
         newestEntry: this.#askLeader,
         report: plainReport,
         serverAt: async () => undefined,
@@ -199,7 +209,12 @@ export class SqlService implements Service {
           .digest(),
     };
     const limits = this.#stepsHere > 0 ? { stepsPerCheck: 1 } : {};
-    return new WasmEngine(instantiateSqliteWasm(sqlite(), host), { host, limits });
+    return new WasmEngine(instantiateSqliteWasm(sqlite(), host), {
+      host,
+      limits,
+      extensions,
+      fingerprintOf,
+    });
   }
 }
 

@@ -1,0 +1,281 @@
+import { assertSession } from '../../../base/assert.ts';
+import { DqliteError } from '../../../base/errors.ts';
+import { atFirstToken } from '../../../base/sql-statements.ts';
+import { outlastsTransaction, type Settings } from '../../../sql/connection-settings.ts';
+import { mayWrite, type Statement } from '../../../sql/engine.ts';
+import type { RepeatedText } from '../../../sql/thread/messages.ts';
+import { replayStatement } from '../../../sql/thread/replay.ts';
+import type { Concurrent } from '../../../vfs/files/main-file.ts';
+import type { Version } from '../../../vfs/versions/version.ts';
+import type { Steps } from '../../waiting/task.ts';
+import { lockedSnapshot } from '../../writes/write-access.ts';
+import type { OwnCall, Stopped } from '../attempt.ts';
+import type { ExecutionContext } from '../context.ts';
+import { sessionSurvives } from '../context.ts';
+import { readOnThread } from '../thread-call.ts';
+import type { Control } from '../transaction.ts';
+import { ChosenRowids } from './chosen-rowids.ts';
+
+/**
+ * How the executor must handle a statement.
+ * - `begin`: start a concurrent transaction.
+ * - `lock`: take the write lock before running the statement.
+ * - `reserve`: reserve the statement's rowids, or take the write lock if that is not possible.
+ * - `commit`: take the write lock, and end the transaction whatever the outcome.
+ * - `run`: run the statement with no extra steps.
+ */
+export type Plan = 'begin' | 'lock' | 'reserve' | 'commit' | 'run';
+
+/**
+ * How a concurrent transaction was rebased onto the head (the newest version of the database).
+ * - `moved`: no other transaction had changed the pages that it used, so its work was kept as is.
+ * - `repeated`: it was replayed and produced the same results.
+ * - `needsThread`: it still has to be replayed, on an SQL thread.
+ */
+export type RebaseResult = 'moved' | 'repeated' | 'needsThread';
+
+/**
+ * Plans and validates a session's concurrent transactions. A concurrent transaction runs without
+ * the write lock, and reads the version that was committed when its first statement ran. Once it
+ * takes the lock, it becomes an ordinary transaction on the head (the newest version), provided
+ * that the client would have seen exactly the same results there. Transactions are therefore
+ * serializable in commit order.
+ */
+export class ConcurrentTransaction {
+  readonly #context: ExecutionContext;
+  readonly #rowids: ChosenRowids;
+  #plainBegin: Statement | undefined;
+
+  constructor(context: ExecutionContext) {
+    this.#context = context;
+    this.#rowids = new ChosenRowids(context.connection);
+  }
+
+  /** The plain BEGIN that SQLite actually runs when a client starts a concurrent transaction. */
+  get plainBegin(): Statement {
+    this.#plainBegin ??= this.#context.connection.prepare(Buffer.from('BEGIN')).statement;
+    assertSession(this.#plainBegin !== undefined, 'BEGIN is a statement');
+    return this.#plainBegin;
+  }
+
+  /** The version that the transaction reads. */
+  get snapshot(): Version {
+    return this.#file().version();
+  }
+
+  /**
+   * True if the transaction has made no changes. In that case a long read can be sent to an SQL
+   * thread without moving the whole transaction, which stays on the main thread.
+   */
+  get readsAlone(): boolean {
+    const { connection, transaction } = this.#context;
+    if (connection.autocommit) return false;
+    return !transaction.replay.hasWritten && connection.transactionState('any') !== 'write';
+  }
+
+  /**
+   * When a read forces this concurrent transaction onto an SQL thread, the transaction must either
+   * keep its snapshot, as an ordinary transaction would, or take the write lock. This is true if it
+   * should keep the snapshot.
+   *
+   * Holding the lock guarantees that a later write will not conflict. However, a transaction that
+   * has only read must never wait for the lock or fail with a conflict, so it takes the lock only
+   * if the lock is free and none of the pages that it read has changed.
+   */
+  get prefersSnapshot(): boolean {
+    const { connection, transaction } = this.#context;
+    if (this.#file().changedPages !== undefined) return false;
+    // Stopping the read may have rolled back the writes (see `Connection.takeLostSnapshot`).
+    if (connection.autocommit && transaction.replay.hasWritten) return false;
+    return !(this.#isUnchanged() && this.#context.writeAccess.isFree);
+  }
+
+  /**
+   * Ties the transaction to its current snapshot, so that it can no longer be rebased onto a newer
+   * version. Returns that snapshot.
+   */
+  giveUpValidation(): Version {
+    this.#context.transaction.replay.dropChecks();
+    return this.snapshot;
+  }
+
+  planFor({ cursor, statement }: OwnCall, control: Control): Plan {
+    const { limits, sqlThreads, transaction } = this.#context;
+    const { replay, state } = transaction;
+    const action = control?.action;
+    if (state.kind !== 'concurrent') {
+      return !transaction.isOpen && action === 'begin' && this.#startsConcurrent(statement)
+        ? 'begin'
+        : 'run';
+    }
+    const { changedPages } = this.#file();
+    if (action === 'rollback') return 'run';
+    if (action === 'commit') return changedPages === undefined ? 'run' : 'commit';
+    if (changedPages === undefined && replay.isFull) {
+      transaction.limitValidation('none');
+      replay.dropChecks();
+    }
+    const isRead = !mayWrite(statement);
+    // A read does not need the write lock, even if the buffer that records the transaction's
+    // statements for replay is full. A full buffer instead makes the transaction move to an SQL
+    // thread, and `prefersSnapshot` then decides whether it takes the lock.
+    if (isRead && changedPages === undefined && sqlThreads !== undefined) return 'run';
+    if (replay.isFull || (changedPages ?? 0) > limits.maxConcurrentPages) return 'lock';
+    if (isRead || statement.writesTemporaryOnly === true) return 'run';
+    if (!statement.changesRows) return 'lock';
+    // If SQLite chose the rowid without the write lock, concurrent transactions on the same snapshot
+    // would all get the same one, and all but one of them would conflict.
+    return this.#rowids.isChosenBy(statement, cursor.rest.types) ? 'reserve' : 'run';
+  }
+
+  /** Streams a long read from an SQL thread while the transaction stays on the main thread. */
+  *readOnThread(statement: Statement, stopped: Stopped): Steps {
+    const { record, transaction } = this.#context;
+    transaction.limitValidation('replayOnThread');
+    try {
+      const isWhole = yield* readOnThread(this.#context, stopped, this.snapshot, (bytes, count) =>
+        record.addRows(bytes, count, false),
+      );
+      if (isWhole) record.addRows(new Uint8Array(0), 0, true);
+      record.ran(statement, stopped.text, true);
+    } catch (error) {
+      if (sessionSurvives(this.#context, error))
+        record.failed(statement, stopped.text, true, error);
+      throw error;
+    }
+  }
+
+  /**
+   * Takes the write lock and rebases the transaction onto the newest version of the database.
+   * @param mayStay whether the transaction may be replayed on the main thread. Pass false if the
+   * current statement has already been abandoned there, since it then has to run on an SQL thread
+   * anyway
+   * @throws DqliteError "database is locked" on a conflict, and the errors of `WriteAccess.take`
+   */
+  *takeLock(mayStay: boolean): Steps<RebaseResult> {
+    const { conditions, connection, database, sqlThreads, tally, transaction, writeAccess } =
+      this.#context;
+    tally.writes = true;
+    try {
+      yield* writeAccess.take();
+    } catch (error) {
+      // `mayStay` is false if the current statement had already started and was abandoned. The
+      // transaction then cannot continue: interrupting a write made SQLite roll the transaction
+      // back, and a read may have sent rows that were not recorded for replay.
+      if (sessionSurvives(this.#context, error) && !mayStay) transaction.abort(error);
+      throw error;
+    }
+    const { replay, state } = transaction;
+    assertSession(state.kind === 'concurrent', 'a concurrent transaction is open');
+    // Even a conflict error reveals something about the newest version of the database, which Raft
+    // may not have committed yet. Delay the response until that version is committed, so that the
+    // client's retry will read it.
+    conditions.dependOn(database.headVersion);
+    const lostIn = this.#context.ids.lostIn();
+    if (lostIn !== undefined) throw this.conflict(lostIn);
+    const isUnchanged = this.#isUnchanged();
+    if (!isUnchanged && state.validation === 'none') throw this.conflict(undefined);
+    // If all of the transaction's reads ran on SQL threads, this connection is idle and has no
+    // snapshot to carry over to the new version.
+    const keepsWork = isUnchanged && !connection.autocommit && !connection.idle;
+    transaction.serialize(keepsWork);
+    let arrival: RebaseResult = 'moved';
+    if (!keepsWork) {
+      if (isUnchanged) replay.dropChecks();
+      const isShort = mayStay && (isUnchanged || state.validation === 'replay');
+      arrival = isShort ? this.#context.ids.replay(() => this.#repeat()) : 'needsThread';
+    }
+    if (sqlThreads === undefined) replay.clear();
+    else if (arrival !== 'needsThread') replay.dropChecks();
+    return arrival;
+  }
+
+  /**
+   * Aborts the transaction because of a conflict, and returns the error to send to the client.
+   * @param table the table used by the statement that gave a different result when it was replayed,
+   * if known
+   */
+  conflict(table: string | undefined): DqliteError {
+    const error = lockedSnapshot();
+    this.#context.transaction.abort(error);
+    this.#context.onConflict(table ?? '');
+    return error;
+  }
+
+  #file(): Concurrent {
+    const { concurrent } = this.#context.connection;
+    assertSession(concurrent !== undefined, 'a concurrent transaction is open');
+    return concurrent;
+  }
+
+  #startsConcurrent({ sql }: Statement): boolean {
+    const lexer = atFirstToken(sql);
+    lexer.next();
+    return lexer.is('CONCURRENT') || (!lexer.is('EXCLUSIVE') && this.#context.convertsBegin());
+  }
+
+  /**
+   * Returns true if none of the pages that the transaction read or wrote has changed since its
+   * snapshot.
+   */
+  #isUnchanged(): boolean {
+    const { connection, database } = this.#context;
+    const { touched } = connection;
+    assertSession(touched !== undefined, 'a concurrent transaction notes its pages');
+    return touched.firstChangedIn(database.store, database.head, this.snapshot.number) === 0;
+  }
+
+  /**
+   * Replays the transaction on the newest version, and gives up if that takes too long for the main
+   * thread.
+   */
+  #repeat(): RebaseResult {
+    const { connection, format, repeated, running, sqlThreads, transaction } = this.#context;
+    const { texts } = transaction.replay;
+    const canMove = sqlThreads !== undefined;
+    // The connection's settings have changed since the transaction's first statement, and cannot be
+    // reverted for a replay on this connection. An SQL thread can replay with the original
+    // settings, because it uses a fresh connection.
+    const settings = texts[0]?.preconditions.settings;
+    if (settings !== connection.settings && lasting(settings) !== lasting(connection.settings)) {
+      if (canMove) return 'needsThread';
+      throw this.conflict(undefined);
+    }
+    const counts = connection.counts();
+    let present: RepeatedText | undefined;
+    let failure: DqliteError | undefined;
+    let drift = 0n;
+    running.start(canMove);
+    connection.interruptsOnPageFault = canMove;
+    try {
+      for (const text of texts) {
+        if (present !== undefined && running.mustStop()) throw DqliteError.of('interrupted');
+        present = text;
+        connection.confined = canMove;
+        drift = replayStatement(connection, text, format, drift, repeated);
+      }
+    } catch (error) {
+      if (!(error instanceof DqliteError)) throw error;
+      failure = error;
+    } finally {
+      running.stop();
+      connection.takeFaultedSlot();
+      connection.interruptsOnPageFault = false;
+      connection.confined = false;
+      connection.releaseSeed();
+      connection.setCounts(counts);
+    }
+    if (failure === undefined) return 'repeated';
+    // SQLite reports some stops as ordinary errors, which must not count as a different result.
+    if (failure.code === 'notRepeated' && !running.overBudget) throw this.conflict(present?.table);
+    // The replay may still succeed on an SQL thread, where it has more time, can block on disk
+    // reads, and is subject to different limits.
+    if (canMove) return 'needsThread';
+    transaction.abort(failure);
+    throw failure;
+  }
+}
+
+function lasting(settings: Settings = []): string {
+  return settings.filter(outlastsTransaction).join(';');
+}

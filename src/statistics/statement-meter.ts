@@ -1,0 +1,118 @@
+import type { Clock } from '../base/clock.ts';
+import type { Outcome, StatementObserver } from '../gateway/statements/statement-observer.ts';
+import type { Connection, Statement } from '../sql/engine.ts';
+import { type Fingerprint, uncounted } from '../sql/fingerprint.ts';
+import type { Executions } from '../sql/thread/executions.ts';
+import { rejected } from './normalize/fingerprint.ts';
+import type { Call, StatementStatistics, StatementTable } from './statement-statistics.ts';
+
+export interface StatementMeterDependencies {
+  readonly clock: Clock;
+  readonly statistics: StatementStatistics;
+  readonly table: StatementTable;
+  readonly connection: Pick<Connection, 'changes'>;
+}
+
+/**
+ * Measures the statement that a session is running for its client, and records it once, however
+ * many attempts it takes. The meter is its own `Call`, so that recording allocates nothing.
+ */
+export class StatementMeter implements Call, StatementObserver {
+  failed = false;
+  durationMs = 0;
+  endedAt = 0;
+  lockWaitMs = 0;
+  rowsReturned = 0;
+  rowsChanged = 0;
+  fullScanSteps = 0;
+  sorts = 0;
+  autoIndexRows = 0;
+  vmSteps = 0;
+  readonly #deps: StatementMeterDependencies;
+  #fingerprint: Fingerprint | undefined;
+  /** When the current statement began, if the request may have several. Otherwise NaN. */
+  #startedAt = Number.NaN;
+
+  constructor(deps: StatementMeterDependencies) {
+    this.#deps = deps;
+  }
+
+  startRequest(): void {
+    this.lockWaitMs = 0;
+  }
+
+  waitedForLock(waitedMs: number): void {
+    this.lockWaitMs += waitedMs;
+  }
+
+  identify(statement: Statement): void {
+    this.#fingerprint = statement.fingerprint;
+  }
+
+  /** Only the work of the last attempt counts. */
+  attempted(statement: Statement): void {
+    statement.takeWork(this);
+  }
+
+  ranOnThread({ earlier, last }: Executions): void {
+    for (const { durationMs, fingerprint, rowsChanged, work } of earlier) {
+      Object.assign(this, work);
+      this.#fingerprint = fingerprint;
+      this.rowsChanged = rowsChanged;
+      this.#startedAt += durationMs;
+      this.#record(fingerprint, durationMs, this.#deps.clock.now(), false);
+    }
+    if (last === undefined) return;
+    Object.assign(this, last.work);
+    // The thread may have run the server's rewrite of the client's statement.
+    this.#fingerprint ??= last.fingerprint;
+  }
+
+  startNext(): void {
+    this.#startedAt = this.#deps.clock.now();
+  }
+
+  finishEarly(): void {
+    this.finish(this.#startedAt, this.#deps.clock.now(), 0, 'succeeded');
+  }
+
+  finish(startedAt: number, endedAt: number, rowsReturned: number, outcome: Outcome): void {
+    const failed = outcome === 'failed';
+    const fingerprint = this.#fingerprint ?? (failed ? rejected : undefined);
+    if (fingerprint !== undefined) {
+      const since = Number.isNaN(this.#startedAt) ? startedAt : this.#startedAt;
+      this.rowsReturned = rowsReturned;
+      if (fingerprint.changesRows && outcome === 'succeeded') {
+        this.rowsChanged = Number(this.#deps.connection.changes());
+      }
+      this.#record(fingerprint, Math.max(0, endedAt - since), endedAt, failed);
+    }
+    this.#startedAt = Number.NaN;
+  }
+
+  discard(): void {
+    this.#startedAt = Number.NaN;
+    this.#clear();
+  }
+
+  #record(fingerprint: Fingerprint, durationMs: number, endedAt: number, failed: boolean): void {
+    this.durationMs = durationMs;
+    this.endedAt = endedAt;
+    this.failed = failed;
+    if (fingerprint.id !== uncounted.id) {
+      this.#deps.statistics.record(this.#deps.table, fingerprint, this);
+    }
+    this.#clear();
+  }
+
+  #clear(): void {
+    this.#fingerprint = undefined;
+    this.lockWaitMs = 0;
+    this.rowsReturned = 0;
+    this.rowsChanged = 0;
+    this.fullScanSteps = 0;
+    this.sorts = 0;
+    this.autoIndexRows = 0;
+    this.vmSteps = 0;
+  }
+}
