@@ -29,7 +29,7 @@ import { type CommitId, type CommitRange, textOfId } from './commit-id.ts';
 import { PageJournal, type Versions } from './page-journal.ts';
 import { RowFile } from './row-file.ts';
 
-/** Smaller than a restore's cache, so that a large commit takes no more memory than a small one. */
+/** The cache is smaller than a restore's, so that a large commit takes no extra memory. */
 const cacheBytes = 8 * 1024 ** 2;
 /** How long a listing waits for the latest writes. Covers the default --backup-interval. */
 const catchUpMs = 1500;
@@ -65,7 +65,7 @@ export interface Followed {
   readonly renewal?: number | undefined;
 }
 
-/** Called with each commit from the start of a range. The versions are valid during the call. */
+/** Called with each commit from the start of a range. The versions are valid until the next. */
 export type CommitVisitor = (versions: Versions, id: string, file: RowFile) => void;
 
 /** Selects a database in an archive. */
@@ -87,7 +87,7 @@ interface Workspace {
   rows(): RowFile;
 }
 
-/** Must call `apply`, which applies the commit to the database. */
+/** An observer must call `apply`, which applies the commit to the database. */
 type Observer = (commit: Commit, apply: () => void, workspace: Workspace) => void;
 
 /** Reads the commits of one database, by replaying the archive into a temporary file. */
@@ -127,7 +127,7 @@ export class ArchivedCommits {
     await this.#catchUp(Math.min(untilMs, Date.now()));
     const timelines = await this.#archive.timelines();
     let newest = { index: 0, timeMs: 0 };
-    /** Undefined until a timeline has been read. */
+    /** Whether the database exists, or undefined until a timeline has been read. */
     let exists: boolean | undefined;
     for (const number of new Set(timelines.map(({ name }) => numberOf(name)))) {
       const plan = await planRestore(this.#archive, { timeline: number }, nodeClock);

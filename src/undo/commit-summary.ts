@@ -10,7 +10,7 @@ import { cookieOf, has, schemaOf, VersionDiff } from './version-diff.ts';
 /** The number of rows of one table that were inserted, updated and deleted. */
 export type RowCounts = Record<RowChange['op'], number>;
 
-/** What a commit did, without the rows themselves. */
+/** A commit's schema changes and row counts. */
 export interface CommitSummary {
   readonly schema: readonly SchemaChange[];
   readonly tables: ReadonlyMap<string, RowCounts>;
@@ -26,7 +26,7 @@ export function tableFilter(names: readonly string[] = []): (table: string) => b
 /**
  * Yields a commit's changes as a user thinks of them. A dropped table's rows count as deleted, and
  * SQLite's own bookkeeping is left out, as are the new rowids after a VACUUM. A full-text table
- * stands in for the shadow table that holds its text.
+ * is reported instead of the shadow table that holds its text.
  * @param onIndex called for each change to the other shadow tables of a virtual table
  */
 function* visibleChanges(
@@ -69,7 +69,7 @@ function renumberedTables(versions: Versions, queries: SchemaQueries): string[] 
     .map(({ name }) => name);
 }
 
-/** Like `visibleChanges`, but gives the rows of a full-text table its declared column names. */
+/** Yields the visible changes, with the declared column names of full-text tables. */
 export function* shownChanges(
   queries: SchemaQueries,
   versions: Versions,

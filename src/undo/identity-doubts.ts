@@ -21,12 +21,12 @@ export class IdentityDoubts {
     if (this.#rows.size <= maxListed) this.#rows.add(label);
   }
 
-  /** Undefined if there is no doubt. */
+  /** The text of the warning, or undefined if there is no doubt. */
   get warning(): string | undefined {
     if (this.#commits.size === 0) return undefined;
     const commits = `commit${this.#commits.size > 1 ? 's' : ''} ${listOf(this.#commits)}`;
     const rows = this.#rows.size > 0 ? listOf(this.#rows) : 'them with `dqlited history`';
-    return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. The undo takes rows with the same id for the same row, so if ids were reused, check ${rows}`;
+    return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. If ids were reused, check ${rows}`;
   }
 }
 

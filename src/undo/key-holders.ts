@@ -9,7 +9,7 @@ export interface Tenure {
   readonly to: number;
 }
 
-/** What one commit did to a key. `previous` is the number of the key's previous record, or -1. */
+/** A commit's effect on a key. `previous` is the number of the key's previous record, or -1. */
 type Handover = [commit: number, previous: number, leftBy: string | null, takenBy: string | null];
 
 const maxCachedKeys = 1000;

@@ -2,13 +2,13 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Followed, RangeEffect } from './archived-commits.ts';
 import type { LeaderSql } from './undo-session.ts';
 
-/** How long to wait for an archive that does not grow, before the undo goes on without it. */
+/** How long to wait for an archive that does not grow, before the undo continues without it. */
 export interface Patience {
-  /** For an archive that seems to have no writer, such as a copy. */
+  /** The wait for an archive that seems to have no writer, such as a copy. */
   readonly abandonedMs: number;
-  /** For an archive that is only lagging. */
+  /** The wait for an archive that is only lagging. */
   readonly stalledMs: number;
-  /** With the write lock, in each attempt. It is well below the other writers' default busy timeout. */
+  /** The wait under the write lock in each attempt, well below the default busy timeout. */
   readonly lockedMs: number;
   readonly lockedAttempts: number;
 }

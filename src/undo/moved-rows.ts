@@ -14,7 +14,7 @@ export interface Link {
   readonly follows: boolean;
 }
 
-/** One way to recognize the old rows of one table among the new rows of the same or another. */
+/** A rule that recognizes the old rows of one table among the new rows of the same or another. */
 interface Match {
   /** Both functions return undefined for a change that does not take part. */
   readonly oldValues: (change: NetChange) => Row | undefined;
@@ -169,7 +169,7 @@ class Groups {
     this.#parents[this.of(b) || b] = root;
   }
 
-  /** Returns the id that stands for the group, or 0 for an id that was never joined. */
+  /** Returns the group's representative, or 0 for an id that was never joined. */
   of(id: number): number {
     const parents = this.#parents;
     let at = id;

@@ -1,6 +1,7 @@
 import { foldedName, tokensAfter } from '../base/sql-tokens.ts';
 import { TableText } from '../base/table-text.ts';
 import type { RowChange, SqlValue } from '../changes/diff/change.ts';
+import type { Pages } from '../changes/diff/pages.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { labelOf } from './identity-doubts.ts';
 import { KeyHolders } from './key-holders.ts';
@@ -9,7 +10,14 @@ import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 import type { NetChange, Origin, TableHistory } from './table-history.ts';
 import type { ForeignKey } from './table-shape.ts';
-import type { Row } from './version-diff.ts';
+import { type Row, rowidOf, rowsOf } from './version-diff.ts';
+
+/** The children that refer to a reused key at the end of the history. */
+export interface CheckedChildren {
+  /** The child's primary key or rowid, followed by its foreign key. */
+  readonly columns: readonly string[];
+  rows(): Iterable<Row>;
+}
 
 /** A reference to `key` that a kept change has written in the commit `since`. */
 type Reference = [key: string, since: number, isCurrent: 0 | 1];
@@ -33,13 +41,13 @@ export class ParentHistory {
   readonly #columnCount: number;
   readonly #file: RowFile;
   readonly #holders: KeyHolders;
-  /** The commit that inserted each parent, by primary key. It is 0 for those that are not listed. */
+  /** The commit that inserted each parent, by primary key. The default is 0. */
   readonly #births: RowMap;
-  /** The same for the deleted parents, by their values. */
+  /** The commit that inserted each deleted parent, by the parent's values. */
   readonly #deleted: RowMap;
-  /** By the child's primary key and the key that it refers to. */
+  /** Each `Reference`, by the child's primary key and the key that it refers to. */
   readonly #references: RowMap;
-  /** By key, the labels of the parents with a selected or a kept update that may have been a REPLACE. */
+  /** The labels of the parents whose selected or kept update may have been a REPLACE, by key. */
   readonly #doubted: Record<'selected' | 'kept', RowMap>;
   #isChecked = true;
 
@@ -100,6 +108,22 @@ export class ParentHistory {
     if (children !== undefined) this.#checkChildren(children, restored, nameOf);
   }
 
+  /** @param pages the database after the last commit, in which `child` is defined */
+  checkedChildren(child: SchemaEntry, pages: Pages): CheckedChildren {
+    const { key, keyNames, rowidNames } = child.definition;
+    const [reader, holders] = [this.#childKey, this.#holders];
+    function* rows(): Generator<Row> {
+      for (const row of rowsOf(pages, child)) {
+        const parentKey = reader.of(row.new, row.columns);
+        if (parentKey === undefined || holders.tenuresOf(parentKey).length < 2) continue;
+        const id = key.length > 0 ? key.map((at) => row.new?.[at] ?? null) : [rowidOf(row)];
+        yield [...id, ...reader.valuesOf(row.new, row.columns)];
+      }
+    }
+    const idColumns = key.length > 0 ? keyNames : [rowidNames[0] ?? 'rowid'];
+    return { columns: [...idColumns, ...this.key.from], rows };
+  }
+
   /** @param restores whether the insert of a row exactly as it was deleted brings that row back */
   #addParent(change: RowChange, commit: number, restores: boolean): void {
     const { columns, new: now, old } = change;
@@ -150,7 +174,8 @@ export class ParentHistory {
       const [row = ''] = this.#holders.rowsBetween(key, change.commit - 1);
       const since = newest.get(key) ?? 0;
       if (this.#isStranger(row, key, since, present)) {
-        const reason = `later rows of ${this.key.child} refer to the row that took its id`;
+        const took = this.#doubted.selected.get(key) ? 'may have taken' : 'took';
+        const reason = `later rows of ${this.key.child} refer to the row that ${took} its id`;
         parents.dispute(change, `${reason} (commit ${nameOf(since)})`);
       } else restored.put(key, [row]);
     }
@@ -171,7 +196,8 @@ export class ParentHistory {
       const since = change.isFirst ? Math.min(Number(written), until) : until;
       if (row === undefined || !this.#isStranger(String(row), key, since, until)) continue;
       const reusedIn = nameOf(this.#holders.tenuresOf(key)[0]?.from ?? 0);
-      const reason = `the id of its parent row in ${this.key.parent} has been reused`;
+      const has = Object.values(this.#doubted).some((keys) => keys.get(key)) ? 'may have' : 'has';
+      const reason = `the id of its parent row in ${this.key.parent} ${has} been reused`;
       children.dispute(change, `${reason} (commit ${reusedIn})`);
     }
   }
@@ -202,9 +228,13 @@ class KeyReader {
     this.#columns = table.definition.columnNames;
   }
 
+  valuesOf(row: Row | undefined, columns: readonly string[]): Row {
+    return this.#positionsIn(columns).map((at) => row?.[at] ?? null);
+  }
+
   /** Ignores types, because affinity lets the child '1' refer to the parent 1. NULL refers to none. */
   of(row: Row | undefined, columns = this.#columns): string | undefined {
-    const values = this.#positionsIn(columns).map((at) => row?.[at] ?? null);
+    const values = this.valuesOf(row, columns);
     if (values.includes(null)) return undefined;
     const texts = values.map((value, at) => {
       if (typeof value !== 'string') return value instanceof Uint8Array ? value.join() : value;

@@ -23,8 +23,10 @@ import { has, headerFieldOf, isDeclared, isEmpty, tableIn, VersionDiff } from '.
 export interface TableReversal {
   readonly shape: TableShape;
   readonly counts: RowCounts;
+  /** The number of replaced rows. `counts` includes each as a delete and an insert. */
+  readonly replacedCount: number;
   readonly history: TableHistory;
-  /** Added to the ids of this table's changes, to make them positive and unique among all tables. */
+  /** The offset that makes the ids of this table's changes positive and unique among all tables. */
   readonly firstId: number;
   /** The stored columns that were added after the commit. A restored row gets their defaults. */
   readonly laterColumns: readonly string[];
@@ -57,7 +59,7 @@ export interface Reversal {
 
 /** Thrown for a change that cannot be reversed exactly. */
 export class Refusal extends Failure {
-  /** The tables that stand in the way. */
+  /** The tables that cause the refusal. */
   readonly tables: readonly string[];
 
   constructor(reason: string, tables: readonly string[]) {
@@ -216,12 +218,14 @@ class Planner {
     }
     const columns = live.definition.columnNames.map(foldedName);
     const counts = noRows();
+    let replacedCount = 0;
     const zeros = new Set<number>();
     let untouched: Set<string> | undefined;
     // A row has no key if its primary key holds a NULL.
     let hasKeys = table.hasRows;
     for (const change of changes()) {
       counts[change.op]++;
+      if (change.isReplacement && change.op === 'insert') replacedCount++;
       hasKeys &&= !change.key.includes(null);
       untouched ??= new Set(columns);
       for (const [at, value] of change.new?.entries() ?? []) {
@@ -246,6 +250,7 @@ class Planner {
       {
         shape: located,
         counts,
+        replacedCount,
         history,
         firstId,
         laterColumns,

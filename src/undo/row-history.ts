@@ -1,16 +1,18 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import type { RowChange } from '../changes/diff/change.ts';
 import { ChangeFinder } from '../changes/diff/change-finder.ts';
+import type { Pages } from '../changes/diff/pages.ts';
 import type { Recreated } from '../changes/diff/row-changes.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { tableFilter } from './commit-summary.ts';
 import { IdentityDoubts, labelOf } from './identity-doubts.ts';
 import { itemsOf, type Versions } from './page-journal.ts';
-import { ParentHistory } from './parent-history.ts';
+import { type CheckedChildren, ParentHistory } from './parent-history.ts';
 import { RecreatedRows } from './recreated-rows.ts';
 import type { RowFile } from './row-file.ts';
 import { type Origin, TableHistory } from './table-history.ts';
+import { TableSample } from './table-sample.ts';
 import { type ForeignKey, foreignKeysOf } from './table-shape.ts';
 import {
   cookieOf,
@@ -38,8 +40,8 @@ export interface RowHistoryDependencies {
   readonly selection: Selection;
   readonly queries: SchemaQueries;
   readonly file: RowFile;
-  /** Whether both halves of a replacement are selected as the kind `update`. */
-  readonly takesReplaced?: boolean;
+  /** Whether a parent row that looks replaced counts as replaced if its commit has no reuse note. */
+  readonly isCautious?: boolean;
   /** Called for each change that is read. */
   readonly onChange?: () => void;
 }
@@ -54,12 +56,10 @@ export class RowHistory {
   schemaCookie = 0;
   /** How often the followed rows have been given new rowids. */
   renumberings = 0;
-  /** Whether the selection holds an update. */
-  hasUpdates = false;
   readonly #deps: RowHistoryDependencies;
   readonly #isNamed: (table: string) => boolean;
   readonly #finder: ChangeFinder;
-  /** By CREATE TABLE statement, because a name can stand for several tables in turn. */
+  /** The histories by CREATE TABLE statement, because a table's name can be reused. */
   readonly #tables = new Map<string, TableHistory>();
   /** The tables that are followed at present, by name. */
   #current = new Map<string, TableHistory>();
@@ -67,7 +67,7 @@ export class RowHistory {
   readonly #parents = new Map<string, ParentHistory[]>();
   /** The selected tables before the range. */
   #initial: readonly SchemaEntry[] = [];
-  /** Empty after the range. */
+  /** The selected kinds of change. None is selected after the range. */
   #kinds: readonly ChangeKind[];
   /** The ids of the commits so far. */
   readonly #ids: string[] = [];
@@ -75,10 +75,14 @@ export class RowHistory {
   #reuse: Versions['reuse'];
   /** The schema before the current commit, once it has been needed. */
   #schema: readonly SchemaEntry[] | undefined;
+  /** The database after the last commit. */
+  #latest: Pages | undefined;
+  /** Samples a table before and after the current commit. */
+  #sampleOf: ((table: string) => TableSample) | undefined;
   readonly #doubts = new IdentityDoubts();
   /** The tables in which a selected change has inserted or updated a row. */
   readonly #written = new Set<string>();
-  /** False as long as the undo simply returns its tables to an earlier state. */
+  /** Whether the undo keeps any write to the followed tables or their relatives. */
   #hasKept = false;
 
   constructor(deps: RowHistoryDependencies) {
@@ -102,6 +106,9 @@ export class RowHistory {
     const commit = this.#ids.push(id);
     this.#origin = { commit, id, isInRange: this.#kinds.length > 0, isUndo: isUndo(versions) };
     this.#reuse = versions.reuse;
+    this.#latest = versions.after;
+    if (this.#deps.isCautious && !versions.reuse) this.#sampleOf = this.#samplerOf(versions);
+    else this.#sampleOf = undefined;
     if (commit === 1) this.#start(versions);
     const cookie = cookieOf(versions.after);
     if (cookie !== this.schemaCookie || !this.#addRows(versions)) this.#addSchemaChange(versions);
@@ -126,28 +133,31 @@ export class RowHistory {
     return this.#parents.size > 0;
   }
 
-  /** Says where the undo relies on identities that the log does not record, if it does. */
-  warning(): string | undefined {
+  /**
+   * Says where the undo relies on identities that the log does not record, if it does.
+   * @param runsLater whether children can be written that the history will never see
+   */
+  warning(runsLater: boolean): string | undefined {
     for (const parent of new Set([...this.#parents.values()].flat())) {
       for (const label of parent.doubtedParents(this.#current.get(parent.key.child))) {
         this.#doubts.addRow(`the children of ${label}`);
       }
     }
-    return this.#hasKept ? this.#doubts.warning : undefined;
+    return this.#hasKept || (runsLater && this.hasForeignKeys) ? this.#doubts.warning : undefined;
   }
 
-  /** Lists the tables whose new rows could pass to a restored parent, unless their commits are added. */
-  exposedChildren(): string[] {
+  /** Returns the children that `check` has covered, unless the undo gives no reused key back. */
+  checkedChildren(key: ForeignKey): CheckedChildren | undefined {
     this.check();
-    const exposed = [...this.#parents.values()].flat().filter(({ returnsKeys }) => returnsKeys);
-    return [...new Set(exposed.map(({ key }) => key.child))];
+    const [parent, pages] = [this.#historyOf(key), this.#latest];
+    if (!parent?.returnsKeys || pages === undefined) return undefined;
+    const child = tableIn(schemaOf(pages, this.#deps.queries), key.child);
+    return child && parent.checkedChildren(child, pages);
   }
 
   /** Returns false for a foreign key that is newer than the range, or has been renamed since. */
-  follows({ child, from, parent }: ForeignKey): boolean {
-    return (this.#parents.get(child) ?? []).some(
-      ({ key }) => key.child === child && key.parent === parent && `${key.from}` === `${from}`,
-    );
+  follows(key: ForeignKey): boolean {
+    return this.#historyOf(key) !== undefined;
   }
 
   /** Brings the tables' conflicts up to date with the commits that have been added. */
@@ -157,6 +167,29 @@ export class RowHistory {
     for (const parent of [...this.#parents.values()].flat()) {
       parent.check(this.#current.get(parent.parent), this.#current.get(parent.key.child), idOf);
     }
+  }
+
+  #historyOf({ child, from, parent }: ForeignKey): ParentHistory | undefined {
+    return this.#parents
+      .get(child)
+      ?.find(
+        ({ key }) => key.child === child && key.parent === parent && `${key.from}` === `${from}`,
+      );
+  }
+
+  #samplerOf({ after, before }: Versions): (table: string) => TableSample {
+    const { queries } = this.#deps;
+    const old = this.#schema ?? schemaOf(before, queries);
+    const now = cookieOf(before) === cookieOf(after) ? old : schemaOf(after, queries);
+    const samples = new Map<string, TableSample>();
+    this.#schema = old;
+    return (table) => {
+      const sample =
+        samples.get(table) ??
+        new TableSample(rowsOf(before, tableIn(old, table)), rowsOf(after, tableIn(now, table)));
+      samples.set(table, sample);
+      return sample;
+    };
   }
 
   #start({ before }: Versions): void {
@@ -247,14 +280,16 @@ export class RowHistory {
     }
   }
 
-  #addChange(change: RowChange, ownKind: ChangeKind): void {
-    const kind = change.isReplacement && this.#deps.takesReplaced ? 'update' : ownKind;
-    const { op, table } = change;
+  #addChange(change: RowChange, kind: ChangeKind): void {
+    const { isReplacement, op, table } = change;
     const [history, parents] = [this.#current.get(table), this.#parents.get(table)];
-    const isSelected = history !== undefined && this.#kinds.includes(kind);
+    // A replacement also counts as an update, so `--kind update` does not depend on a reuse note.
+    const isSelected =
+      history !== undefined &&
+      this.#kinds.some((wanted) => wanted === kind || (isReplacement && wanted === 'update'));
+    const parts = this.#presumesReplaced(change, isSelected) ? halvesOf(change) : [change];
     if (isSelected) {
-      history.select(change, this.#origin.commit);
-      this.hasUpdates ||= kind === 'update';
+      for (const part of parts) history.select(part, this.#origin.commit);
       if (op !== 'delete') this.#written.add(table);
     } else if (history?.keep(change, this.#origin) && op === 'update' && this.#isInDoubt(table)) {
       this.#doubts.addRow(labelOf(change));
@@ -264,8 +299,19 @@ export class RowHistory {
       for (const parent of parents ?? []) parent.doubt(change, isSelected);
     }
     this.#hasKept ||= !isSelected && (history ?? parents) !== undefined;
-    for (const parent of parents ?? []) parent.add(change, this.#origin, isSelected);
+    for (const parent of parents ?? []) {
+      for (const part of parts) parent.add(part, this.#origin, isSelected);
+    }
     this.#deps.onChange?.();
+  }
+
+  /** Exempts a mistaken UPDATE without WHERE, which would otherwise conflict with every new child. */
+  #presumesReplaced(change: RowChange, isSelected: boolean): boolean {
+    const { op, table } = change;
+    if (op !== 'update' || this.#sampleOf === undefined) return false;
+    if (!this.#parents.get(table)?.some(({ parent }) => parent === table)) return false;
+    const sample = this.#sampleOf(table);
+    return !(isSelected && sample.isBulkUpdate) && sample.looksReplaced(change);
   }
 
   /** A kept write to a table's pages may recreate a row without changing any value. */
@@ -283,4 +329,11 @@ export class RowHistory {
       parent === table && this.#current.has(key.child);
     return this.#written.has(table) || (this.#parents.get(table) ?? []).some(isParent);
   }
+}
+
+function halvesOf(update: RowChange): RowChange[] {
+  return [
+    { ...update, op: 'delete', new: undefined },
+    { ...update, op: 'insert', old: undefined },
+  ];
 }

@@ -20,12 +20,12 @@ const shownLength = 120;
 export const findings = 'temp.dqlited_undo_findings';
 
 /**
- * When a conflict is found. One that is found before the row is written can be skipped on the spot.
- * After any other, the transaction must start over without that row.
+ * The phases that find conflicts. A conflict found before its row is written can be skipped at once.
+ * After any other conflict, the transaction must start over without that row.
  */
 export const phase = { beforeWrite: 0, constraint: 1, move: 2, foreignKey: 3 } as const;
 
-/** Has one value for both halves of a replacement among the findings `f`, which count as one row. */
+/** The expression that numbers the rows of the findings `f`. A replacement counts as one row. */
 export const foundRow = '(f.id + 1) / 2';
 
 const otherHalf = quotedText(reasons.half);
@@ -335,18 +335,20 @@ export class StagedTable {
    * Finds the removed rows that still have children. `before` notes the references while the rows
    * exist, and `after` must run once all tables are written.
    *
-   * If a restored row takes over the key, `ParentHistory` has checked the children, except for those
-   * that are skipped, and those of a foreign key that it has not followed.
+   * If a restored row takes over the key, the children conflict if they are skipped, or if
+   * `ParentHistory` has not checked them.
+   * @param isUnchecked the condition that the child `c` has not been checked, if that is possible
    */
   checkAsParent(
     key: ForeignKey,
     staged: StagedTable | undefined,
-    { findsOrphans, isFollowed }: Record<'findsOrphans' | 'isFollowed', boolean>,
+    findsOrphans: boolean,
+    isUnchecked: string | undefined,
   ): { before: string[]; after: string[] } {
     const { counts, untouched } = this.reversal;
     const { child, from, to = [] } = key;
     const keepsKeys = counts.update === 0 || to.every((name) => untouched.has(foldedName(name)));
-    if ((counts.insert === 0 && keepsKeys) || (isFollowed && !findsOrphans))
+    if ((counts.insert === 0 && keepsKeys) || !(isUnchecked || findsOrphans))
       return { before: [], after: [] };
     const noted = `${this.#changes}_children_${this.temporaries.length}`;
     this.temporaries.push(noted);
@@ -356,12 +358,12 @@ export class StagedTable {
     const children = `main.${quotedName(child)} c`;
     const problems = [
       findsOrphans && `NOT ${hasParent(key, values)}`,
-      !isFollowed && hasParent(key, values),
+      isUnchecked && `s.unchecked AND ${hasParent(key, values)}`,
       staged && `(${values.join(', ')}) IN (${staged.#skippedReferences(from)})`,
     ];
     return {
       before: [
-        `CREATE TABLE ${noted} AS SELECT DISTINCT s.id, ${references.map((one, at) => `${one} AS r${at}`).join(', ')}
+        `CREATE TABLE ${noted} AS SELECT DISTINCT s.id, ${references.map((one, at) => `${one} AS r${at}`).join(', ')}, ${isUnchecked ?? 0} AS unchecked
   FROM ${this.#ready} s CROSS JOIN ${this.#main} t ON ${this.#isSameRow} JOIN ${children} ON ${matches.join(' AND ')}
   WHERE s.op <> 'delete' AND ${this.#changesAny(to)}`,
       ],
@@ -404,7 +406,7 @@ export class StagedTable {
   CROSS JOIN ${this.#changes} s ON s.id = f.id ORDER BY f.id`;
   }
 
-  /** Returns the staged values. Those that are not needed are NULL. */
+  /** Returns the staged values. Unneeded values are NULL. */
   #valuesOf(change: NetChange): SqlValue[] {
     const { columns, hiddenRowid, isKeyless, isLocatedByKey } = this.reversal.shape;
     const { rowid } = change;
@@ -466,6 +468,11 @@ export const checkLinks = finding(
     WITH led AS (SELECT l.grouped FROM ${findings} f CROSS JOIN ${links} l ON l.id = f.id WHERE l.leads)
     SELECT grouped FROM led UNION SELECT max(grouped, 0) FROM led)`,
 );
+
+/** The query for whether a row is restored although a skipped row may be its edited copy. */
+export const mayDuplicate = `WITH led AS (SELECT DISTINCT grouped FROM ${links} s WHERE NOT follows AND ${isUndisputed})
+  SELECT EXISTS (SELECT 1 FROM ${findings} f CROSS JOIN ${links} l ON l.id = f.id
+    WHERE NOT l.leads AND l.grouped IN (SELECT grouped FROM led UNION SELECT 0 FROM led))`;
 
 /** The value that a column of the live row `t` has once the change `s` is reversed. */
 function restoredValue({ name }: Column, at: number): string {

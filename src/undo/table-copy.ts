@@ -14,7 +14,7 @@ import { upload, type Write } from './upload.ts';
 import { type Row, rowidOf, rowsOf, tableIn } from './version-diff.ts';
 import { type CopiedColumn, computed, createComputed } from './virtual-columns.ts';
 
-/** What the archive stores of a table. */
+/** The columns and rows of a table in the archive. */
 export interface StoredTable {
   readonly columns: readonly CopiedColumn[];
   /** Yields the values of each row's stored columns, preceded by its rowid. */
@@ -84,7 +84,7 @@ export async function writeCopy(
     'SAVEPOINT dqlited_undo',
     `CREATE TABLE ${copy} (${definitions.join(', ')})`,
     `INSERT INTO ${copy} (${listOf(columns)}) ${source}`,
-    // A shell may carry on after an error.
+    // A shell may continue after an error.
     `INSERT OR ROLLBACK INTO ${verdict} SELECT count(*) = ${count} AND changes() = ${count} FROM ${copy}`,
     ...drops,
   ]) {

@@ -22,20 +22,20 @@ export interface Origin {
   /** The id that `dqlited history` shows. */
   readonly id: string;
   readonly isInRange: boolean;
-  /** An undo takes back another write, so it is no write of its own. */
+  /** Whether the commit is an undo, which does not count as a later write. */
   readonly isUndo: boolean;
 }
 
 /** The net effect of selected changes to one row that no other write came between. */
 export interface NetChange {
-  /** Unique within the table, and below `TableHistory.idLimit`. */
+  /** The id is unique within the table, and below `TableHistory.idLimit`. */
   readonly id: number;
   readonly op: RowChange['op'];
   readonly old: Row | undefined;
   readonly new: Row | undefined;
   /** The declared primary key, which is empty if there is none. */
   readonly key: Row;
-  /** NULL if VACUUM has renumbered the table since the row was deleted. */
+  /** The rowid is NULL if VACUUM has renumbered the table since the row was deleted. */
   readonly rowid: SqlValue;
   /** Whether this is one half of a delete and an insert with the same key. */
   readonly isReplacement: boolean;
@@ -72,7 +72,7 @@ interface Run {
  */
 export class TableHistory {
   readonly table: SchemaEntry;
-  /** Grows as commits are added. */
+  /** The conflicts in the commits so far. */
   readonly conflicts: Conflict[] = [];
   /** Once deleted rows have lost their rowids, the rows up to this one are older than that. */
   lastOldRowid: bigint | undefined;
@@ -80,7 +80,7 @@ export class TableHistory {
   #runs: RowMap;
   /** The runs whose row a kept change has deleted, each with the position of that row in the file. */
   readonly #deleted = new Map<number, number>();
-  /** Those of them whose key another row has taken, each with the id of that commit. */
+  /** The deleted runs whose key another row has taken, each with the id of that commit. */
   readonly #usurped = new Map<number, string>();
   /** The commit of the last kept delete of each key within the range. */
   readonly #vacated: RowMap;

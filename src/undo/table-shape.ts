@@ -4,7 +4,7 @@ import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { tableIn } from './version-diff.ts';
 
-/** What SQL needs to know to address and to write the rows of a table. */
+/** The columns by which SQL locates and writes the rows of a table. */
 export interface TableShape {
   readonly name: string;
   /** The columns that an INSERT can set, each with its position in a `RowChange`. */
@@ -90,7 +90,7 @@ export function mayBeUnique(
 
 /** The declaration of an FTS5 table. */
 export interface FullTextTable {
-  /** Its positions refer to the rows of the shadow table `NAME_content`. */
+  /** The shape's positions refer to the rows of the shadow table `NAME_content`. */
   readonly shape: TableShape;
   /** The table that holds the text. Empty if none does, and undefined if this table does. */
   readonly content: string | undefined;
@@ -127,7 +127,7 @@ export interface ForeignKey {
   readonly child: string;
   readonly from: readonly string[];
   readonly parent: string;
-  /** Undefined if the parent table does not exist. */
+  /** The parent's columns, or undefined if the parent table does not exist. */
   readonly to: readonly string[] | undefined;
 }
 

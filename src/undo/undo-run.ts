@@ -1,7 +1,7 @@
 import { ClientError } from '../../packages/client/src/internal.ts';
 import type { LaterCommits } from './later-commits.ts';
 import { Refusal, type Reversal } from './reversal.ts';
-import { findings, foundRow, phase } from './staged-table.ts';
+import { findings, foundRow, mayDuplicate, phase } from './staged-table.ts';
 import { begin, foreignKeysOff, type ScriptOptions, UndoScript } from './undo-script.ts';
 import type { LeaderSql } from './undo-session.ts';
 
@@ -21,12 +21,14 @@ export interface Outcome {
   readonly conflicts: readonly string[];
   /** The tables that have conflicts. */
   readonly tables: readonly string[];
+  /** Whether a skipped row may be the edited copy of a restored row. */
+  readonly mayHaveDuplicates: boolean;
 }
 
 export interface UndoRunDependencies {
   readonly reversal: Reversal;
   readonly options: ScriptOptions;
-  /** Undefined if the live rows alone reveal every conflict. */
+  /** The later commits, or undefined if the live rows alone reveal every conflict. */
   readonly later: LaterCommits | undefined;
   /** Called with a description of the current step. */
   readonly onProgress: (step: string) => void;
@@ -57,7 +59,7 @@ export class UndoRun {
     for (;;) {
       await this.plan(sql);
       await this.script.stage(sql.exec, (done, total) =>
-        onProgress(`uploading rows: ${done} of ${total}`),
+        onProgress(`uploading changes: ${done} of ${total}`),
       );
       const outcome = await this.#transact(sql).catch((error: unknown) => {
         throw explained(error, this.#deps.reversal);
@@ -84,7 +86,7 @@ export class UndoRun {
       await sql.exec(begin);
       if ((await later?.readLocked(sql)) === false || script.isOutdated) continue;
       await script.skip(sql.exec, sent);
-      // One request, so that the write lock is not held for several round trips per table.
+      // A single request avoids holding the write lock for several round trips per table.
       await sql.exec(script.transaction.join(';\n'));
       if (await this.#skipViolations(sql)) continue;
       return this.#outcome(
@@ -145,7 +147,9 @@ export class UndoRun {
     const commits =
       conflictCount === 0 ||
       (options.skipsConflicts && (await sql.number(skippedCount)) < stepCount);
-    return { commits, conflictCount, conflicts, tables };
+    const mayHaveDuplicates =
+      commits && conflictCount > 0 && (await sql.number(mayDuplicate)) === 1;
+    return { commits, conflictCount, conflicts, tables, mayHaveDuplicates };
   }
 }
 

@@ -6,8 +6,8 @@ import { linksOf, mayMoveRows } from './moved-rows.ts';
 import { isOn, type Reversal } from './reversal.ts';
 import { checkLinks, findings, links, phase, recordFinding, StagedTable } from './staged-table.ts';
 import type { Conflict } from './table-history.ts';
-import { foreignKeysOf, fullTextOf, isWellFormed } from './table-shape.ts';
-import { upload, type Write } from './upload.ts';
+import { type ForeignKey, foreignKeysOf, fullTextOf, isWellFormed } from './table-shape.ts';
+import { type Upload, upload, type Write } from './upload.ts';
 import { has, type Row, tableIn } from './version-diff.ts';
 
 export interface ScriptOptions {
@@ -32,7 +32,7 @@ const assertions = {
  */
 export const begin = 'BEGIN EXCLUSIVE';
 
-/** Precedes `begin`, because it has no effect within a transaction. */
+/** This pragma precedes `begin`, because it has no effect within a transaction. */
 export const foreignKeysOff = 'PRAGMA foreign_keys = OFF';
 
 const skippedPerStatement = 1000;
@@ -45,7 +45,7 @@ const fewRows = 100;
  * Foreign keys are off and the triggers are dropped while it writes, so that neither acts again.
  * Other sessions never see that, because it happens within the transaction.
  *
- * A shell may carry on after an error, so no check relies on stopping the script. Each records that
+ * A shell may continue after an error, so no check relies on stopping the script. Each records that
  * it has run, and the last statement before COMMIT rolls back unless all of them have.
  */
 export class UndoScript {
@@ -61,6 +61,8 @@ export class UndoScript {
   readonly #skipped: Conflict[] = [];
   /** How many of the conflicts in each table's history are in `#skipped`. */
   readonly #adopted: number[] = [];
+  /** The children that a printed script may find under the keys that it gives back. */
+  readonly #children: Upload[] = [];
   #linkCount = 0;
 
   constructor(reversal: Reversal, options: ScriptOptions) {
@@ -68,7 +70,7 @@ export class UndoScript {
     this.#options = options;
     this.#renumberings = reversal.history.renumberings;
     this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
-    this.transaction = this.#transaction();
+    this.transaction = this.#transaction(false);
     this.conflicts = new Map(
       this.#tables.map((one) => [one.reversal.shape.name, one.conflictsIn(findings)]),
     );
@@ -107,7 +109,8 @@ export class UndoScript {
       rows: () => this.#links(),
     };
     let done = 0;
-    await upload(write, [...this.#tables.map((table) => table.upload), linked], (count) => {
+    const uploads = [...this.#tables.map((table) => table.upload), linked, ...this.#children];
+    await upload(write, uploads, (count) => {
       done = Math.min(done + count, this.rowCount);
       onRows?.(done, this.rowCount);
     });
@@ -132,6 +135,7 @@ export class UndoScript {
 
   /** Writes the whole script. */
   async print(write: Write): Promise<void> {
+    const transaction = this.#transaction(true);
     await this.stage(write);
     await this.skip(write, 0);
     const skippedCount = new Set(this.skipped.map(({ id }) => id)).size;
@@ -141,7 +145,7 @@ export class UndoScript {
         `count(*) = ${skippedCount} AND (SELECT count(*) FROM ${links}) = ${this.#linkCount} FROM ${findings}`,
       ),
     );
-    const checks = this.transaction.filter((sql) => sql.startsWith(recordFinding)).length + 1;
+    const checks = transaction.filter((sql) => sql.startsWith(recordFinding)).length + 1;
     const isFatal = this.#options.skipsConflicts ? `phase > ${phase.beforeWrite}` : 'id NOT NULL';
     const verdict = `INSERT OR ROLLBACK INTO ${findings} (resolved)
   SELECT total(id IS NULL) = ${checks} AND total(${isFatal}) = 0 FROM ${findings}`;
@@ -149,11 +153,11 @@ export class UndoScript {
     const ending = [...this.conflicts.values(), verdict, 'COMMIT', ...restore, ...this.cleanUp()];
     // The savepoint opens a transaction even if BEGIN has failed.
     const opening = [foreignKeysOff, begin, 'SAVEPOINT dqlited_undo'];
-    for (const sql of [...opening, ...this.transaction, ...ending]) await write(sql);
+    for (const sql of [...opening, ...transaction, ...ending]) await write(sql);
   }
 
   /**
-   * Like `conflicts`, but for those that a reader can see before the transaction. They are valid if
+   * Returns the queries for the conflicts that a reader can see beforehand. Their results are valid if
    * the query `isValid` yields true. A small undo leaves reused ids to its transaction, which also
    * lists their children and the constraints that would fail.
    */
@@ -186,7 +190,8 @@ export class UndoScript {
     }
   }
 
-  #transaction(): string[] {
+  /** @param runsLater whether commits that the history has not seen can precede the transaction */
+  #transaction(runsLater: boolean): string[] {
     const { counters, history, live, toCreate, toDrop, toRebuild } = this.#reversal;
     const { schemaCookie } = history;
     const tables = this.#tables;
@@ -199,7 +204,8 @@ export class UndoScript {
     const suspended = triggers.filter((trigger) => !has(toDrop, trigger));
     const droppedFirst = [...suspended, ...toDrop.filter((entry) => !isTable(entry))];
     const newTables = toCreate.filter(isTable);
-    const keys = this.#foreignKeyChecks([...live, ...newTables].filter(({ hasRows }) => hasRows));
+    const stored = [...live, ...newTables].filter(({ hasRows }) => hasRows);
+    const keys = this.#foreignKeyChecks(stored, runsLater);
     const rebuilt = (command: string, names: readonly string[]): string[] =>
       names.flatMap((name) => [
         `INSERT INTO main.${quotedName(name)} (${quotedName(name)}, rank) VALUES (${command})`,
@@ -252,6 +258,7 @@ export class UndoScript {
    */
   #foreignKeyChecks(
     schema: readonly SchemaEntry[],
+    runsLater: boolean,
   ): Record<'before' | 'after' | 'tables', string[]> {
     const checks = { before: [] as string[], after: [] as string[], tables: [] as string[] };
     const staged = (name: string): StagedTable | undefined =>
@@ -262,14 +269,39 @@ export class UndoScript {
       const [child, parent] = [staged(key.child), staged(key.parent)];
       const findsOrphans = checksForeignKeys || skipsConflicts;
       const asChild = (findsOrphans && child?.checkAsChild(key, parent, checksForeignKeys)) || [];
-      const isFollowed = this.#reversal.history.follows(key);
       const { after = [], before = [] } =
-        parent?.checkAsParent(key, child, { findsOrphans, isFollowed }) ?? {};
+        parent?.checkAsParent(key, child, findsOrphans, this.#isUnchecked(key, runsLater)) ?? {};
       checks.before.push(...before);
       checks.after.push(...asChild, ...after);
       if (asChild.length > 0) checks.tables.push(key.parent);
     }
     return checks;
+  }
+
+  /**
+   * Returns the condition that the history has not checked the child `c`, and adds the upload that the
+   * condition needs. An incomplete upload can only cause a refusal.
+   */
+  #isUnchecked(key: ForeignKey, runsLater: boolean): string | undefined {
+    const { history } = this.#reversal;
+    if (!history.follows(key)) return '1';
+    const checked = runsLater ? history.checkedChildren(key) : undefined;
+    if (checked === undefined) return undefined;
+    const table = `temp.dqlited_undo_checked_${this.#children.length + 1}`;
+    const columns = checked.columns.map((_, at) => `c${at}`);
+    this.#children.push({
+      table,
+      columns,
+      *rows() {
+        let id = 0n;
+        for (const row of checked.rows()) yield [++id, ...row];
+      },
+    });
+    // Unlike a row value, a text is never NULL, so NOT IN needs only one lookup.
+    const textOf = (names: string[]): string =>
+      names.map((name) => `quote(${name})`).join(" || ',' || ");
+    const live = checked.columns.map((name) => `c.${quotedName(name)}`);
+    return `${textOf(live)} NOT IN (SELECT ${textOf(columns)} FROM ${table})`;
   }
 
   /**
@@ -293,7 +325,12 @@ export class UndoScript {
 
   /** The statements that drop the temporary tables. */
   cleanUp(): string[] {
-    const names = [findings, links, ...this.#tables.flatMap(({ temporaries }) => temporaries)];
+    const names = [
+      findings,
+      links,
+      ...this.#children.map(({ table }) => table),
+      ...this.#tables.flatMap(({ temporaries }) => temporaries),
+    ];
     return names.map((name) => `DROP TABLE IF EXISTS ${name}`);
   }
 }

@@ -21,7 +21,7 @@ import { undoCookieStep } from './version-diff.ts';
 /** Much work precedes the wait for the write lock, so only the command's own timeout should end it. */
 const lockWaitMs = 86_400_000;
 
-/** What the plan of an undo needs to know about the live database. */
+/** The live schema and settings on which the plan of an undo depends. */
 export interface LiveDatabase extends Omit<ScriptOptions, 'skipsConflicts'> {
   readonly schema: readonly SchemaEntry[];
 }
@@ -92,7 +92,7 @@ export class UndoSession {
   }
 
   /**
-   * Like `run`, but ends the transaction that `work` leaves open, as its result says.
+   * Runs `work`, and then commits or rolls back its open transaction, as its result says.
    * @throws Failure if it remains unknown whether the transaction was committed
    */
   async transact<Result extends { readonly commits: boolean }>(

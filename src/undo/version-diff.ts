@@ -93,7 +93,7 @@ export function* rowsOf(pages: Pages, table: SchemaEntry | undefined): Generator
   yield* itemsOf(rowChanges(versions, unalteredPair(table, 0, table.root)));
 }
 
-/** The result means nothing for a WITHOUT ROWID table. */
+/** Returns a row's rowid. The result is meaningless for a WITHOUT ROWID table. */
 export function rowidOf({ key, rowid }: RowChange): SqlValue {
   return rowid ?? key[0] ?? null;
 }

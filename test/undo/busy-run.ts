@@ -71,8 +71,11 @@ export class BusyRun {
     const [first, last] = [this.mistakes[0].commit, this.mistakes.at(-1).commit];
     const isNarrowed = this.isLoop || this.kind === 'insert';
     const flags = isNarrowed ? ['--table', 'a', '--kind', this.kind] : [];
-    const isInRange = ({ commit, kind, table }) =>
-      table === 'a' && kind === this.kind && commit >= first && commit <= last;
+    const isInRange = ({ commit, kind, otherHalf, table }) =>
+      table === 'a' &&
+      (kind === this.kind || (otherHalf && this.kind === 'update')) &&
+      commit >= first &&
+      commit <= last;
     const selected = isNarrowed
       ? this.events.filter((one) => isInRange(one) && !this.#isMerged(one))
       : this.mistakes;
@@ -201,12 +204,13 @@ export class BusyRun {
     const [row] = await client.query(`SELECT ${rowid} AS r, * FROM ${table} WHERE id = ${id}`);
     if (row !== undefined) {
       const values = `${row.r}, ${id}, '${row.plan}', ${changesCredit ? 500 + row.credit : row.credit}`;
-      await this.#record(client, table, `DELETE FROM ${table} WHERE id = ${id}`);
-      await this.#record(
+      const [deleted] = await this.#record(client, table, `DELETE FROM ${table} WHERE id = ${id}`);
+      const [inserted] = await this.#record(
         client,
         table,
         `INSERT INTO ${table} (${rowid}, id, plan, credit) VALUES (${values})`,
       );
+      [deleted.otherHalf, inserted.otherHalf] = [inserted.serial, deleted.serial];
       this.recreatedCount++;
     }
     await client.exec('COMMIT');
@@ -236,7 +240,10 @@ export class BusyRun {
  * ones. The undo may have come between any two of the changes that were made while it ran.
  */
 function isExplained(id, events, selected, verdict, found) {
-  const suffixes = [...selected.map((_, at) => selected.slice(at)), []];
+  // A replacement that is selected whole must be reversed whole.
+  const suffixes = [...selected.map((_, at) => selected.slice(at)), []].filter((some) =>
+    some.every((event) => hasOtherHalf(some, event) === hasOtherHalf(selected, event)),
+  );
   const choices = { undone: [selected], refused: [[]], 'partly undone': suffixes }[verdict];
   const initial = id <= rowCount ? [{ id, plan: 'pro', credit: 0 }] : [];
   for (
@@ -251,6 +258,10 @@ function isExplained(id, events, selected, verdict, found) {
     }
   }
   return false;
+}
+
+function hasOtherHalf(events, { otherHalf }) {
+  return events.some(({ serial }) => serial === otherHalf);
 }
 
 /** Returns undefined if a client has seen other values than these changes give. */
@@ -271,6 +282,7 @@ function without(start, events, reversed) {
   for (const event of events) {
     const { column, kind, row } = event;
     const isKept = !reversed.includes(event);
+    if (!isKept && hasOtherHalf(reversed, event)) continue;
     if (kind === 'insert') rows.push(isKept ? row : undefined);
     else if (isKept) {
       const last = rows.pop();

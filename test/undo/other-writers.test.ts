@@ -49,26 +49,26 @@ t.test('the rows of a range return as they were when they were deleted', async (
   t.equal(await rowsOf('range'), '1|10 2|520 3|30');
 });
 
-t.test(
-  '--kind update reverses a REPLACE as 0.5.0 did, but not one beside real updates',
-  async (t) => {
-    const replace = 'REPLACE INTO t VALUES (1, 0)';
-    for (const [database, mistake, expected] of [
-      ['replacing', `${replace}; REPLACE INTO t VALUES (2, 0)`, '1|10 2|20'],
-      ['updating', `${replace}; UPDATE t SET v = 0 WHERE id = 2`, '1|0 2|20'],
-    ]) {
-      const range = await mistaken(database, accounts, mistake);
-      t.match(await undo(database, range, '--yes', '--kind', 'update'), { code: 0 });
-      t.equal(await rowsOf(database), expected);
-    }
-    const family = `${accounts}; CREATE TABLE c (t REFERENCES t)`;
-    const id = await mistaken('adopting', family, replace, 'INSERT INTO c VALUES (1)');
-    t.match(await undo('adopting', id, '--yes', '--kind', 'update'), {
-      code: 1,
-      err: /rows of c refer/,
+t.test('--kind update reverses a REPLACE as 0.5.0 did, and counts its row once', async (t) => {
+  const replace = 'REPLACE INTO t VALUES (1, 0)';
+  for (const [database, mistake, expected] of [
+    ['replacing', `${replace}; REPLACE INTO t VALUES (2, 0)`, '1|10 2|20'],
+    ['updating', `${replace}; UPDATE t SET v = 0 WHERE id = 2`, '1|10 2|20'],
+  ]) {
+    const range = await mistaken(database, accounts, mistake);
+    t.match(await undo(database, range, '--yes', '--kind', 'update'), {
+      code: 0,
+      err: /t: restore (2 replaced rows|1 replaced row, revert 1 updated row)\n/,
     });
-  },
-);
+    t.equal(await rowsOf(database), expected);
+  }
+  const family = `${accounts}; CREATE TABLE c (t REFERENCES t)`;
+  const id = await mistaken('adopting', family, replace, 'INSERT INTO c VALUES (1)');
+  t.match(await undo('adopting', id, '--yes', '--kind', 'update'), {
+    code: 1,
+    err: /rows of c refer/,
+  });
+});
 
 t.test('a row that looks untouched again is a later write, up to the last moment', async (t) => {
   const id = await mistaken('again', accounts, 'UPDATE t SET v = 0');
@@ -172,24 +172,28 @@ t.test('only transactions that destroy nothing share a commit', async (t) => {
   t.equal(await busy.sql('app', totals), `${200 - transactions}|200`);
 });
 
-t.test('skipping neither loses nor doubles a moved row', async (t) => {
+t.test('skipping loses no moved row, and warns if it may double one', async (t) => {
   const setup = `${accounts}; CREATE TABLE old (id INTEGER PRIMARY KEY, v)`;
   const move = (values) => `INSERT INTO old SELECT ${values} FROM t; DELETE FROM t`;
   const reuse = 'INSERT INTO t VALUES (1, 99)';
   const cases = [
     [move('*'), reuse, '1|99 2|20', '1|10', 2],
     [move('id + 5, v'), reuse, '1|99 2|20', '6|10', 2],
-    [move('id, -v'), reuse, '1|99 2|20', '1|-10 2|-20', 3],
+    [move('id, -v'), reuse, '1|99 2|20', '1|-10 2|-20', 3, true],
+    [move('id, -v'), 'UPDATE old SET v = 11 WHERE id = 1', '1|10 2|20', '1|11', 1, true],
+    ['UPDATE t SET id = id + 10, v = 0', reuse, '1|99 2|20 11|0 12|0', '', 3, true],
     [move('*'), 'UPDATE old SET v = 11 WHERE id = 1', '2|20', '1|11', 2],
     ['UPDATE t SET id = id + 10', reuse, '1|99 2|20 11|10', '', 2],
     ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 3],
     ['UPDATE OR REPLACE t SET id = 2, v = 11 WHERE id = 1', reuse, '1|99 2|11', '', 2],
   ];
-  for (const [at, [mistake, later, rows, old, left]] of cases.entries()) {
+  for (const [at, [mistake, later, rows, old, left, warns = false]] of cases.entries()) {
     const name = `moved${at}`;
     const id = await mistaken(name, setup, `BEGIN; ${mistake}; COMMIT`, later);
-    const err = new RegExp(`(for|left) ${left} rows`);
-    t.match(await undo(name, id, '--yes', '--skip-conflicts'), { code: 0, err }, mistake);
+    const err = new RegExp(`(for|left) ${left} row`);
+    const result = await undo(name, id, '--yes', '--skip-conflicts');
+    t.match(result, { code: 0, err }, mistake);
+    t.equal(/warning: .*exist twice/.test(result.err), warns);
     t.strictSame([await rowsOf(name), await rowsOf(name, 'old')], [rows, old]);
   }
 });
@@ -451,29 +455,22 @@ t.test('a warning names the parents that may have been replaced', async (t) => {
   }
 });
 
-t.test(
-  'a chain of shifted ids is skipped at once, and its script comes with a warning',
-  async (t) => {
-    const setup = `${accounts}; INSERT INTO t SELECT value, -value FROM generate_series(3, 400); CREATE UNIQUE INDEX v ON t (v);
+t.test('a chain of shifted ids is skipped at once', async (t) => {
+  const setup = `${accounts}; INSERT INTO t SELECT value, -value FROM generate_series(3, 400); CREATE UNIQUE INDEX v ON t (v);
     CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE); INSERT INTO c SELECT id, id FROM t`;
-    const id = await mistaken('chain', setup, 'UPDATE t SET id = id - 1');
-    t.match(await undo('chain', id, '--sql'), {
-      code: 0,
-      err: /warning: .*cannot notice rows of c/,
-    });
-    await sql('chain', 'INSERT INTO c VALUES (0, 200)');
-    let attempts = 0;
-    const atText = 'BEGIN EXCLUSIVE';
-    const action = async () => {
-      attempts++;
-      proxy.arm({ atText: 'ROLLBACK', action: async () => proxy.arm({ atText, action }) });
-    };
-    t.match(await undoAround(atText, action, 'chain', id, '--skip-conflicts'), {
-      err: /left 801 rows/,
-    });
-    t.ok(attempts > 1 && attempts < 5, `${attempts} attempts`);
-  },
-);
+  const id = await mistaken('chain', setup, 'UPDATE t SET id = id - 1');
+  await sql('chain', 'INSERT INTO c VALUES (0, 200)');
+  let attempts = 0;
+  const atText = 'BEGIN EXCLUSIVE';
+  const action = async () => {
+    attempts++;
+    proxy.arm({ atText: 'ROLLBACK', action: async () => proxy.arm({ atText, action }) });
+  };
+  t.match(await undoAround(atText, action, 'chain', id, '--skip-conflicts'), {
+    err: /left 801 rows/,
+  });
+  t.ok(attempts > 1 && attempts < 5, `${attempts} attempts`);
+});
 
 t.test('a REPLACE that is rolled back recreates no row', async (t) => {
   await sql(

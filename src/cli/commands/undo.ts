@@ -43,7 +43,7 @@ interface UndoOptions extends CommitOptions, ServersOptions, ConfirmOptions {
   readonly sql?: boolean;
 }
 
-/** One run of the command. */
+/** The arguments and resources of a run of the command. */
 interface Undo extends CommitReader {
   readonly terminal: Terminal;
   readonly command: Command;
@@ -52,6 +52,9 @@ interface Undo extends CommitReader {
   readonly options: UndoOptions;
   readonly steps: StepProgress;
 }
+
+/** Prints the warnings that have not been printed yet. */
+type Warn = (outcome?: Outcome) => void;
 
 const changesPerReport = 1000;
 
@@ -140,22 +143,14 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
   const selection = { tables: options.table, kinds: options.kind };
   const names = new TableNames(queries);
   let history: RowHistory | undefined;
-  // Up to 0.5.0, `--kind update` selected a REPLACE. It still does in a range without real updates.
-  let replaced: RowHistory | undefined;
-  const has = (kind: ChangeKind): boolean => options.kind?.includes(kind) === true;
-  const takesReplaced = has('update') && !(has('insert') && has('delete'));
+  const isCautious = options.skipConflicts === true;
   let changeCount = 0;
   const onChange = (): void => {
     if (++changeCount % changesPerReport === 0) steps.show(`reading changes: ${changeCount}`);
   };
   const visit: CommitVisitor = (versions, id, file) => {
-    history ??= new RowHistory({ selection, queries, file, onChange });
+    history ??= new RowHistory({ selection, queries, file, isCautious, onChange });
     history.add(versions, id);
-    replaced =
-      takesReplaced && !history.hasUpdates
-        ? (replaced ?? new RowHistory({ selection, queries, file, takesReplaced }))
-        : undefined;
-    replaced?.add(versions, id);
     names.add(versions);
   };
   const use = async (effect: RangeEffect): Promise<void> => {
@@ -163,11 +158,11 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
     progress.end();
     names.check(options.table, 'undo');
     checkTransactions(undo, effect);
-    // What another cluster went on to write says nothing about this one.
+    // The later commits of another cluster do not apply to the live database.
     await reverse(
       undo,
       isOwnArchive ? effect : { ...effect, follow: async () => undefined },
-      replaced?.hasUpdates ? replaced : history,
+      history,
     );
   };
   return commits.withRange(range, use, visit);
@@ -208,20 +203,22 @@ async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Pr
     warn();
     await confirmChange(undo);
     const outcome = await sessionOf(undo).transact((sql) => run.attempt(sql));
-    warn();
+    warn(outcome);
     report(undo, outcome, advice);
   } catch (error) {
     throw error instanceof Refusal ? advice.explain(error) : error;
   }
 }
 
-async function printReversal(undo: Undo, run: UndoRun, warn: () => void): Promise<void> {
+async function printReversal(undo: Undo, run: UndoRun, warn: Warn): Promise<void> {
   const { options, range, terminal } = undo;
   // A script cannot start over, so a trial run finds the rows that violate constraints.
-  await sessionOf(undo).run((sql) =>
-    options.skipConflicts ? run.attempt(sql).then(() => sql.exec('ROLLBACK')) : run.plan(sql),
-  );
-  warn();
+  await sessionOf(undo).run(async (sql) => {
+    if (!options.skipConflicts) return run.plan(sql).then(() => warn());
+    const outcome = await run.attempt(sql);
+    await sql.exec('ROLLBACK');
+    warn(outcome);
+  });
   await print(
     terminal,
     `-- Reverses ${textOfRange(range)} in one transaction, which commits only if all its checks pass.
@@ -230,22 +227,24 @@ async function printReversal(undo: Undo, run: UndoRun, warn: () => void): Promis
   await run.script.print(printerOf(terminal));
 }
 
-/** Returns a function that reports what the archive cannot tell, unless it has done so already. */
 function warnerOf(
   { options, steps, terminal }: Undo,
   history: RowHistory,
   later: LaterCommits,
-): () => void {
+): Warn {
   const incomplete =
     'the archive lacks some of the later writes, so those were compared by value only';
+  const duplicates =
+    'if the mistake both moved and edited rows, some may exist twice after the undo: compare the skipped rows with the restored rows, and delete the duplicates';
   const reported = new Set<string>();
-  return () => {
+  return (outcome) => {
     steps.end();
-    const exposed = (options.sql ? history.exposedChildren() : []).map(
-      (table) =>
-        `the script gives ids back to replaced rows, and cannot notice rows of ${table} that refer to those ids from now on: stop such writes until it has run, or undo without --sql`,
-    );
-    for (const warning of [history.warning(), !later.isComplete && incomplete, ...exposed]) {
+    const warnings = [
+      history.warning(options.sql === true),
+      !later.isComplete && incomplete,
+      outcome?.mayHaveDuplicates && duplicates,
+    ];
+    for (const warning of warnings) {
       if (!warning || reported.has(warning)) continue;
       reported.add(warning);
       say(terminal, `warning: ${escaped(warning)}`);
@@ -320,13 +319,15 @@ function confirmChange(
 }
 
 function stepsOf({ tables, toCreate, toDrop, toRebuild }: Reversal): string[] {
-  const rows = tables.map(({ counts, laterColumns, shape }) => {
+  const rows = tables.map(({ counts, laterColumns, replacedCount, shape }) => {
+    const [deleted, inserted] = [counts.delete - replacedCount, counts.insert - replacedCount];
     const defaults =
       laterColumns.length > 0 ? ` (with the default for ${laterColumns.join(', ')})` : '';
     const parts = [
-      counts.delete > 0 && `restore ${counted(counts.delete, 'deleted row')}${defaults}`,
+      deleted > 0 && `restore ${counted(deleted, 'deleted row')}${defaults}`,
+      replacedCount > 0 && `restore ${counted(replacedCount, 'replaced row')}${defaults}`,
       counts.update > 0 && `revert ${counted(counts.update, 'updated row')}`,
-      counts.insert > 0 && `remove ${counted(counts.insert, 'inserted row')}`,
+      inserted > 0 && `remove ${counted(inserted, 'inserted row')}`,
     ];
     return `${shape.name}: ${parts.filter(Boolean).join(', ')}`;
   });
