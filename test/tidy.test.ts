@@ -193,7 +193,7 @@ t.test('the core reaches no optional feature, not even lazily or through other m
 
 t.test('storage knows the archive only as a reader of the log', (t) => {
   // Advice to operators may mention it.
-  const namesIn = (path) => withoutComments(read(path)).replace(/'.*?'/g, '');
+  const namesIn = (path) => withoutComments(read(path)).replace(/(['`]).*\1/g, '');
   const files = sources.filter((path) => path.startsWith('src/storage/'));
   t.strictSame(
     files.filter((path) => /archiv/i.test(namesIn(path))),
