@@ -43,7 +43,7 @@ export async function listedServers(
 }
 
 /**
- * Finds out which servers a name with several addresses stands for, and returns one sighting for
+ * Finds out which servers a name with several addresses leads to, and returns one sighting for
  * each. Returns undefined for any other entry.
  * @param ask resolves to undefined if no server responds in time
  * @param signal limits the wait for the lookup
@@ -62,7 +62,7 @@ export async function sightingsBehind(
   const found = all.filter(
     ({ report }, at) => report && at === all.findIndex((other) => other.report?.id === report.id),
   );
-  // A server's own name stands for that server alone, wherever its other addresses lead.
+  // A server's own name means that server alone, wherever its other addresses lead.
   const owners = found.filter(({ report }) => report?.address === entry);
   if (owners.length > 0) return owners;
   // A silent address may be a server that is down. But a dual-stack server has two addresses, and

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from './clock.ts';
 
-/** What a passive clock needs to know about its thread's event loop. */
+/** A passive clock's view of its thread's event loop. */
 export interface EventLoop {
   /** Returns how long the loop has been active, in total. */
   activeMs(): number;

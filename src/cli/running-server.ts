@@ -92,7 +92,7 @@ export async function selectedServers(
   }));
 }
 
-/** Returns one address for each server that an entry stands for, with the silent ones last. */
+/** Returns one address for each server that an entry resolves to, with the silent ones last. */
 async function addressesBehind(entry: string, dial: Dial, lookupMs: number): Promise<string[]> {
   const enough = new AbortController();
   const ask = async (address: string): Promise<Report | undefined> => {

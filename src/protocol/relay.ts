@@ -14,7 +14,7 @@ export const routeQuery = {
   immediate: 0x64716c69746564_02n,
 } as const;
 
-/** What a server says about the leader and about itself. */
+/** A server's description of the leader and of itself. */
 export interface Route {
   /** The leader's id, or 0 if the server knows no leader. */
   readonly id: bigint;
@@ -28,7 +28,7 @@ export interface Route {
   readonly lineage?: string;
 }
 
-/** These are DESCRIBE messages of format 0, which are harmless if a C server ignores the schema. */
+/** The requests are DESCRIBE messages of format 0, and so harmless if a C server ignores the schema. */
 const firstSchema = extensionSchema + 48;
 
 export const relayRequestTable = {

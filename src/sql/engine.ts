@@ -425,7 +425,7 @@ export interface Statement extends ParameterSink {
   readonly connectionBound: boolean;
   /** True for transaction control statements, such as BEGIN, COMMIT, ROLLBACK and SAVEPOINT. */
   readonly controls: boolean;
-  /** What the statement does to the transaction or to a savepoint, if anything. */
+  /** The statement's effect on the transaction or on a savepoint, if any. */
   readonly control?: TransactionControl | undefined;
   /** True for INSERT, REPLACE, UPDATE and DELETE. */
   readonly changesRows: boolean;

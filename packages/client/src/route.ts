@@ -5,7 +5,7 @@ import type { Limit } from './deadline.ts';
 
 export type Members = ResponseOf<'servers'>['servers'];
 
-/** What a client knows about the cluster that it means to reach. */
+/** A client's knowledge of the cluster that it means to reach. */
 export interface KnownCluster {
   readonly name: string;
   /** Set if the client reaches the members directly, so that it may follow a recovery. */

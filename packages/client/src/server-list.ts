@@ -61,7 +61,7 @@ export class ServerList {
     yield* (await this.usable()).filter((address) => !preferred.has(address));
   }
 
-  /** Returns the pinned addresses behind `address`, if it may stand for several servers. */
+  /** Returns the pinned addresses behind `address`, if it may resolve to several servers. */
   async behind(address: string, signal: AbortSignal): Promise<string[]> {
     if (this.#members.includes(address)) return [];
     return serversBehind(address, this.dial.resolver, signal);

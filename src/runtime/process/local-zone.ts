@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import { rulesOfFile, rulesOfText, type ZoneRules } from './zone-rules.ts';
 
-/** What `TZ`, or its absence, refers to. */
+/** The time zone that `TZ`, or its absence, refers to. */
 export interface ZoneSource {
   readonly name: string;
   readonly file: Uint8Array;

@@ -1,7 +1,7 @@
 import { leadingTokens, type TransactionControl } from '../../base/sql-kinds.ts';
 import type { Connection, Counts, DropReport } from '../engine.ts';
 
-/** What a CREATE, ALTER or DROP statement does to a table. Names are in upper case. */
+/** The effect of a CREATE, ALTER or DROP statement on a table. Names are in upper case. */
 export interface SchemaChange {
   /** `fill` is CREATE TABLE … AS SELECT. */
   readonly action: 'create' | 'fill' | 'drop' | 'rename' | 'other';
@@ -79,7 +79,7 @@ export interface RecordedWrite {
   readonly tables: Pick<History, 'copied' | 'read' | 'saved'>;
 }
 
-/** What a transaction has done so far. Tables go by their current names, in upper case. */
+/** A transaction's changes so far. Tables go by their current names, in upper case. */
 interface History {
   created: readonly string[];
   read: readonly string[];

@@ -100,10 +100,11 @@ export async function readHeads(
     const start = startOf(from, offset, (first + entries.length) as Index, ahead, headerBytes);
     if (start === undefined) return undefined;
     const { sizeBytes } = start;
-    let read = coveredIn(start, covered) ?? (verifiesParts ? undefined : partIn(start));
+    let read =
+      readCoveredBatch(start, covered) ?? (verifiesParts ? undefined : readPartHead(start));
     if (read === undefined) {
       if (ahead.length < sizeBytes) ahead = await readFrom(file, offset, sizeBytes + readBytes);
-      read = wholeIn(start, ahead.subarray(0, sizeBytes), covered);
+      read = readWholeBatch(start, ahead.subarray(0, sizeBytes), covered);
     }
     if (read === undefined) return undefined;
     for (const one of read) entries.push(one);
@@ -158,7 +159,7 @@ function startOf(
  * checkpoint, returns them without their payloads. Returns undefined otherwise, or if one of them
  * is a configuration change, which must be read in full.
  */
-function coveredIn(
+function readCoveredBatch(
   { data, first, header }: BatchStart,
   covered: Index,
 ): readonly ReadEntry[] | undefined {
@@ -188,7 +189,7 @@ function coveredIn(
  * If the batch's only entry is one part of a large transaction, returns that entry with its
  * metadata but without its pages. Returns undefined for any other batch.
  */
-function partIn({
+function readPartHead({
   data,
   first,
   from,
@@ -220,7 +221,7 @@ function partBytesOf(head: Buffer): number | undefined {
 }
 
 /** Verifies a batch's data and returns all of its entries. */
-function wholeIn(
+function readWholeBatch(
   { first, from, header, offset, sizeBytes }: BatchStart,
   bytes: Buffer,
   covered: Index,

@@ -20,7 +20,7 @@ async function writeForever() {
       load.longestPauseMs = Math.max(load.longestPauseMs, Math.round(performance.now() - lastAt));
       lastAt = performance.now();
     } catch {
-      // The write may or may not have been executed, and the pause goes on.
+      // The write may or may not have been executed, and the pause continues.
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Machines in network and mount namespaces, with no route out. They use glibc's resolver, and get
- * their names from dnsmasq. Machine N is `dbN.test`, and `db.test` stands for all of them. Machine 0
+ * their names from dnsmasq. Machine N is `dbN.test`, and `db.test` resolves to all of them. Machine 0
  * runs the name servers and the clients.
  */
 import { type ChildProcess, execFile, type StdioOptions, spawn } from 'node:child_process';
@@ -42,7 +42,7 @@ export interface SiteOptions {
   readonly bindsName?: boolean;
 }
 
-/** What happens to queries: to all, to those at one name `server`, or to those with a `label`. */
+/** The fate of all queries, of those at one name `server`, or of those with a `label`. */
 export interface DnsFault {
   readonly delayMs?: number;
   readonly fails?: boolean;
@@ -56,7 +56,7 @@ type Process = ChildProcess & { output: string };
 let certificates: string | undefined;
 
 export class Site {
-  /** What `publish` puts into DNS: the machines, their families, and an address with no server. */
+  /** The records for `publish`: the machines, their families, and an address with no server. */
   readonly zone: {
     machines: number[];
     families: readonly number[];

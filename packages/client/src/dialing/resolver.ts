@@ -25,7 +25,7 @@ const realClock: DialClock = {
   },
 };
 
-/** What is known about one host name. */
+/** The lookup state of one host name. */
 interface Name {
   /** The last good addresses, in the order in which to try them. */
   addresses: readonly string[];

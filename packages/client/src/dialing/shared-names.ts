@@ -1,5 +1,5 @@
 /**
- * A name may stand for several servers. To reach a particular one, its address is *pinned* to one
+ * A name may resolve to several servers. To reach a particular one, its address is *pinned* to one
  * of the name's IP addresses, as in `db.example:9001/10.0.0.1`. TLS still verifies the name.
  */
 import { isIP } from 'node:net';

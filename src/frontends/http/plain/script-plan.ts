@@ -30,6 +30,17 @@ export function* planScript(
     if (wraps) steps.push('COMMIT');
     writes = false;
   };
+  const changesForeignKeys = (isWanted: boolean): boolean => {
+    const before = foreignKeys ?? startsOn();
+    foreignKeys = isWanted;
+    return isWanted !== before;
+  };
+  const runsAlone = (keyword: string, pragma: ReturnType<typeof pragmaOf>): boolean => {
+    if (pragma?.argument === undefined) return keyword === 'VACUUM' || keyword === 'DETACH';
+    if (pragma.name === 'foreign_keys') return changesForeignKeys(isOn(pragma.argument));
+    const { setBefore } = pragmaTraits(pragma.name);
+    return setBefore === 'transaction' || (setBefore === 'lock' && !writes);
+  };
   for (let i = 0; i < count; i++) {
     const sql = script?.bytes ?? at(i).sql;
     const start = script?.startOf(i) ?? 0;
@@ -42,18 +53,9 @@ export function* planScript(
     }
     const keyword = firstKeyword(sql, start);
     const pragma = keyword === 'PRAGMA' ? pragmaOf(sql, start) : undefined;
-    let runsAlone = keyword === 'VACUUM' || keyword === 'DETACH';
     // The transaction that this pragma requires is its safeguard, so the client must begin it.
     if (pragma?.name === 'delete_database') return undefined;
-    if (pragma?.argument !== undefined && savepoints.length === 0) {
-      const { setBefore } = pragmaTraits(pragma.name);
-      runsAlone = setBefore === 'transaction' || (setBefore === 'lock' && !writes);
-      if (pragma.name === 'foreign_keys') {
-        runsAlone &&= isOn(pragma.argument) !== (foreignKeys ?? startsOn());
-        foreignKeys = isOn(pragma.argument);
-      }
-    }
-    if (runsAlone && savepoints.length === 0) {
+    if (savepoints.length === 0 && runsAlone(keyword, pragma)) {
       endPart(i);
       endPart(i + 1);
     } else writes ||= keyword !== 'ATTACH' && mayWrite(sql, start);
