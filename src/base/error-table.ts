@@ -208,7 +208,7 @@ const ownErrors = {
     wire: 1,
     message:
       'this server is a clone of another, and serves no requests: run `dqlited status` on it',
-    doc: 'The server runs on a copy of a data directory, and has seen its original running.',
+    doc: 'The server runs on a copy of a data directory, and its original is running or has newer data.',
   },
   memberUnreachable: {
     wire: 1,

@@ -17,8 +17,10 @@ import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { cloneAdvice, markClone, readOriginal } from '../../storage/directory/clone-marker.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
+import type { Disk } from '../../storage/disk/disk.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
-import { type CloneVerdict, cloneVerdict, type Sighting, unheardMembers } from './clone-verdict.ts';
+import { type CloneVerdict, cloneVerdict, type Sighting } from './clone-verdict.ts';
+import { skipTerms } from './lost-state.ts';
 import { isLeftOut, type MilestoneTracker } from './milestone-tracker.ts';
 import type { RaftStateTracker } from './raft-state-tracker.ts';
 
@@ -38,6 +40,7 @@ export interface CloneGuardDependencies {
   readonly config: Config;
   readonly identity: Identity;
   readonly directory: DataDirectory;
+  readonly disk: Disk;
   readonly dial: Dial;
   readonly raft: Pick<RaftThread, 'consensus' | 'status'>;
   readonly milestones: MilestoneTracker;
@@ -55,8 +58,6 @@ export class CloneGuard {
   readonly #run = randomUUID();
   #verdict: CloneVerdict = { kind: 'genuine' };
   #isOnlyMember = false;
-  /** The members that had no part in the latest check of a move. */
-  #unheard: readonly string[] = [];
   /** The time at which a doubt that `expires` stops counting. */
   #doubtEndsAt: number | undefined;
 
@@ -177,12 +178,9 @@ export class CloneGuard {
     const self = { address, id, cluster, run: this.#run, arrival: milestones.report.arrival };
     const wasDialed = this.#verdict.kind === 'unsure' && (await raft.status()).wasDialed;
     const { hasNewHost } = milestones;
-    const evidence = { self, members, former, listed, sightings, hasNewHost, wasDialed };
-    this.#unheard = former === undefined ? [] : unheardMembers(evidence);
-    const verdict = cloneVerdict(evidence);
-    if (verdict.kind !== 'unsure' || !verdict.expires) return verdict;
-    this.#doubtEndsAt ??= performance.now() + companionsMs;
-    return performance.now() < this.#doubtEndsAt ? verdict : { kind: 'genuine' };
+    const isOverdue = performance.now() >= (this.#doubtEndsAt ?? Number.POSITIVE_INFINITY);
+    const evidence = { self, members, former, listed, sightings, hasNewHost, wasDialed, isOverdue };
+    return cloneVerdict(evidence);
   }
 
   async #look(address: string, signal: AbortSignal): Promise<Sighting | undefined> {
@@ -201,14 +199,17 @@ export class CloneGuard {
   }
 
   async #adopt(verdict: CloneVerdict): Promise<void> {
-    const { directory, logger, onWaiting } = this.#deps;
+    const { directory, disk, logger, onWaiting } = this.#deps;
     if (verdict.kind === 'clone') await markClone(directory.path, verdict.original);
+    if (verdict.kind === 'genuine' && verdict.isLeaderless) await skipTerms(directory, disk);
+    if (verdict.kind === 'unsure' && verdict.expires)
+      this.#doubtEndsAt ??= performance.now() + companionsMs;
     const before = this.because;
     this.#verdict = verdict;
     if (this.state === 'isolated') logger.warn({ because: this.advice }, 'this server is a clone');
-    if (verdict.kind === 'genuine' && this.#unheard.length > 0) {
+    if (verdict.kind === 'genuine' && verdict.unheard?.length) {
       logger.warn(
-        { unheard: this.#unheard },
+        { unheard: verdict.unheard },
         'moving to a new address without a check by every member: if this is an outdated copy, acknowledged writes may be lost (see --moves)',
       );
     }

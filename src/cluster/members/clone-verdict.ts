@@ -25,11 +25,19 @@ export interface CloneEvidence {
   readonly hasNewHost: boolean;
   /** Whether a member has opened a Raft connection to this process. */
   readonly wasDialed: boolean;
+  /** Whether the time for a doubt that `expires` is up. */
+  readonly isOverdue: boolean;
 }
 
 /** Whether a server may take part in its cluster. `unsure` means that it must check again. */
 export type CloneVerdict =
-  | { readonly kind: 'genuine' }
+  | {
+      readonly kind: 'genuine';
+      /** For a move: the members whose milestones are missing from the evidence. */
+      readonly unheard?: readonly string[];
+      /** For a move: whether no leader was found, so that this server may help to elect one. */
+      readonly isLeaderless?: boolean;
+    }
   | { readonly kind: 'clone'; readonly original: string }
   | { readonly kind: 'unsure'; readonly because: string; readonly expires?: true };
 
@@ -47,15 +55,15 @@ export function cloneVerdict(given: CloneEvidence): CloneVerdict {
   if (original !== undefined) return { kind: 'clone', original };
   const { former } = evidence;
   const doubt = former === undefined ? doubtAboutHost(evidence) : doubtAboutMove(evidence, former);
-  return doubt === undefined ? { kind: 'genuine' } : { kind: 'unsure', ...doubt };
-}
-
-/** Returns the addresses of the members whose milestones are missing from the evidence. */
-export function unheardMembers({ members, self, sightings }: CloneEvidence): string[] {
-  const heard = [...sightings.values()].map(({ report }) =>
-    report?.milestones && report.cluster === self.cluster ? report.id : undefined,
-  );
-  return members.filter(({ id }) => !heard.includes(id)).map(({ address }) => address);
+  if (doubt && !(doubt.expires && given.isOverdue)) return { kind: 'unsure', ...doubt };
+  if (former === undefined) return { kind: 'genuine' };
+  const reports = relevant.flatMap(([, { report }]) => report ?? []);
+  const unheard = given.members
+    .filter(({ id }) => !reports.some((report) => report.id === id && report.milestones))
+    .map(({ address }) => address);
+  // In a cluster without a name, only a leader accepts a move.
+  const isLeaderless = given.self.cluster !== undefined && !reports.some(({ leader }) => leader);
+  return { kind: 'genuine', unheard, isLeaderless };
 }
 
 type Doubt = Omit<Extract<CloneVerdict, { kind: 'unsure' }>, 'kind'>;

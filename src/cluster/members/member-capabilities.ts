@@ -51,7 +51,7 @@ interface Member {
   isAsked?: boolean;
   /** The value of `eventCount` before the last poll. */
   askedCount?: number | undefined;
-  /** The same, if that poll left nothing to follow up. */
+  /** Equals `askedCount` if that poll left nothing to follow up. */
   settledCount?: number | undefined;
   askAt: number;
   delayMs: number;

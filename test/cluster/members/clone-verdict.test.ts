@@ -68,11 +68,19 @@ t.test('a directory that has lost its count of starts is judged by its log', asy
   t.same([kindIf(100), kindIf(101)], ['genuine', 'clone']);
 });
 
+t.test('a move reports the members and the leader that could not check it', async (t) => {
+  const second = running(2n, 'old2', { milestones: {} });
+  const third = running(3n, 'old3', { milestones: {}, leader: members[0] });
+  t.same(verdictIn(second), { kind: 'genuine', unheard: ['old3'], isLeaderless: true });
+  t.same(verdictIn({ ...second, ...third }), { kind: 'genuine', unheard: [], isLeaderless: false });
+  t.same(verdictIn(second, { address: 'old1' }), { kind: 'genuine' });
+});
+
 t.test('only a twin at the old address is an original', async (t) => {
   const beside = (old1) => verdictIn({ ...running(2n, 'old2'), old1 });
   t.same(beside({ report: reportOf(1n, 'old1') }), { kind: 'clone', original: 'old1' });
   for (const more of [{ id: 3n }, { cluster: 'other' }, { run: 'self' }, { isClone: true }])
-    t.same(beside({ report: reportOf(1n, 'old1', more) }), { kind: 'genuine' });
+    t.has(beside({ report: reportOf(1n, 'old1', more) }), { kind: 'genuine' });
   for (const isStalled of [true, false])
     t.match(beside({ isStalled }), { kind: 'unsure', because: /a process at old1/ });
 });
@@ -87,6 +95,7 @@ t.test('a moved server waits until it finds a member, or a member finds it', asy
 t.test('servers that list only each other share their verdict', async (t) => {
   const listed = ['new2', 'new3'];
   t.match(verdictIn(running(2n, 'old2'), { listed }), { kind: 'unsure', expires: true });
+  t.equal(verdictIn(running(2n, 'old2'), { listed, isOverdue: true }).kind, 'genuine');
   const world = { ...running(2n, 'old2'), ...running(2n, 'new2', { isClone: true }) };
   t.match(verdictIn(world, { listed }), { because: /new2, which is a clone/, expires: undefined });
   t.equal(verdictIn(world, { listed: [...listed, 'old2'] }).kind, 'genuine');

@@ -1,15 +1,18 @@
-// Plan: long 60s, covers src/cluster/members src/cluster/peers src/server/manual-moves.ts
+// Plan: long 85s, covers src/cluster/members src/cluster/peers src/server/manual-moves.ts
 
 import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { reportOf } from '../../../src/admin/cluster.ts';
+import { decodeHolder, encodeHolder } from '../../../src/archive/format/holder.ts';
 import { readPin } from '../../../src/storage/directory/address-pin.ts';
 import { readIdentity } from '../../../src/storage/directory/app-files.ts';
 import { readMilestones } from '../../../src/storage/directory/milestone-file.ts';
 import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
+import { lastingPort } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
@@ -39,11 +42,13 @@ async function outdatedCopy(t, flags) {
   await production.startAll();
   await untilThreeVoters(production);
   await sql(first, 'CREATE TABLE orders (name)');
-  await production.kill(2);
   await sql(first, "INSERT INTO orders VALUES ('early')");
-  await production.kill(0);
+  for (const address of production.addresses)
+    await fetch(`http://${address}/app`, { method: 'POST', body: 'SELECT * FROM orders' });
+  await Promise.all([0, 1, 2].map((at) => production.kill(at)));
   await copy(production.directory(0), staging.directory(0));
-  await production.start(0);
+  // The original now votes in the term that the copy would use next.
+  await production.startAll([0, 1]);
   const [original, witness] = await Promise.all(
     [0, 1].map(async (at) => String((await readIdentity(production.directory(at))).id)),
   );
@@ -140,4 +145,30 @@ t.test('writes that a copy has displaced are kept and reported', async (t) => {
     const name = (await readdir(out)).find((one) => one.startsWith('app'));
     t.ok((await readFile(join(out, name))).includes('acknowledged'), directory);
   }
+});
+
+t.test("a confirmed move does not wait out the rest of the archive's writer", async (t) => {
+  const archive = await temporaryDirectory(t);
+  const servers = await Listed.of(t, 3, ['--moves', 'manual', '--backup-to', archive]);
+  await servers.startAll();
+  await untilThreeVoters(servers);
+  const lease = join(archive, (await reportOf(servers.addresses[0])).cluster, 'writer');
+  const holder = () => readFile(lease).then(decodeHolder, () => undefined);
+  const untilArchiving = () =>
+    until(
+      async () => servers.addresses.includes((await holder())?.address),
+      () => 'a member holds the lease',
+    );
+  await untilArchiving();
+  await servers.moveAll([await lastingPort(), await lastingPort(), await lastingPort()]);
+  const resting = { ...(await holder()), restMs: 600_000 };
+  await writeFile(lease, encodeHolder(resting));
+  // A refused connection would prove that the writer is gone.
+  const firewall = createServer((socket) => socket.destroy());
+  firewall.listen(Number(resting.address.split(':')[1]), '127.0.0.1');
+  t.teardown(() => firewall.close());
+  for (const [at, address] of servers.addresses.entries())
+    servers.ownFlags.set(at, ['--confirm-move', address]);
+  await servers.startAll();
+  await t.resolves(untilArchiving());
 });
