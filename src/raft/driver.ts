@@ -131,7 +131,10 @@ export class Driver implements TransportEvents {
     if (this.#stopped) return;
     this.#raft = new Raft(options, { now: clock.now(), ...loaded }, random, format);
     store.space?.onChange(() => this.#spaceChanged());
+    // The first transition admits waiting peers, whose messages must not overtake it.
+    this.#stepping = true;
     this.#changed(this.#raft.transition);
+    this.#stepping = false;
     if (this.#lacksSpace()) this.#spaceChanged();
     this.#handle({ type: 'tick' });
   }

@@ -23,6 +23,8 @@ class Bench {
   snapshotFails = false;
   losesNextSnapshot = false;
   isSnapshotLost = false;
+  onTransition = () => {};
+  latest: Transition | undefined;
 
   constructor(roles: Record<number, Role>, options: Partial<RaftOptions> = {}) {
     const data = encodeConfiguration(members(roles));
@@ -66,8 +68,10 @@ class Bench {
       },
       machine: {
         apply: (applied: readonly Applied[]) => this.events.push(`apply ${applied.length}`),
-        transition: ({ state, ready }: Transition) =>
-          this.events.push(`${state}${ready ? ' ready' : ''}`),
+        transition: (transition: Transition) => {
+          this.latest = transition;
+          this.events.push(`${transition.state}${transition.ready ? ' ready' : ''}`);
+        },
         takeSnapshot: () => this.#snapshot(),
         restore: async ({ meta }: Snapshot) => {
           this.events.push(`restore ${meta.index}`);
@@ -90,6 +94,7 @@ class Bench {
       },
       random: seededRandom(1),
       logger: nullLogger,
+      onTransition: () => this.onTransition(),
       onSettle: ({ ticket, outcome }: Settlement) => this.events.push(`${ticket} ${outcome}`),
       onLease: (until) => this.events.push(until > this.now ? 'lease' : 'no lease'),
       fatal: (error) => this.events.push(`fatal ${(error as Error).message}`),
@@ -455,3 +460,15 @@ t.test(
     t.same(bench.events, ['persist 3', '3 refused'], '`stop` has waited for the write');
   },
 );
+
+t.test('a message that the first transition lets in does not overtake it', async (t) => {
+  const bench = new Bench({ 1: 'voter', 2: 'voter', 3: 'voter' });
+  const leader = { id: id(2), address: 's2' };
+  const heartbeat = { term: 2, prevIndex: 1, prevTerm: 1, entries: [], leaderCommit: 0, round: 1 };
+  bench.onTransition = () => {
+    bench.onTransition = () => {};
+    bench.driver.received(leader, { kind: 'appendEntries', timeoutStep: 0, ...heartbeat });
+  };
+  await bench.driver.start();
+  t.has(bench.latest, { term: 2, leader });
+});
