@@ -87,7 +87,10 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
   const found = byUrgency([...ofMembers, ...differingSettings(settingsOf(deps))]);
   const stepsOf = (severity: Condition['severity']): string[] =>
     found.filter((one) => one.severity === severity).map(({ next }) => next);
-  const advice = [...new Set([...stepsOf('critical'), ...ofMembership, ...stepsOf('warning')])];
+  const refusals = [...reports.values()].flatMap((report) => report?.member?.refusedMove ?? []);
+  const advice = [
+    ...new Set([...refusals, ...stepsOf('critical'), ...ofMembership, ...stepsOf('warning')]),
+  ];
   const conditions = byUrgency([...found, ...quorumConditions(overview, advice[0] ?? '')]);
   const bottlenecks = servers.flatMap(({ address, id }) =>
     bottlenecksOf(address, reports.get(id)?.member),

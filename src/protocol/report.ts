@@ -120,6 +120,8 @@ export interface MemberReport {
    * directory because they diverged from the rest of the cluster.
    */
   readonly hasSetAside?: boolean | undefined;
+  /** Explains a move that the member refuses while it has no leader. */
+  readonly refusedMove?: string | undefined;
   /** Whether the member withholds its vote because it may have lost state. */
   readonly awaitsAdmission?: boolean | undefined;
   /** The member's current health problems. Releases before 0.3.0 omit this. */
@@ -233,7 +235,7 @@ export function readReport(text: string): Report {
 function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
-  const { appendMs, contended, deltas, failures, silent } = objectOf(value);
+  const { appendMs, contended, deltas, failures, refusedMove, silent } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
@@ -242,6 +244,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
     ...(writesArchive === true && { writesArchive }),
+    ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),
     ...(hasSetAside === true && { hasSetAside }),
     ...(objectOf(value).awaitsAdmission === true && { awaitsAdmission: true }),
     ...(conditions !== undefined && { conditions: arrayOf(conditions).map(conditionOf) }),

@@ -141,6 +141,7 @@ export class ClusterEntry {
       silent: node?.raft && silentMembers(node.raft, nodeClock.now()).map(String),
       hasSetAside,
       awaitsAdmission,
+      refusedMove: node?.refusedMove,
       appendMs: node?.typicalAppendMs,
       deltas: {
         isOn: config.pageDeltas === 'on',

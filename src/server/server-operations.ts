@@ -209,7 +209,7 @@ export class ServerOperations implements Operations {
     const servers = current ?? configuration.servers;
     // Prefer the addresses of the live links. If a member has moved, the log keeps its old address
     // until there is a leader.
-    const { peers, refusedMove } = await raft.status();
+    const { peers } = await raft.status();
     const found = servers.map(({ id, address }) => {
       return { id, address: peers.find((peer) => peer.id === id)?.address ?? address };
     });
@@ -235,7 +235,7 @@ export class ServerOperations implements Operations {
     });
     const { loopbackAdvice } = this.#modules.replication.names;
     const cloneAdvice = entry.clone.state === 'isolated' ? entry.clone.advice : undefined;
-    const advice = [cloneAdvice ?? refusedMove ?? [], loopbackAdvice ?? [], overview.advice].flat();
+    const advice = [cloneAdvice ?? [], loopbackAdvice ?? [], overview.advice].flat();
     // The leader's view of this server's id may be that of another process.
     const isFollower = servers.some(({ id, role }) => id === self.id && role !== 'spare');
     if (advice.length === 0 && isFollower && raft.consensus.latest.leader === undefined)

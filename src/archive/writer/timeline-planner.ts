@@ -137,7 +137,7 @@ export class TimelinePlanner {
     if (!isLost) return;
     const until = new Date(end.timeMs).toISOString();
     await recordLoss(
-      `the archive has writes until ${until} that the cluster lacks (\`dqlited restore --timeline ${numberOf(timeline.name)}\` recovers them)`,
+      `the archive has writes until ${until} that the cluster lacks (\`dqlited restore\` recovers them if you add \`--timeline ${numberOf(timeline.name)}\`)`,
     );
   }
 

@@ -94,7 +94,8 @@ export class MovedMembers {
     if (here?.id !== id || here.cluster !== cluster) return false;
     const refusal = moveRefusal(this.rules, here);
     if (refusal !== undefined) {
-      if (this.#isLost()) this.refusal = `this server has refused server ${id}, because ${refusal}`;
+      if (this.#isLost())
+        this.refusal = `${this.#deps.self.address} has refused server ${id}, because ${refusal}`;
       this.#deps.warn(sender, refusal, 'refused the move of a member');
       return false;
     }

@@ -98,7 +98,9 @@ t.test('with --moves manual, only an operator moves a server', async (t) => {
   await rm(join(staging.directory(0), 'pinned-address'));
   staging.launch(0).catch(() => {});
   await untilLogged(production.processes[2], /its move is not confirmed/);
-  t.match(await statusOf(production.directory(2)), `--confirm-move ${copied}`);
+  const advice = `--confirm-move ${copied}`;
+  t.match(await statusOf(production.directory(2)), advice);
+  t.match((await reportOf(production.addresses[2])).member.refusedMove, advice);
   await staging.kill(0);
   await checkRefused('--moves', 'manual');
 
