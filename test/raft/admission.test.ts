@@ -1,13 +1,13 @@
 import t from 'tap';
 import { index, term } from './cluster.ts';
-import { TimedServer } from './timed-server.ts';
+import { SingleServer } from './single-server.ts';
 
 const nonce = 2 ** 30;
-const unadmitted = () => new TimedServer({ awaitsAdmission: true });
-const isWaiting = (server: TimedServer) => server.raft.transition.awaitsAdmission === true;
+const unadmitted = () => new SingleServer({ awaitsAdmission: true });
+const isWaiting = (server: SingleServer) => server.raft.transition.awaitsAdmission === true;
 const asking = (admissionNonce: number) => ({ standing: { promiseMs: 400, admissionNonce } });
 /** Returns the nonces that the latest event has echoed. */
-const echoes = ({ sent }: TimedServer) =>
+const echoes = ({ sent }: SingleServer) =>
   sent.flatMap(({ message }) => (message.kind === 'appendEntries' && message.admits) || []);
 
 t.test('a server that has lost state votes only after a leader has echoed its nonce', async (t) => {
@@ -33,12 +33,12 @@ t.test('under an older leader, a server votes once it has what was first expecte
   server.hear({ ...older, leaderCommit: 3, entries: [entry] }).timeoutNow({ term: 3 });
   t.ok(isWaiting(server.step({ type: 'persisted', write: 2 })), 'that leader is deposed');
   t.notOk(isWaiting(server.hear(older)), 'its successor expects no more');
-  const empty = new TimedServer({ awaitsAdmission: true, isEmpty: true });
+  const empty = new SingleServer({ awaitsAdmission: true, entries: [], vote: { term: 0 } });
   t.ok(isWaiting(empty.hear({ ...older, term: 2, prevIndex: 0, prevTerm: 0 })));
 });
 
 t.test('a leader admits a server that has a barrier which the others have committed', async (t) => {
-  const server = new TimedServer().lead(1, 3).ack(3, asking(7));
+  const server = new SingleServer().lead(1, 3).ack(3, asking(7));
   t.same(echoes(server.ack(3, asking(7))), []);
   t.same([server.status.lastIndex, server.status.commitIndex], [4, 3]);
   t.same(echoes(server.ack(1)), [7]);
@@ -50,7 +50,7 @@ t.test('a leader admits a server that has a barrier which the others have commit
 });
 
 t.test('a server that awaits admission gives the leader no quorum, lease or read', async (t) => {
-  const server = new TimedServer().lead(1, 3).tick(500).ack(3, asking(7)).read();
+  const server = new SingleServer().lead(1, 3).tick(500).ack(3, asking(7)).read();
   t.same(server.ack(3, asking(7)).outcomes, ['pending']);
   t.ok(server.raft.leaseUntil < server.now);
   t.equal(server.tick(499).state, 'leader');

@@ -1,30 +1,31 @@
 import t from 'tap';
 import type { Event } from '../../src/raft/events.ts';
 import { id } from './cluster.ts';
-import { type Roles, recipientsIn, SteppedRaft } from './stepped-raft.ts';
+import type { Roles } from './marked-entries.ts';
+import { bootstrapped, SingleServer } from './single-server.ts';
 
-function leaderOf(others: Roles = {}): SteppedRaft {
+function leaderOf(others: Roles = {}): SingleServer {
   const roles: Roles = { 1: 'voter', 2: 'voter', 3: 'voter', ...others };
-  return new SteppedRaft(roles, { batchIntervalMs: 10 }).elect();
+  return new SingleServer(bootstrapped(roles, { batchIntervalMs: 10 })).lead();
 }
 
 t.test('a standby does not count toward the majority that gets each entry at once', (t) => {
   const leader = leaderOf({ 4: 'standby' });
-  leader.acknowledge(2, 3, 4);
+  leader.ack(2).ack(3).ack(4);
   t.equal(leader.raft.nextDeadline, 2100, 'no batch is due before the heartbeat');
-  t.strictSame(recipientsIn(leader.propose()), [2]);
+  t.strictSame(leader.propose().recipients, [2]);
   t.end();
 });
 
 t.test('a late follower does not count toward the majority that can do without it', (t) => {
   const leader = leaderOf();
-  leader.acknowledge(2, 3);
-  leader.tick(2010);
+  leader.ack(2).ack(3);
+  leader.tickAt(2010);
   leader.propose();
-  leader.acknowledge(3);
+  leader.ack(3);
   leader.step({ type: 'unreachable', peer: id(3) });
-  leader.acknowledge(2);
-  t.strictSame(recipientsIn(leader.propose()), [2]);
+  leader.ack(2);
+  t.strictSame(leader.propose().recipients, [2]);
   t.end();
 });
 
@@ -35,9 +36,9 @@ t.test('no entry is held back during a membership change or a transfer', (t) => 
   ];
   for (const request of requests) {
     const leader = leaderOf();
-    leader.acknowledge(2, 3);
+    leader.ack(2).ack(3);
     leader.step(request);
-    t.strictSame(recipientsIn(leader.propose()), [2, 3]);
+    t.strictSame(leader.propose().recipients, [2, 3]);
   }
   t.end();
 });

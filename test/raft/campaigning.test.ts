@@ -1,8 +1,9 @@
 import t from 'tap';
 import { id } from './cluster.ts';
-import { fiveVoters, quick, type Setup, TimedServer, threeVoters } from './timed-server.ts';
+import { fiveVoters, threeVoters } from './marked-entries.ts';
+import { quick, type Setup, SingleServer } from './single-server.ts';
 
-const follower = (setup?: Setup) => new TimedServer(setup).hear();
+const follower = (setup?: Setup) => new SingleServer(setup).hear();
 const preCandidate = (setup?: Setup) => follower(setup).tick();
 const candidate = (setup?: Setup) => preCandidate(setup).vote(1);
 const request = {
@@ -48,7 +49,7 @@ t.test('an election that times out is followed by a pre-vote, even after a pause
 });
 
 t.test('a restarted server does not campaign while a former promise may hold', async (t) => {
-  const server = new TimedServer({ maxPromiseMs: 2000 }).tick();
+  const server = new SingleServer({ maxPromiseMs: 2000 }).tick();
   t.same([server.state, server.timerMs], ['follower', 500]);
   t.equal(server.tick().state, 'preCandidate');
   const named = follower({ maxPromiseMs: 2000 }).timeoutNow();
@@ -62,7 +63,7 @@ t.test('a standby that times out only forgets its leader', async (t) => {
 });
 
 t.test('a timer that is half a heartbeat late postpones a quick election once', async (t) => {
-  const late = (server: TimedServer, ms: number) => server.tick(server.timerMs + ms);
+  const late = (server: SingleServer, ms: number) => server.tick(server.timerMs + ms);
   t.equal(late(follower({ quick }), 19).state, 'preCandidate');
   const server = late(follower({ quick }), 20);
   t.same([server.state, server.timerMs], ['follower', 80]);
@@ -73,8 +74,10 @@ t.test('a timer that is half a heartbeat late postpones a quick election once', 
 
 t.test('voters that lose the leader campaign in id order once the lease has ended', async (t) => {
   const timerMs = (own: number, leader: number) =>
-    new TimedServer({ id: id(own), roles: fiveVoters }).hear({}, leader).wait(10).disconnect(leader)
-      .timerMs;
+    new SingleServer({ id: id(own), roles: fiveVoters })
+      .hear({}, leader)
+      .wait(10)
+      .disconnect(leader).timerMs;
   t.same([timerMs(2, 1), timerMs(3, 1), timerMs(5, 1), timerMs(2, 5)], [415, 515, 715, 515]);
   t.equal(follower({ quick }).disconnect().timerMs, 210);
   const distant = follower({ quick }).hear({ timeoutStep: 3 });
@@ -83,13 +86,13 @@ t.test('voters that lose the leader campaign in id order once the lease has ende
 
 t.test('only a voter that loses its own leader campaigns early', async (t) => {
   t.equal(follower().disconnect(3).timerMs, 1500);
-  t.equal(new TimedServer().disconnect().timerMs, 1500);
+  t.equal(new SingleServer().disconnect().timerMs, 1500);
   const standby = follower({ roles: { ...threeVoters, 2: 'standby' } }).disconnect();
   t.same([standby.timerMs, standby.status.suspected], [1500, 1n]);
 });
 
 t.test('a sole voter elects itself without a pre-vote', async (t) => {
-  t.equal(new TimedServer({ roles: { 1: 'standby', 2: 'voter' } }).tick(0).state, 'leader');
+  t.equal(new SingleServer({ roles: { 1: 'standby', 2: 'voter' } }).tick(0).state, 'leader');
 });
 
 t.test('a candidate neither requests nor counts votes until its own is durable', async (t) => {
@@ -173,7 +176,7 @@ t.test('TimeoutNow is ignored unless it names the term, leader and log of a vote
   for (const [why, server] of Object.entries({
     'an older term': follower().timeoutNow({ term: 1 }),
     'another sender': follower().timeoutNow({}, 3),
-    'no leader': new TimedServer().timeoutNow(),
+    'no leader': new SingleServer().timeoutNow(),
     'another index': follower().timeoutNow({ lastIndex: 3 }),
     'another last term': follower().timeoutNow({ lastTerm: 1 }),
     'a standby': follower({ roles: { ...threeVoters, 2: 'standby' } }).timeoutNow(),
@@ -188,7 +191,7 @@ t.test('TimeoutNow is ignored unless it names the term, leader and log of a vote
 
 t.test('TimeoutNow is ignored during a gap in contact, and for as long afterwards', async (t) => {
   const obeys = (...gapsMs: number[]) => {
-    const server = new TimedServer();
+    const server = new SingleServer();
     for (const ms of gapsMs) server.hear().wait(ms);
     return server.timeoutNow().state === 'candidate';
   };

@@ -16,7 +16,9 @@ import { released } from '../../src/raft/released-entry.ts';
 import { plainFormat } from '../../src/raft/state-format.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { commandOf, id, index, TestSnapshotData, term, testOptions } from './cluster.ts';
-import { entryAt, metaAt, parseMessage, peer, type Roles } from './stepped-raft.ts';
+import { entryAt, metaAt, type Roles } from './marked-entries.ts';
+import { parseMessage } from './script-options.ts';
+import { peer } from './single-server.ts';
 
 const alone: Roles = { 1: 'voter' };
 const withStandby: Roles = { 1: 'voter', 2: 'standby' };
@@ -98,7 +100,7 @@ function benchOf(roles: Roles, options: Partial<RaftOptions> = {}, disk: Partial
     },
     receive: (from: number, line: string) => driver.received(peer(from), parseMessage(line)),
     async install(at: number) {
-      const snapshot = { meta: metaAt(at, roles), data: newData() };
+      const snapshot = { meta: metaAt(at, 1, roles), data: newData() };
       driver.received(peer(2), { kind: 'installSnapshot', term: term(2), snapshot });
       await settled();
       return snapshot.data;
@@ -352,7 +354,7 @@ t.test('the latest snapshot can be opened, if there is one', async (t) => {
   await settled();
   const data = newData();
   store.openSnapshot = async () => data;
-  t.strictSame(await driver.openSnapshot(), { meta: { ...metaAt(2, alone), term: 2 }, data });
+  t.strictSame(await driver.openSnapshot(), { meta: { ...metaAt(2, 1, alone), term: 2 }, data });
 });
 
 t.test('a state machine that cannot be captured costs only the snapshot', async (t) => {
@@ -396,7 +398,7 @@ t.test('no snapshot is taken while one is being restored', async (t) => {
 
 /** A leader whose standby needs snapshot 9, and says so when `reject` is called. */
 async function shippingBench() {
-  const disk = { snapshot: metaAt(9, withStandby), entries: [] };
+  const disk = { snapshot: metaAt(9, 1, withStandby), entries: [] };
   const bench = await benchOf(withStandby, {}, disk).start();
   const reject = async () => {
     bench.receive(2, 'appendEntriesResult term=2 rejected=9 last=0');

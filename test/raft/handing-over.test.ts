@@ -1,17 +1,20 @@
 import t from 'tap';
 import { id } from './cluster.ts';
-import { fiveVoters, type Setup, TimedServer, threeVoters } from './timed-server.ts';
+import { fiveVoters, threeVoters } from './marked-entries.ts';
+import { type Setup, SingleServer } from './single-server.ts';
 
-const leader = (setup?: Setup) => new TimedServer(setup).lead(1, 3);
+const leader = (setup?: Setup) => new SingleServer(setup).lead(1, 3);
 /** Returns the servers to which the latest event has sent TimeoutNow. */
-const named = ({ sent }: TimedServer) =>
+const named = ({ sent }: SingleServer) =>
   sent.filter(({ message }) => message.kind === 'timeoutNow').map(({ to }) => Number(to.id));
-const isTransferring = (server: TimedServer) => server.raft.transition.transferring;
-const hasLease = (server: TimedServer) => server.raft.leaseUntil > server.now;
+const isTransferring = (server: SingleServer) => server.raft.transition.transferring;
+const hasLease = (server: SingleServer) => server.raft.leaseUntil > server.now;
 
 t.test('only the leader transfers, and only to one voter that serves clients', async (t) => {
-  t.same(new TimedServer().transfer(1).outcomes, ['notLeader']);
-  t.same(new TimedServer({ roles: { 2: 'voter' } }).lead().transfer().outcomes, ['serverNotFound']);
+  t.same(new SingleServer().transfer(1).outcomes, ['notLeader']);
+  t.same(new SingleServer({ roles: { 2: 'voter' } }).lead().transfer().outcomes, [
+    'serverNotFound',
+  ]);
   const server = leader({ roles: { ...threeVoters, 4: 'standby' } }).ack(3, {}, true);
   for (const to of [2, 4, 9, 3, 1, 1]) server.transfer(to);
   t.same(server.outcomes, [
@@ -25,7 +28,7 @@ t.test('only the leader transfers, and only to one voter that serves clients', a
 });
 
 t.test('the default target is the first fit voter with the longest log', async (t) => {
-  const target = (prepare: (server: TimedServer) => TimedServer) => {
+  const target = (prepare: (server: SingleServer) => SingleServer) => {
     const server = prepare(leader().propose()).transfer();
     return [1, 3].flatMap((peer) => named(server.ack(peer)));
   };
@@ -124,7 +127,7 @@ t.test('a leader has no lease while its TimeoutNow may still be obeyed', async (
 t.test(
   'a leader that has removed the target of a failed transfer still serves reads',
   async (t) => {
-    const server = new TimedServer({ roles: { 1: 'voter', 2: 'voter' } }).lead(1);
+    const server = new SingleServer({ roles: { 1: 'voter', 2: 'voter' } }).lead(1);
     server.transfer(1).ack(1).wait(999).ack(1, { lastIndex: 3 }).tick(501);
     server.change({ kind: 'remove', id: id(1), force: true }).tick(1000);
     t.same(server.read().outcomes, ['transferFailed', 5, 5]);
@@ -132,7 +135,7 @@ t.test(
 );
 
 t.test('a witness hands over as soon as a responsive voter has caught up', async (t) => {
-  const server = new TimedServer({ isWitness: true }).lead();
+  const server = new SingleServer({ isWitness: true }).lead();
   t.notOk(isTransferring(server.ack(1, {}, true)));
   t.same(named(server.ack(3)), []);
   t.same(named(server.ack(3)), [3]);
@@ -143,7 +146,7 @@ t.test('a witness hands over as soon as a responsive voter has caught up', async
 });
 
 t.test('a witness keeps the leadership if no voter can take it', async (t) => {
-  const witness = () => new TimedServer({ isWitness: true }).lead().ack(1, {}, true);
+  const witness = () => new SingleServer({ isWitness: true }).lead().ack(1, {}, true);
   t.notOk(isTransferring(witness().ack(3, {}, true)));
   const changing = witness().change({ kind: 'add', id: id(4), address: 's4' });
   t.same(

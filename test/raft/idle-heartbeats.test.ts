@@ -1,10 +1,10 @@
 import t from 'tap';
-import { quick, TimedServer } from './timed-server.ts';
+import { quick, SingleServer } from './single-server.ts';
 
 const idleHeartbeatMs = 120;
 
-function newLeader(): TimedServer {
-  return new TimedServer({ quick: { ...quick, idleHeartbeatMs }, leaseMarginMs: 20 }).lead(1, 3);
+function newLeader(): SingleServer {
+  return new SingleServer({ quick: { ...quick, idleHeartbeatMs }, leaseMarginMs: 20 }).lead(1, 3);
 }
 
 /** Exchanges heartbeats, and returns the last interval. Throws if the lease lapses. */

@@ -1,17 +1,18 @@
 import t from 'tap';
 import type { Change } from '../../src/raft/events.ts';
 import { id } from './cluster.ts';
-import { fiveVoters, quick, type Setup, TimedServer, threeVoters } from './timed-server.ts';
+import { fiveVoters, threeVoters } from './marked-entries.ts';
+import { quick, type Setup, SingleServer } from './single-server.ts';
 
-const leader = (setup?: Setup) => new TimedServer(setup).lead(1, 3);
-const leaseMs = (server: TimedServer) => server.raft.leaseUntil - server.now;
+const leader = (setup?: Setup) => new SingleServer(setup).lead(1, 3);
+const leaseMs = (server: SingleServer) => server.raft.leaseUntil - server.now;
 const promising = (promiseMs: number) => ({ standing: { promiseMs, admissionNonce: 0 } });
 /** The response of a C server. */
 const plain = { round: 0, standing: undefined };
 const none = Number.NEGATIVE_INFINITY;
 
 t.test('a new leader sends its barrier to the others, and then regular heartbeats', async (t) => {
-  const server = new TimedServer().lead();
+  const server = new SingleServer().lead();
   t.same(server.recipients, [1, 3]);
   t.has(server.sent[0]?.message, { prevIndex: 2, entries: [{ index: 3, type: 'barrier' }] });
   t.same(server.tick(99).recipients, []);
@@ -20,14 +21,14 @@ t.test('a new leader sends its barrier to the others, and then regular heartbeat
 });
 
 t.test('a leader announces its address and kind, even if it is being removed', async (t) => {
-  const self = (setup: Setup) => new TimedServer(setup).lead().raft.transition.leader;
+  const self = (setup: Setup) => new SingleServer(setup).lead().raft.transition.leader;
   t.strictSame(self({}), { id: 2n, address: 's2' });
   t.strictSame(self({ isWitness: true }), { id: 2n, address: 's2', isWitness: true });
   t.has(self({ formerRoles: threeVoters, roles: { 1: 'voter', 3: 'voter' } }), { address: 's2' });
 });
 
 t.test('a leader has a timer only while there are other members', async (t) => {
-  const server = new TimedServer({ roles: { 2: 'voter' } }).lead();
+  const server = new SingleServer({ roles: { 2: 'voter' } }).lead();
   t.equal(server.timerMs, Number.POSITIVE_INFINITY);
   t.equal(server.change({ kind: 'add', id: id(3), address: 's3' }).timerMs, 100);
   t.has(server.wait(30).status.peers, [{ id: 3n, match: 0, next: 5 }]);
@@ -51,8 +52,8 @@ t.test('a leader steps down when no quorum has responded for an election timeout
 t.test(
   'a lease lasts for the shorter promise less a tenth, from when it was requested',
   async (t) => {
-    const lease = (fields: Parameters<TimedServer['ack']>[1], setup?: Setup) =>
-      leaseMs(new TimedServer(setup).lead().wait(10).ack(1, fields));
+    const lease = (fields: Parameters<SingleServer['ack']>[1], setup?: Setup) =>
+      leaseMs(new SingleServer(setup).lead().wait(10).ack(1, fields));
     t.same(
       [200, 400, 800].map((ms) => lease(promising(ms))),
       [170, 350, 350],
@@ -85,8 +86,8 @@ t.test('the time that the machine is suspended counts against the lease', async 
 });
 
 t.test('a read needs a leader that has committed its barrier', async (t) => {
-  t.same(new TimedServer().read().outcomes, ['notLeader']);
-  const server = new TimedServer().lead().read();
+  t.same(new SingleServer().read().outcomes, ['notLeader']);
+  const server = new SingleServer().lead().read();
   t.same([server.outcomes, server.sent], [['pending'], []]);
   t.same(server.ack(1).outcomes, [3]);
 });
@@ -106,7 +107,7 @@ t.test('a read within the lease completes without a message', async (t) => {
 
 t.test('without a lease, a read waits for a round that began after it', async (t) => {
   const unpromised = promising(0);
-  const server = new TimedServer().lead().ack(1, unpromised).read();
+  const server = new SingleServer().lead().ack(1, unpromised).read();
   t.same(server.recipients, [1, 3]);
   t.same(server.read().sent, [], 'one round at a time');
   t.same(server.propose().ack(1, { ...unpromised, round: 1 }).outcomes, ['pending', 'pending']);
@@ -116,7 +117,7 @@ t.test('without a lease, a read waits for a round that began after it', async (t
 });
 
 t.test('a C server confirms a read with one response more than it owed', async (t) => {
-  const server = new TimedServer().lead().ack(1, plain).tick().read();
+  const server = new SingleServer().lead().ack(1, plain).tick().read();
   t.same(server.ack(1, plain).outcomes, ['pending']);
   t.same([server.ack(1, plain).outcomes, server.status.lastIndex], [[3], 3]);
 });
@@ -158,7 +159,7 @@ t.test('writes need space on the leader and on a quorum', async (t) => {
   t.same(flags(2, 1), ['lacksSpace', 'refusesWrites']);
   const cutOff = leader().tick(950).tick(50).raft.transition;
   t.same([cutOff.state, cutOff.refusesWrites], ['leader', undefined], 'silence is no full disk');
-  const { transition } = new TimedServer().step({ type: 'space', lacking: true }).raft;
+  const { transition } = new SingleServer().step({ type: 'space', lacking: true }).raft;
   t.same([transition.lacksSpace, transition.refusesWrites], [true, undefined]);
 });
 
@@ -238,7 +239,7 @@ t.test('the status of a leader describes each other member', async (t) => {
 });
 
 t.test('the status of a follower tells what it has heard from the leader', async (t) => {
-  const server = new TimedServer().hear({ leaderCommit: 9 }).wait(10).tick(0);
+  const server = new SingleServer().hear({ leaderCommit: 9 }).wait(10).tick(0);
   const { clusterCommit, commitIndex, heardAt, peers, suspected, votes } = server.status;
   t.same([clusterCommit, commitIndex, heardAt], [9, 2, server.now - 10]);
   t.same([peers, suspected, votes], [[], undefined, []]);

@@ -3,7 +3,10 @@ import type { StateFormat } from '../../src/raft/state-format.ts';
 import type { Entry, Role, SnapshotMeta } from '../../src/raft/types.ts';
 import { index, members, term } from './cluster.ts';
 
-export const threeVoters: Record<number, Role> = { 1: 'voter', 2: 'voter', 3: 'voter' };
+export type Roles = Readonly<Record<number, Role>>;
+
+export const threeVoters: Roles = { 1: 'voter', 2: 'voter', 3: 'voter' };
+export const fiveVoters: Roles = { ...threeVoters, 4: 'voter', 5: 'voter' };
 
 const markOf = ({ data, type }: Entry, at: number) => (type === 'command' ? data[at] : 0);
 
@@ -46,4 +49,9 @@ export function change(at: number, inTerm: number, roles = threeVoters): Entry {
 export function metaAt(at: number, inTerm: number, roles = threeVoters): SnapshotMeta {
   const configuration = members(roles);
   return { index: index(at), term: term(inTerm), configuration, configurationIndex: index(1) };
+}
+
+/** Builds an entry of term 1: a configuration if `roles` is given, and otherwise a command. */
+export function entryAt(at: number, roles?: Roles): Entry {
+  return roles ? change(at, 1, roles) : command(at, 1);
 }

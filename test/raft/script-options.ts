@@ -112,3 +112,9 @@ function entriesOf(terms: string, prev: number): Entry[] {
     data: Buffer.alloc(8, 255),
   }));
 }
+
+/** Builds a message from a line such as `appendEntries term=2 prev=1`. See `messageOf`. */
+export function parseMessage(line: string): PeerMessage {
+  const [kind = '', ...fields] = line.split(' ');
+  return messageOf(kind, Object.fromEntries(fields.map((field) => field.split('='))));
+}

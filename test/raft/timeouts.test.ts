@@ -9,7 +9,7 @@ import {
   timeoutsToRecover,
 } from '../../src/raft/timing.ts';
 import { id, index, instant, testOptions } from './cluster.ts';
-import { quick } from './timed-server.ts';
+import { quick } from './single-server.ts';
 
 const options = testOptions(id(1), { quick });
 const now = instant(5000);

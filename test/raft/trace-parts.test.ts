@@ -6,14 +6,16 @@ import {
   describeEffects,
   describeEvent,
 } from '../../src/raft/describe.ts';
-import type { Effects, Event } from '../../src/raft/events.ts';
+import type { Event } from '../../src/raft/events.ts';
 import type { RaftStore, Transport, TransportEvents } from '../../src/raft/ports.ts';
 import { tracedEvents, tracedStore, tracedTransport } from '../../src/raft/traced-ports.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { id, index, term } from './cluster.ts';
-import { entryAt, metaAt, parseMessage, peer, SteppedRaft } from './stepped-raft.ts';
+import { entryAt, metaAt } from './marked-entries.ts';
+import { parseMessage } from './script-options.ts';
+import { bootstrapped, peer, SingleServer } from './single-server.ts';
 
-const meta = metaAt(9, { 1: 'voter' });
+const meta = metaAt(9, 1, { 1: 'voter' });
 const snapshot = { meta, data: { sizeBytes: 8 } };
 const message = parseMessage('timeoutNow term=2');
 
@@ -99,7 +101,7 @@ t.test('a write that changes nothing is not traced', async (t) => {
 });
 
 t.test('the trace names the rare events, and omits the frequent ones', (t) => {
-  const [nothing] = new SteppedRaft({ 2: 'voter' }).tick(0) as [Effects];
+  const nothing = new SingleServer(bootstrapped({ 2: 'voter' })).tickAt(0).effects;
   const entries = [2, 3, 4, 5].map((at) => entryAt(at));
   const read = { type: 'entriesRead', to: id(2), from: index(2) } as const;
   const cases: [Event, ...string[]][] = [
@@ -118,7 +120,7 @@ t.test('the trace names the rare events, and omits the frequent ones', (t) => {
 });
 
 t.test('a barrier in the same write is not traced as the entry of a proposal', (t) => {
-  const [nothing] = new SteppedRaft({ 2: 'voter' }).tick(0) as [Effects];
+  const nothing = new SingleServer(bootstrapped({ 2: 'voter' })).tickAt(0).effects;
   const proposals = [{ ticket: 7, command: Buffer.alloc(8) }];
   const effects = { ...nothing, persist: { append: [entryAt(2), entryAt(3)] } as never };
   t.strictSame(describeDecisions({ type: 'propose', term: term(1), proposals }, effects), [

@@ -2,19 +2,20 @@ import t from 'tap';
 import { maxTermRise } from '../../src/raft/terms.ts';
 import { stallsPerTimeout } from '../../src/raft/timing.ts';
 import { id, index, term } from './cluster.ts';
-import { quick, type Setup, TimedServer, threeVoters } from './timed-server.ts';
+import { threeVoters } from './marked-entries.ts';
+import { quick, type Setup, SingleServer } from './single-server.ts';
 
 /** Returns a follower that owes no promise to any leader. */
-const free = (setup?: Setup) => new TimedServer(setup).wait(1000);
-const response = (server: TimedServer) => server.sent[0]?.message;
+const free = (setup?: Setup) => new SingleServer(setup).wait(1000);
+const response = (server: SingleServer) => server.sent[0]?.message;
 const real = { preVote: false };
 
 t.test('a vote is withheld for as long as the leader may rely on that', async (t) => {
   for (const [server, ms] of [
     [free().hear(), 1000],
     [free().hear().disconnect(), 400],
-    [new TimedServer(), 1000],
-    [new TimedServer({ maxPromiseMs: 2000 }), 2000],
+    [new SingleServer(), 1000],
+    [new SingleServer({ maxPromiseMs: 2000 }), 2000],
   ] as const) {
     t.same(
       [server.wait(ms - 1).grants(), server.grants(real), server.raft.term],
@@ -25,7 +26,7 @@ t.test('a vote is withheld for as long as the leader may rely on that', async (t
 });
 
 t.test('a leader or its follower votes only in an election that the leader started', async (t) => {
-  for (const server of [free().hear(), new TimedServer().lead()]) {
+  for (const server of [free().hear(), new SingleServer().lead()]) {
     const request = { ...real, term: 4, lastTerm: 3, lastIndex: 3 };
     t.notOk(server.grants(request));
     t.ok(server.grants({ ...request, disruptLeader: true }));
@@ -70,19 +71,19 @@ t.test('a server votes for one candidate in a term, and then waits for it', asyn
 });
 
 t.test('a pre-candidate votes only in a newer term', async (t) => {
-  const server = new TimedServer().tick();
+  const server = new SingleServer().tick();
   t.same([server.grants({ ...real, term: 2 }), server.state], [false, 'preCandidate']);
   t.same([server.grants(real), server.state], [true, 'follower']);
 });
 
 t.test('every server but the leader denies an inquiry', async (t) => {
   t.has(response(free().hear().ask({ inquiry: 7 })), { denial: 7 });
-  t.has(response(new TimedServer().lead().ask({ inquiry: 7 })), { denial: 0 });
+  t.has(response(new SingleServer().lead().ask({ inquiry: 7 })), { denial: 0 });
 });
 
 const inquiry = 2 ** 30;
 const denied = { granted: false, denial: inquiry };
-const inquiring = (setup?: Setup) => new TimedServer({ inquiryMs: 50, ...setup }).tick(0);
+const inquiring = (setup?: Setup) => new SingleServer({ inquiryMs: 50, ...setup }).tick(0);
 
 t.test('a restarted server polls the voters until all have denied that they lead', async (t) => {
   const server = inquiring({ roles: { ...threeVoters, 4: 'standby' } });
@@ -119,14 +120,18 @@ t.test('a voter whose removal may be uncommitted may still be the leader', async
   t.same(inquiring({ formerRoles, roles: { 2: 'voter', 3: 'voter' } }).recipients, [3, 1]);
   const sole = { formerRoles: { 1: 'voter', 2: 'voter' }, roles: { 2: 'voter' } } as const;
   t.same([inquiring(sole).state, inquiring(sole).recipients], ['follower', [1]]);
-  t.equal(inquiring({ ...sole, votedFor: 2 }).state, 'leader', 'it has waited once already');
+  t.equal(
+    inquiring({ ...sole, vote: { term: 2, votedFor: id(2) } }).state,
+    'leader',
+    'it has waited once already',
+  );
   const entry = { index: index(2), term: term(2) };
   const server = inquiring({ formerRoles, roles: { 2: 'voter', 3: 'voter' } });
   t.same(server.step({ type: 'committed', ticket: 1, entry }).tick().recipients, [3]);
 });
 
 t.test('messages raise the term by a limited amount in 16 s, and never past 2^48', async (t) => {
-  const server = new TimedServer();
+  const server = new SingleServer();
   const accepts = (term: number) => server.hear({ term }).raft.term === term;
   t.same([accepts(3 + maxTermRise), accepts(2 + maxTermRise)], [false, true]);
   server.wait(15_999);
@@ -140,7 +145,7 @@ t.test('messages raise the term by a limited amount in 16 s, and never past 2^48
 
 t.test('a joining server accepts any term up to 2^48, and then limits the rise', async (t) => {
   const accepted = (...terms: number[]) => {
-    const server = new TimedServer({ isEmpty: true });
+    const server = new SingleServer({ entries: [], vote: { term: 0 } });
     return terms.map((term) => server.hear({ term }).raft.term === term);
   };
   const max = 2 ** 48;
@@ -151,13 +156,13 @@ t.test('a joining server accepts any term up to 2^48, and then limits the rise',
 
 t.test('a leader that returns in a new term no longer counts as silent', async (t) => {
   const silentLeader = (next: number) =>
-    new TimedServer().hear().wait(500).hear({ term: 3 }, next).raft.transition.silentLeader;
+    new SingleServer().hear().wait(500).hear({ term: 3 }, next).raft.transition.silentLeader;
   t.same([silentLeader(3), silentLeader(1)], [id(1), undefined]);
 });
 
 t.test('a new leader that sends a snapshot first gets the long timeouts', async (t) => {
   const from = { id: id(3), address: 's3' };
-  const server = new TimedServer({ quick }).hear();
+  const server = new SingleServer({ quick }).hear();
   t.equal(server.timerMs, 450);
   t.equal(server.step({ type: 'snapshotArriving', from, term: term(3) }).timerMs, 1500);
   server.hear({}, 3).wait(600 / stallsPerTimeout);
