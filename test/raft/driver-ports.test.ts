@@ -11,14 +11,14 @@ import {
   reopenDelayMs,
 } from '../../src/raft/driver.ts';
 import type { Loaded, RaftStore } from '../../src/raft/ports.ts';
-import type { RaftOptions } from '../../src/raft/raft.ts';
+import { idleLogBytes, type RaftOptions } from '../../src/raft/raft.ts';
 import { released } from '../../src/raft/released-entry.ts';
 import { plainFormat } from '../../src/raft/state-format.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { commandOf, id, index, TestSnapshotData, term, testOptions } from './cluster.ts';
-import { entryAt, metaAt, type Roles } from './marked-entries.ts';
+import { command, entryAt, metaAt, type Roles } from './marked-entries.ts';
 import { parseMessage } from './script-options.ts';
-import { peer } from './single-server.ts';
+import { peer, quick } from './single-server.ts';
 
 const alone: Roles = { 1: 'voter' };
 const withStandby: Roles = { 1: 'voter', 2: 'standby' };
@@ -168,38 +168,57 @@ t.test('a driver that is stopped while it loads the log never joins the cluster'
   t.strictSame([driver.status(), take()], [undefined, []]);
 });
 
-t.test('Raft hears what the network and the store report', async (t) => {
-  const { driver, take } = await benchOf(three).start();
-  take();
-  driver.disconnected(id(2));
+t.test(
+  'a follower learns of its leader from a snapshot, and suspects it on a disconnect',
+  async (t) => {
+    const { driver } = await benchOf(three).start();
+    driver.snapshotArriving(peer(2), term(2));
+    t.has(driver.transition, { term: 2, leader: peer(2) });
+    driver.disconnected(id(2));
+    t.equal(driver.status().suspected, id(2));
+  },
+);
+
+t.test('a message that is still arriving postpones a quick election', async (t) => {
+  for (const isArriving of [true, false]) {
+    const { driver, receive, runUntil } = await benchOf(three, { quick }).start();
+    receive(2, 'appendEntries term=2 timeoutStep=1');
+    await runUntil(quick.electionTimeoutMs - 1);
+    if (isArriving) driver.messageArriving(id(2));
+    await runUntil(1.5 * quick.electionTimeoutMs);
+    t.equal(driver.transition.state, isArriving ? 'follower' : 'preCandidate');
+  }
+});
+
+t.test('a leader stops streaming to a follower that is unreachable', async (t) => {
+  const { driver } = await benchOf(three).elect();
   driver.unreachable(id(3));
-  driver.messageArriving(id(2));
-  driver.snapshotArriving(peer(2), term(0));
-  driver.snapshotKeepalive(id(3), term(4));
-  driver.wantSnapshot();
-  driver.logRemoved(index(5));
+  t.has(driver.status().peers, [{ state: 'pipeline' }, { state: 'probe' }]);
+});
+
+t.test('the log in memory shrinks at rest, and follows the removal of its files', async (t) => {
+  const entries = [entryAt(1, alone), command(2, 1, { bytes: 2 * idleLogBytes })];
+  const { driver, store } = await benchOf(alone, {}, { entries }).start();
+  const reads = t.capture(store, 'readEntries', async () => entries);
   driver.rest();
-  t.strictSame(take(), [
-    'step disconnected 2',
-    'step unreachable 3',
-    'step message arriving from 2',
-    'step snapshot arriving from 2 term=0',
-    'step snapshot keepalive from 3 term=4',
-    'step a snapshot is wanted',
-    'step log removed up to 5',
-    'step idle',
-  ]);
+  await driver.committed(index(1), 8);
+  t.equal(reads().length, 1);
+  driver.wantSnapshot();
+  await settled();
+  t.has(driver.status(), { snapshotIndex: 3, firstIndex: 1 });
+  driver.logRemoved(index(2));
+  t.equal(driver.status().firstIndex, 3);
 });
 
 t.test('Raft hears of a full disk at the start, and of every change', async (t) => {
   for (const lacking of [true, false]) {
-    const { driver, monitorSpace, take } = benchOf(three);
+    const { driver, monitorSpace } = benchOf(three);
     const space = monitorSpace(lacking);
     await driver.start();
-    t.strictSame(take(/^step/), lacking ? ['step no space', 'step tick'] : ['step tick']);
+    t.equal(driver.transition.lacksSpace ?? false, lacking);
     space.lacking = !lacking;
     space.changed();
-    t.strictSame(take(/^step/), [lacking ? 'step space again' : 'step no space']);
+    t.equal(driver.transition.lacksSpace ?? false, !lacking);
   }
 });
 
@@ -358,12 +377,14 @@ t.test('the latest snapshot can be opened, if there is one', async (t) => {
 });
 
 t.test('a state machine that cannot be captured costs only the snapshot', async (t) => {
-  const { deps, driver, take } = await benchOf(alone).start();
+  const { deps, driver, propose, take, writeAll } = await benchOf(alone).start();
   deps.machine.takeSnapshot = failure;
-  take();
   driver.wantSnapshot();
   await settled();
-  t.strictSame(take().slice(1), ['step tick', 'warn', 'step snapshot not taken']);
+  propose(1);
+  await writeAll();
+  t.strictSame(take(/^(warn|fatal)|taken/).sort(), ['step snapshot not taken', 'warn']);
+  t.has(driver.status(), { commitIndex: 3, snapshotIndex: 0 });
 });
 
 t.test('a snapshot that the follower does not need is released', async (t) => {
@@ -424,6 +445,15 @@ t.test('Raft hears whether a snapshot was sent, and the snapshot is released', a
     };
     t.strictSame([await reject(), data.released], [expected, 1]);
   }
+});
+
+t.test('a keepalive counts as contact with a follower that receives a snapshot', async (t) => {
+  const { deps, driver, reject, runUntil } = await shippingBench();
+  deps.transport.sendSnapshot = () => new Promise(() => {});
+  await reject();
+  await runUntil(500);
+  driver.snapshotKeepalive(id(2), term(2));
+  t.equal(driver.status().peers[0].heardAt, 500);
 });
 
 t.test('a snapshot is sent through its watcher, if there is one', async (t) => {

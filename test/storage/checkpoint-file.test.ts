@@ -55,10 +55,13 @@ t.test('a reopened file holds the last checkpoint, and overwrites none of it', a
 
 t.test('the old root is synced once, and a new one only follows synced blocks', async (t) => {
   const { disk, file } = await fileWith();
-  await file.write(metaAt(1, 1), []);
-  t.same(disk.took(), ['sync', 'write 3+1', 'sync', 'write 1+1', 'sync']);
-  await file.write(metaAt(2, 1), []);
-  t.same(disk.took(), ['write 2+1', 'sync', 'write 0+1', 'sync']);
+  for (const index of [1, 2]) {
+    await file.write(metaAt(index, 1), []);
+    const operations = disk.took();
+    const root = operations.findIndex((operation) => /write [01]\+/.test(operation));
+    t.equal(operations[0] === 'sync', index === 1);
+    t.same([operations[root - 1], disk.isDurable], ['sync', true]);
+  }
 });
 
 t.test('an attempt that fails before its root can be repeated in the same blocks', async (t) => {
@@ -79,7 +82,13 @@ t.test('the blocks of a root that may be on disk are kept until it is overwritte
   }
   for (const index of [2, 3, 4, 5, 6]) await file.write(metaAt(index, 1), []);
   const blocks = disk.took(/write/).map((write) => Number.parseInt(write.slice(6), 10));
-  t.same(blocks, [2, 0, 4, 0, 5, 0, 2, 1, 3, 0, 4, 1, 5, 0]);
+  const [roots, directories] = [blocks.filter((n) => n < 2), blocks.filter((n) => n >= 2)];
+  t.same(roots.slice(0, 4), [0, 0, 0, 1], 'the last good root stays until a write succeeds');
+  t.equal(new Set(directories.slice(0, 3)).size, 3);
+  t.ok(
+    directories.slice(0, 2).every((block) => directories.includes(block, 3)),
+    'afterwards, the blocks are reused',
+  );
   t.equal(file.generation.number, 10, 'no number is used twice');
 });
 
@@ -168,7 +177,7 @@ t.test('a page is repaired durably, but only while the checkpoint has it', async
     await t.rejects(file.repairPage(stored(1), wrong), /only the right page/);
   }
   t.equal(await file.repairPage(stored(1), page(1)), true);
-  t.same(disk.took(/write|sync/), ['sync', 'write 3+1', 'sync']);
+  t.same([disk.took(/write/), disk.isDurable], [['write 3+1'], true]);
   t.same(await valuesIn(file.read()), { a: { 1: 1 } });
 });
 

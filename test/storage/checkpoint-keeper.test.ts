@@ -33,7 +33,6 @@ import { collect, content, metaAt } from './store-support.ts';
 
 const full = new DiskFullError(path, undefined);
 const broken = new Error('broken');
-const directoryChanges = /rename|remove|syncDirectory/;
 
 /** A state with one database. It records what it is asked for, and what it is told. */
 function stateWith(values: Values, wantsLocations?: string, pageCount = 2) {
@@ -147,7 +146,7 @@ t.test('the first checkpoint creates the file durably, and later ones add change
   const [first, second] = [stateWith({ 1: 1, 2: 2 }), stateWith({ 2: 3 })];
   t.same([await write(1, first), await write(2, second)], [2 * blockBytes, blockBytes]);
   t.strictSame([first.since, second.since, second.locations], [undefined, 1, undefined]);
-  t.same(disk.took(directoryChanges), ['rename to checkpoint', 'syncDirectory']);
+  t.ok(disk.isDurable);
   t.same([keeper.sizeBytes, keeper.fileBytes], [40 + 2 * blockBytes, 9 * blockBytes]);
   t.notOk(keeper.read(metaAt(1, 1)) ?? keeper.read(metaAt(2, 2)));
   await keeper.open(['checkpoint'], () => t.fail('it is open already'));
@@ -163,16 +162,20 @@ t.test('a damaged file stays until a whole new one has been written', async (t) 
   await keeper.dropUnneeded();
   t.equal(await write(2, unreadable), undefined);
   t.same([await names(), disk.openCount], [['checkpoint'], 0]);
-  disk.took();
-  t.equal(await write(2, stateWith({ 1: 5 })), blockBytes);
-  t.same(disk.took(/rename|syncDirectory|write 1\+/), [
-    'rename to tmp-checkpoint',
-    'write 1+1',
-    'rename to corrupt-checkpoint',
-    'syncDirectory',
-    'rename to checkpoint',
-    'syncDirectory',
-  ]);
+  const states = await disk.powerCutsDuring('/data', async () => {
+    t.equal(await write(2, stateWith({ 1: 5 })), blockBytes);
+  });
+  const [damaged, whole] = [states[0].checkpoint, states.at(-1).checkpoint];
+  const holds = (state, bytes: Buffer) => Object.values(state).some((one) => one.equals(bytes));
+  t.ok(
+    states.every((state) => holds(state, damaged)),
+    'no power cut loses the damaged file',
+  );
+  t.ok(
+    states.every(({ checkpoint = whole }) => holds([damaged, whole], checkpoint)),
+    'or leaves a partial one in its place',
+  );
+  t.same([await names(), disk.isDurable], [['checkpoint', 'corrupt-checkpoint'], true]);
   await write(3, stateWith({ 2: 6 }));
   t.same([await values(), disk.openCount], [{ 1: 5, 2: 6 }, 2]);
 });
@@ -244,9 +247,8 @@ t.test('a received checkpoint durably replaces the current one, or is discarded'
     [8, 9].map((n) => keeper.receive(metaAt(n, 1), snapshotOf(n))),
   );
   t.same(await names(), ['checkpoint', 'tmp-received-1', 'tmp-received-2']);
-  disk.took();
   await keeper.take(one);
-  t.same(disk.took(directoryChanges).slice(-2), ['rename to checkpoint', 'syncDirectory']);
+  t.ok(disk.isDurable);
   t.same(await values(), { 1: 8 });
   await keeper.close();
   await keeper.take(two);
@@ -272,17 +274,17 @@ t.test('an unneeded file goes once nothing reads it and other files replace it',
   t.same([keeper.meta?.index, disk.took()], [1, []]);
   held.release();
   await write(2, undefined);
-  t.same([disk.took(), disk.openCount], [['remove checkpoint', 'syncDirectory'], 0]);
+  t.same([await world.names(), disk.isDurable, disk.openCount], [[], true, 0]);
 });
 
 t.test('a dropped file is set aside unless other files replace it', async (t) => {
-  for (const [replacedUpTo, first] of [
-    [0, 'rename to corrupt-checkpoint'],
-    [1, 'remove checkpoint'],
+  for (const [replacedUpTo, left] of [
+    [0, ['corrupt-checkpoint']],
+    [1, []],
   ]) {
-    const { keeper, disk } = Object.assign(await opened(), { replacedUpTo });
+    const { keeper, disk, names } = Object.assign(await opened(), { replacedUpTo });
     await keeper.drop();
-    t.same([disk.took(), disk.openCount], [[first, 'syncDirectory'], 0]);
+    t.same([await names(), disk.isDurable, disk.openCount], [left, true, 0]);
   }
 });
 

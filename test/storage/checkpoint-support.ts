@@ -109,6 +109,7 @@ export function change(name: string, pageCount: number, values: Values = {}, isN
 export async function fileWith(...checkpoints: ReturnType<typeof change>[][]) {
   const disk = new BlockTraceDisk();
   await CheckpointFile.create(disk, path, '/data/tmp-new');
+  await disk.syncDirectory('/data');
   const file = await CheckpointFile.open(disk, path);
   for (const [at, changes] of checkpoints.entries()) await file.write(metaAt(at + 1, 1), changes);
   disk.took();

@@ -60,7 +60,7 @@ t.test(
           t.match(await server.ended, { message: /the checkpoint is damaged/ });
           const next = Server.verifying(copy, 0);
           await next.start();
-          t.notOk(next.quick);
+          t.equal(next.quick, false);
           t.equal(text(next.content()), content);
           await next.stop();
         }

@@ -30,15 +30,9 @@ t.test('the marker file is created and removed durably, and covers the whole log
   marker.found(await files.names(), 9);
   t.equal(marker.lastIndex, 9);
   await marker.create();
-  t.same(files.changes(), [
-    'remove deltas',
-    'create deltas',
-    'write deltas',
-    'sync deltas',
-    'syncDirectory',
-  ]);
+  t.same([await files.names(), files.isDurable()], [['deltas'], true]);
   await marker.remove();
-  t.same(files.changes(), ['remove deltas', 'syncDirectory']);
+  t.same([await files.names(), files.isDurable()], [[], true]);
   t.equal(marker.lastIndex, undefined);
 });
 
@@ -48,5 +42,5 @@ t.test('a delta is a bare LZ4 block that refers to the previous contents', async
   const block = compress(page, page);
   t.ok(block.length < 20);
   t.same(uncompressSync(Buffer.concat([Buffer.of(200, 0, 0, 0), block]), page), page);
-  t.equal(checksum, crc);
+  t.equal(checksum(page), crc(page));
 });

@@ -297,7 +297,7 @@ t.test('snapshot data', async (t) => {
     const plain = Buffer.concat([Buffer.of(1, 0, 0, 0, 0, 0, 0, 0), bytes]);
     await writeFile(path, plain);
     const reader = await SnapshotReader.open(disk, path);
-    t.notOk(reader.compressed);
+    t.equal(reader.compressed, false);
     t.equal(await reader.contentSize(), plain.length);
     t.ok((await collect(reader.chunks())).equals(plain));
     await reader.close();

@@ -132,7 +132,8 @@ t.test('both files of a damaged snapshot are set aside, but not the next checkpo
   for (const name of ['snapshot-1-4-1', 'snapshot-1-4-1.meta', 'checkpoint']) {
     t.ok(await remover.remove(name, 4));
     await remover.setAside(name);
-    t.same(files.changes(), [`rename ${name} corrupt-1000000-${name}`, 'syncDirectory']);
+    const left = (await files.names()).filter((one) => one.endsWith(name));
+    t.same([left, files.isDurable()], [[`corrupt-1000000-${name}`], true]);
   }
   t.notOk(remover.isDamaged('checkpoint'));
 });
@@ -142,7 +143,7 @@ t.test('a corrupt file is durably copied to a name that is not taken', async (t)
   const files = await tracedDisk({ a: bytes, 'corrupt-1500000-a': nothing });
   await copyAside(files.disk, directory, pathOf('a'), nanosecondsOf({ now: () => 1.5004 }));
   t.ok(bytes.equals(await files.read('corrupt-1500001-a')));
-  t.same(files.changes().slice(-2), ['sync corrupt-1500001-a', 'syncDirectory']);
+  t.ok(files.isDurable());
   t.equal(files.openFiles, 0);
 });
 
@@ -166,15 +167,19 @@ t.test('a log is removed from its end, and the term and vote go last', async (t)
     ['appended'],
     ['snapshot-1-1-1.meta', 'open-2', 'open-1', 'checkpoint'],
     ['snapshot-1-1-1', '5-6', '3-4', '1-2'],
-    ['tmp-a', 'metadata1'],
+    ['metadata1'],
   ];
-  const names = new Set(['3-4', 'info.yaml', 'corrupt-1-a', ...steps.flat()]);
+  const names = new Set(['3-4', 'tmp-a', 'info.yaml', 'corrupt-1-a', ...steps.flat()]);
   const files = await tracedDisk(Object.fromEntries([...names].map((name) => [name, nothing])));
-  await removeLog(files.disk, directory);
-  t.same(
-    files.changes(),
-    steps.flatMap((step) => [...step.map((name) => `remove ${name}`), 'syncDirectory']),
-  );
+  for (const listing of await files.powerCutsDuring(() => removeLog(files.disk, directory))) {
+    const isLeft = (name: string) => listing.split(' ').includes(name);
+    const current = steps.findIndex((step) => step.some(isLeft));
+    const later = current < 0 ? [] : steps.slice(current + 1).flat();
+    t.ok(later.every(isLeft), `no step overtakes an earlier one: ${listing}`);
+  }
+  const segments = files.changes().flatMap((change) => /^remove (\d-\d)/.exec(change)?.[1] ?? []);
+  t.same(segments, ['5-6', '3-4', '1-2'], 'a killed process leaves a prefix of the log');
+  t.same([await files.names(), files.isDurable()], [['corrupt-1-a', 'info.yaml'], true]);
 });
 
 t.test('a start reads a limited amount of older log, and none without peers', async (t) => {

@@ -1,5 +1,5 @@
 import { basename, dirname } from 'node:path';
-import type { Random } from '../../src/base/random.ts';
+import { type Random, seededRandom } from '../../src/base/random.ts';
 import type { Disk, LogFile, ReadableFile, WritableFile } from '../../src/storage/disk/disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
 
@@ -42,6 +42,7 @@ export class MemoryDisk implements Disk {
   /** The durable write that the crash interrupted. */
   #torn: { readonly file: File; readonly write: PendingWrite } | undefined;
   #crashed = false;
+  #beforeOperation: (() => void) | undefined;
   /** The open files, indexed by descriptor. */
   readonly #opened: File[] = [];
   operations = 0;
@@ -67,6 +68,28 @@ export class MemoryDisk implements Disk {
 
   get crashed(): boolean {
     return this.#crashed;
+  }
+
+  /** Whether a power cut at this moment would lose nothing. */
+  get isDurable(): boolean {
+    return [...this.#directories.values()]
+      .flatMap((directory) => [directory, ...directory.seen.values()])
+      .every(({ pending }) => pending.length === 0);
+  }
+
+  /** Samples the files that a power cut could leave in a directory at each step of `work`. */
+  async powerCutsDuring(path: string, work: () => unknown): Promise<Record<string, Buffer>[]> {
+    const random = seededRandom(1);
+    const disks: MemoryDisk[] = [];
+    this.#beforeOperation = () => {
+      for (let sample = 0; sample < 32; sample++) disks.push(this.remains(random));
+    };
+    await work();
+    this.#beforeOperation();
+    this.#beforeOperation = undefined;
+    return disks.map((disk) =>
+      Object.fromEntries([...disk.#directory(path).seen].map(([name, file]) => [name, file.seen])),
+    );
   }
 
   /** Returns a disk in a state that a power cut at this moment could leave. */
@@ -212,6 +235,7 @@ export class MemoryDisk implements Disk {
   /** Counts an operation. At `crashAt`, calls `interrupted` and crashes. */
   #operation(interrupted = () => {}): void {
     if (this.#crashed) throw this.failWith ?? new Crashed();
+    this.#beforeOperation?.();
     this.operations += 1;
     if (this.operations < this.crashAt) return;
     this.#crashed = true;

@@ -126,6 +126,7 @@ async function useDirectory(t: Test, node: string, directory: string): Promise<v
   t.same(await readdir(directory), before, 'inspectDirectory changes nothing');
   t.same(report.findings, [], 'no findings');
   t.ok(report.startable);
+  t.ok('inUseBy' in report);
   t.equal(report.inUseBy, undefined);
   t.ok(report.configuration, 'the members are known');
 

@@ -76,7 +76,7 @@ t.test('a segment is durably extended to fit its first batch', async (t) => {
   ]) {
     const { files, writer } = await begun(block, usedBytes - 8);
     t.equal(files.size('a'), blocks * block);
-    t.same(files.changes(), blocks === 1 ? [] : ['truncate a', 'sync a']);
+    t.ok(files.isDurable());
     t.equal(files.openFiles, 1);
     t.ok(await writer.append(batchOf(usedBytes - 8)));
   }

@@ -60,20 +60,16 @@ t.test('a full segment is cut to size and durably named after its entries', asyn
   await log.append(entries(4, 5));
   await log.append(entries(6, 6));
   t.same([log.next, log.currentFirst, log.currentName], [7, 4, 'open-1']);
-  files.changes();
   const release = files.hold('close open-1');
   await log.append([entry(7, 1, 4000)]);
   t.same([log.next, log.currentFirst, log.currentName], [8, 7, 'open-2']);
-  files.changes();
   files.fail('rename open-1 4-6', full);
-  release();
-  await log.settled();
-  t.same(files.changes().slice(2), [
-    'truncate open-1',
-    'sync open-1',
-    'rename open-1 4-6',
-    'syncDirectory',
-  ]);
+  const listings = await files.powerCutsDuring(() => {
+    release();
+    return log.settled();
+  });
+  t.same(listings, new Set(['1-3 open-1 open-2', '1-3 4-6 open-2']));
+  t.ok(files.isDurable());
   t.same(await files.batches('4-6', 4), [entries(4, 5), entries(6, 6), 'exact']);
   await hasClosed(t, '1-3', '4-6');
   t.equal(files.openFiles, 1);
@@ -82,7 +78,7 @@ t.test('a full segment is cut to size and durably named after its entries', asyn
 t.test('a closed segment is repaired in place', async (t) => {
   const { files } = await logOf(1);
   await closeSegmentFile(files.disk, directory, pathOf('1-3'), 72, { first: 1, last: 3 });
-  t.same(files.changes(), ['truncate 1-3', 'sync 1-3', 'syncDirectory']);
+  t.same([await files.names(), files.size('1-3'), files.isDurable()], [['1-3'], 72, true]);
 });
 
 t.test('a large batch extends its segment, or moves to a spare if the disk is full', async (t) => {
@@ -137,21 +133,17 @@ t.test('a closed segment can be read while another is being closed', async (t) =
   t.match(await Promise.race([log.open(1), turn()]), { file: { sizeBytes: 112 } });
 });
 
-t.test('truncation durably removes the newest segment first, and copies what stays', async (t) => {
-  const removal = (...names) => names.flatMap((name) => [`remove ${name}`, 'syncDirectory']);
-  const copy = (to, name) => [`sync ${to}`, `rename ${to} ${name}`, 'syncDirectory'];
-  for (const [from, changes, names] of [
+t.test('a power cut during a truncation leaves no gap, and every entry that stays', async (t) => {
+  for (const [from, between, names] of [
     [10, [], ['1-3', '4-6', '7-9']],
-    [4, removal('7-9', '4-6'), ['1-3']],
-    [5, [...removal('7-9'), ...copy('tmp-4-5', '4-4'), ...removal('4-6')], ['1-3', '4-4']],
-    [6, [...removal('7-9'), ...copy('tmp-4-6', '4-5'), ...removal('4-6')], ['1-3', '4-5']],
+    [4, ['1-3 4-6'], ['1-3']],
+    [5, ['1-3 4-6', '1-3 4-4 4-6'], ['1-3', '4-4']],
+    [6, ['1-3 4-6', '1-3 4-5 4-6'], ['1-3', '4-5']],
   ]) {
     const { files, hasClosed, log } = await logOf(3);
-    await log.truncate(from);
-    t.same(
-      files.changes().filter((one) => !/^(create|write)/.test(one)),
-      changes,
-    );
+    const listings = await files.powerCutsDuring(() => log.truncate(from));
+    t.same(listings, new Set(['1-3 4-6 7-9', ...between, names.join(' ')]));
+    t.ok(files.isDurable());
     await hasClosed(t, ...names);
     t.same([log.next, log.currentFirst, files.openFiles], [from, from, 0]);
     if (from === 5 || from === 6)
@@ -174,8 +166,9 @@ t.test('truncation cuts the open segment, even if the disk is full for a while',
 t.test('a restart removes the whole log, newest first', async (t) => {
   const { files, hasClosed, log } = await logOf(1);
   await log.append(entries(4, 4));
-  await log.restart(20);
-  t.same(files.changes().slice(-4), ['remove 4-4', 'syncDirectory', 'remove 1-3', 'syncDirectory']);
+  const listings = await files.powerCutsDuring(() => log.restart(20));
+  t.ok([...listings].every((names) => names === '' || names.startsWith('1-3')));
+  t.ok(files.isDurable());
   t.same([log.next, log.currentFirst], [20, 20]);
   await hasClosed(t);
 });
@@ -191,13 +184,16 @@ t.test('covered segments go oldest first, except for the newest that fit', async
     [9, 9, 0, 2, false],
   ]) {
     const { files, hasClosed, log } = await logOf(3);
-    const kept = ['1-3', '4-6', '7-9'];
-    t.equal(await log.removeCovered(old, disposable, keepBytes), isDone);
-    t.same(
-      files.changes(),
-      kept.splice(0, count).flatMap((name) => [`remove ${name}`, 'syncDirectory']),
+    const all = ['1-3', '4-6', '7-9'];
+    const listings = await files.powerCutsDuring(async () => {
+      t.equal(await log.removeCovered(old, disposable, keepBytes), isDone);
+    });
+    t.ok(
+      [...listings].every((names) => all.join(' ').endsWith(names)),
+      'a power cut leaves no gap',
     );
-    await hasClosed(t, ...kept);
+    t.ok(files.isDurable());
+    await hasClosed(t, ...all.slice(count));
   }
 });
 
@@ -255,7 +251,10 @@ t.test('closing leaves only closed segments, and the reserve if it is wanted', a
     await log.append(entries(1, 2));
     await log.close();
     t.same(await files.names(), keepsReserve ? ['1-2', 'reserve'] : ['1-2']);
-    t.same([files.changes().at(-1), files.openFiles], ['syncDirectory', 0]);
+    // The content of the reserve does not matter.
+    for (const listing of await files.powerCutsDuring(() => {}))
+      t.match(listing, keepsReserve ? /^1-2 reserve\??$/ : /^1-2$/);
+    t.equal(files.openFiles, 0);
   }
 });
 

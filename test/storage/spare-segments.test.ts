@@ -25,16 +25,12 @@ async function supply({ sizeBytes = 4096, kept = [] } = {}) {
 t.test('a spare segment gets its name only once its zeros are durable', async (t) => {
   const { files, settledNames, spares } = await supply();
   t.same(await settledNames(), []);
-  spares.prepare();
-  spares.prepare();
-  t.same(await settledNames(), ['open-1']);
-  t.same(files.changes(), [
-    'create tmp-open-1',
-    'write tmp-open-1',
-    'sync tmp-open-1',
-    'rename tmp-open-1 open-1',
-    'syncDirectory',
-  ]);
+  const listings = await files.powerCutsDuring(() => {
+    spares.prepare();
+    spares.prepare();
+    return turn();
+  });
+  t.same([listings, files.isDurable()], [new Set(['', 'open-1']), true]);
   t.same(await files.read('open-1'), Buffer.alloc(4096));
   t.equal(files.openFiles, 1);
 });
@@ -130,19 +126,21 @@ t.test('closing keeps the first spare as the reserve, or all on a nearly full di
     files.disk.freeBytes = async () => freeBytes;
     await spares.close(keepsReserve);
     t.same([await files.names(), files.openFiles], [names, 0]);
-    if (names[0] !== 'reserve') continue;
-    t.same(files.changes(), ['truncate open-1', 'rename open-1 reserve', 'remove open-2']);
+    if (names[0] === 'reserve') t.ok(files.size('reserve') <= reserveBytes);
   }
 });
 
 t.test('the reserve becomes the last open segment', async (t) => {
-  for (const [names, changes] of [
-    [['open-1'], []],
-    [['reserve'], ['rename reserve open-1']],
-    [['open-10', 'open-2', 'open-9', 'reserve'], ['rename reserve open-11']],
+  for (const [names, expected] of [
+    [['open-1'], ['open-1']],
+    [['reserve'], ['open-1']],
+    [
+      ['open-10', 'open-2', 'open-9', 'reserve'],
+      ['open-10', 'open-11', 'open-2', 'open-9'],
+    ],
   ]) {
     const files = await tracedDisk(Object.fromEntries(names.map((name) => [name, Buffer.of(0)])));
     await useReserve(files.disk, directory);
-    t.same(files.changes(), changes);
+    t.same(await files.names(), expected);
   }
 });

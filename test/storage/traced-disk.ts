@@ -99,6 +99,19 @@ export async function tracedDisk(files: Record<string, Buffer> = {}) {
     },
     /** Returns the modifications since the last call. */
     changes: () => changes.splice(0),
+    isDurable: () => memory.isDurable,
+    /**
+     * Returns the distinct listings, such as `1-3 4-6`, that a power cut during `work` could leave,
+     * without temporary files. A `?` marks a file that does not have its final content.
+     */
+    async powerCutsDuring(work: () => unknown): Promise<Set<string>> {
+      const states = await memory.powerCutsDuring(directory, work);
+      const final = states.at(-1);
+      const describe = ([name, bytes]) =>
+        nameOf(name) + (bytes.equals(final[name] ?? bytes) ? '' : '?');
+      const listings = states.map((state) => Object.entries(state).map(describe).sort());
+      return new Set(listings.map((names) => names.filter((name) => !/^tmp/.test(name)).join(' ')));
+    },
     names: async () => (await memory.list(directory)).map(nameOf).sort(),
     read: (name: string) => readWhole(memory, pathOf(name)),
     size: (name: string) => memory.openNow(pathOf(name)).sizeBytes,
@@ -113,5 +126,6 @@ export async function tracedDisk(files: Record<string, Buffer> = {}) {
     },
   };
   for (const [name, bytes] of Object.entries(files)) await writeWhole(memory, pathOf(name), bytes);
+  await memory.syncDirectory(directory);
   return traced;
 }
