@@ -487,6 +487,26 @@ t.test('another file uses each exported constant, function and class', (t) => {
   t.end();
 });
 
+t.test('a field that a test expects to be unset has another use in the same file', (t) => {
+  // Tests are not type-checked, so such an assertion alone would still pass after a rename.
+  const unset =
+    /(?:equal|[sS]ame)\(.*\.(\w+), undefined(?:, [^)]*)?\);|notOk\([^,\n]*\.(\w+)(?:\);|, ['`])/g;
+  const alone = code
+    .filter((path) => path.endsWith('.test.ts'))
+    .flatMap((path) => {
+      const text = read(path);
+      const rest = text.replace(unset, '');
+      return [...text.matchAll(unset)]
+        .map((match) => match[1] ?? match[2])
+        .filter(
+          (name) => !new RegExp(`\\.${name}\\b|\\b${name}(:|' in )|[{,] ${name}(,| })`).test(rest),
+        )
+        .map((name) => `${path}: ${name}`);
+    });
+  t.strictSame(alone, [], 'compare with false, or also check a case in which the field is set');
+  t.end();
+});
+
 function withoutComments(text: string): string {
   return text.replace(/\/\*[\s\S]*?\*\/|^\s*\/\/.*$/gm, '');
 }

@@ -237,11 +237,16 @@ impl Drop for Ring {
 mod tests {
     use super::*;
     use crate::arena::Arena;
-    use crate::testing::{direct_file, write_request};
+    use crate::testing::{direct_file, require, write_request};
+
+    fn new_ring(tickets: u32) -> Ring {
+        require("io_uring", IoUring::new(1));
+        Ring::new(tickets).unwrap()
+    }
 
     #[test]
     fn a_write_is_on_disk_when_it_completes() {
-        let Ok(mut ring) = Ring::new(8) else { return };
+        let mut ring = new_ring(8);
         let (path, file) = direct_file("ring");
         let arena = Arena::new(8192).unwrap();
         arena.fill(7);
@@ -255,7 +260,7 @@ mod tests {
 
     #[test]
     fn a_failed_write_completes_with_a_negative_errno() {
-        let Ok(mut ring) = Ring::new(8) else { return };
+        let mut ring = new_ring(8);
         let arena = Arena::new(4096).unwrap();
         let (bytes, length) = (arena.address(), 4096);
         for separate_sync in [false, true] {
@@ -267,7 +272,7 @@ mod tests {
 
     #[test]
     fn a_link_gives_one_completion() {
-        let Ok(mut ring) = Ring::new(8) else { return };
+        let mut ring = new_ring(8);
         let (path, file) = direct_file("link");
         let arena = Arena::new(8192).unwrap();
         for number in 1..=100 {
@@ -286,7 +291,7 @@ mod tests {
     /// write.
     #[test]
     fn a_failed_link_does_not_complete_the_next_write_with_its_ticket() {
-        let Ok(mut ring) = Ring::new(8) else { return };
+        let mut ring = new_ring(8);
         let (path, file) = direct_file("failed-link");
         let arena = Arena::new(4096).unwrap();
         for round in 0..100 {
@@ -304,7 +309,7 @@ mod tests {
     /// All fsyncs share one kernel worker, so most have not started when they are cancelled.
     #[test]
     fn writes_are_repeated_after_their_syncs_were_cancelled() {
-        let Ok(mut ring) = Ring::new(64) else { return };
+        let mut ring = new_ring(64);
         let (path, file) = direct_file("taken-back");
         let arena = Arena::new(4096).unwrap();
         for round in 1..=20 {
@@ -340,7 +345,7 @@ mod tests {
 
     #[test]
     fn dropping_the_ring_waits_for_writes_in_flight() {
-        let Ok(mut ring) = Ring::new(64) else { return };
+        let mut ring = new_ring(64);
         let (path, file) = direct_file("drop");
         let arena = Arena::new(4096).unwrap();
         for ticket in 0..32 {

@@ -7,6 +7,14 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 
+/// Fails the test if the machine lacks a feature. The probe must not use the code under test, because
+/// test/runtime/native/native-build.test.ts reports this failure as a skip.
+pub fn require<T>(feature: &str, probe: std::io::Result<T>) {
+    if let Err(error) = probe {
+        panic!("no {feature} here: {error}");
+    }
+}
+
 /// Creates a file and opens it for direct I/O, falling back to buffered I/O if the file system rejects that.
 pub fn direct_file(name: &str) -> (PathBuf, File) {
     let path = std::env::temp_dir().join(format!("native-aio-{}-{name}", std::process::id()));

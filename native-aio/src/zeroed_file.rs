@@ -66,6 +66,7 @@ impl ZeroedFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::{direct_file, require};
 
     fn zeroed(name: &str, directory: PathBuf) -> ZeroedFile {
         ZeroedFile { directory, temporary_name: format!("tmp-{name}"), name: name.into(), size: 2_560 * 1024 }
@@ -75,9 +76,11 @@ mod tests {
     fn the_file_has_its_final_name_and_only_zeros() {
         let directory = std::env::temp_dir();
         let wanted = zeroed(&format!("native-aio-{}-zeroed", std::process::id()), directory.clone());
-        if wanted.create().is_err() {
-            return;
-        }
+        let (probe, _) = direct_file("probe");
+        let opened = OpenOptions::new().write(true).custom_flags(libc::O_DIRECT).open(&probe);
+        remove_file(probe).unwrap();
+        require("direct I/O", opened);
+        wanted.create().unwrap();
         let bytes = std::fs::read(directory.join(&wanted.name)).unwrap();
         assert_eq!(bytes.len() as u64, wanted.size);
         assert!(bytes.iter().all(|&byte| byte == 0));

@@ -24,7 +24,7 @@ t.test('a time limit outlives the garbage collector', async (t) => {
 t.test('the first source that is aborted gives the reason', async (t) => {
   const [one, other] = [new AbortController(), new AbortController()];
   const combined = anySignal([one.signal, other.signal]);
-  t.notOk(combined.aborted);
+  t.equal(combined.aborted, false);
   other.abort('the other');
   one.abort('the one');
   t.equal(combined.reason, 'the other');

@@ -46,5 +46,5 @@ t.test('a response that overtakes the end of its write leaves a TLS connection o
   await t.rejects(database.exec('DELETE FROM misspelt', []), /no such table/);
   t.match(await database.exec('INSERT INTO t VALUES (1)', []), { rowsAffected: 1n });
   await t.rejects(database.exec(`-- ${'x'.repeat(70_000)}`, []), /message is too large/);
-  t.notOk(database.usable);
+  t.equal(database.usable, false);
 });

@@ -134,7 +134,7 @@ t.test('the server stops reading requests of a client that does not read respons
   client.stalled = true;
   for (let i = 0; i < 30; i++) client.send(request.querySql('SELECT a FROM t'));
   await harness.settle();
-  t.notOk(client.session.session.task.busy, 'all requests are answered');
+  t.equal(client.session.session.task.busy, false, 'all requests are answered');
   for (let i = 0; i < 100 && client.reading; i++) {
     client.send(request.querySql(`SELECT '${'x'.repeat(4000)}'`));
   }

@@ -39,7 +39,7 @@ t.test('commits wait while the queue is long, and end together when it is short'
   const { commitNext, harness } = await queueOf(3);
   const early = [await commitNext(), await commitNext()];
   t.same(early.map(hasResponse), [false, false]);
-  t.notOk(harness.machine.committing, 'the server may stay awake for the next request');
+  t.equal(harness.machine.committing, false, 'the server may stay awake for the next request');
   const third = await commitNext();
   t.same([...early, third].map(hasResponse), [true, true, true]);
 });

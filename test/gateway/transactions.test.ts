@@ -48,7 +48,7 @@ t.test('a thousand waiting writers do not call each other recursively', async (t
   }
   lock.release();
   t.equal(deepest, 1);
-  t.notOk(lock.held);
+  t.equal(lock.held, false);
   t.equal(lock.waiting, 0);
 });
 

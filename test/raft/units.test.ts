@@ -301,6 +301,6 @@ t.test('after a broken connection the leader continues after the last acknowledg
   progress.addInflight(index(20), 10, instant(1));
   progress.becomeUnreachable();
   t.equal(progress.next, 6);
-  t.notOk(progress.reachable);
+  t.equal(progress.reachable, false);
   t.end();
 });

@@ -96,7 +96,7 @@ t.test('a transaction whose pages stay in the log commits with its last part', (
     return { ...server.raft.entry(command.subarray(0, headBytesOf(command)), undefined), rest };
   };
   server.raft.apply([inLog(0, false)]);
-  t.notOk(server.replica('big').replicated);
+  t.equal(server.replica('big').replicated, false);
   server.raft.apply([server.raft.entry(small('a'), undefined), inLog(1, true)]);
   t.strictSame(heard, ['a 2 0', 'big 3 101']);
   t.equal(server.replica('big').database.committedPageCount, 3);

@@ -131,7 +131,6 @@ t.test('a server that stops leading keeps the parts that it has received from ot
   server.raft.loseLeadership();
   const data = encodePart({ name: 'a', number: 1, last: true }, pagesOf(3, 2).slice(2));
   server.machine.apply([{ entry: { index: 2, term, type: 'command', data }, ticket: undefined }]);
-  t.equal(server.machine.stopped, undefined);
   const { database } = server.replica('a');
   t.strictSame(
     [1, 2, 3].map((number) => database.page(number, database.committed)?.[200]),

@@ -125,7 +125,7 @@ t.test('a lost leadership forgets the parts in flight, and those of finished tra
   server.apply(
     ...['a', 'b'].map((name) => encodePart({ name, number: 0, last: true }, pagesOf(1))),
   );
-  t.equal(server.machine.stopped, undefined);
+  t.ok(server.replica('b').replicated);
   server.raft.lead();
   server.write('c', pagesOf(10));
   t.equal(server.log, 'a0 a1 b0 b1 b2 b3 c0 c1 c2 c3');

@@ -191,7 +191,7 @@ t.test('a leader sends a few parts at a time, and small writes of others between
   t.equal(server.proposed.length, 10 + 2);
   t.strictSame(server.marks('big'), [8]);
   t.strictSame(follower.marks('other'), [2]);
-  t.notOk(server.machine.committing);
+  t.equal(server.machine.committing, false);
   t.strictSame([...server.stopped, ...follower.stopped], []);
   t.end();
 });

@@ -198,6 +198,7 @@ t.test(
       resume: () => heard.push('resumed'),
       fail: ({ code }) => heard.push(`${code} ${replica.database.speculativeCount}`),
     });
+    t.equal(machine.leadingTerm, consensus.latest.term);
 
     consensus.loseLeadership();
 

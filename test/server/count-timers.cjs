@@ -10,9 +10,15 @@ const thread = ['main', 'raft'][threadId] ?? 'other';
 const record = (what) => writeSync(log, `${thread} ${what}\n`);
 const timers = new Map();
 
+function kindOf(timer) {
+  if (thread === 'raft' && new Error().stack.includes('#armTimer')) return 'deadlines';
+  return timer._idleTimeout > 50 ? 'timers' : 'short timers';
+}
+
+Error.stackTraceLimit = 20;
 createHook({
   init(id, type, _, timer) {
-    if (type === 'Timeout') timers.set(id, timer._idleTimeout > 50 ? 'timers' : 'short timers');
+    if (type === 'Timeout') timers.set(id, kindOf(timer));
     if (type === 'TCPCONNECTWRAP') record('connections');
   },
   before(id) {

@@ -23,7 +23,10 @@ const budgets = {
   'main timers': 560,
   'main checks': 1800,
   'main connections': 20,
-  'raft timers': 1200,
+  // The driver's one timer, for heartbeats and election timeouts. Its rate depends on the load.
+  'raft deadlines': 1200,
+  // Apart from that, a Raft thread wakes only for the shared tick of its checks, once a second.
+  'raft timers': 180 + 150,
   'raft checks': 350,
   'other timers': 450,
   'other checks': 550,
@@ -64,7 +67,8 @@ t.test('an idle cluster stays within its budget of timers', async (t) => {
   truncateSync(log);
   await pause(60_000);
   const lines = readFileSync(log, 'utf8').split('\n');
-  t.ok(['main checks', 'raft timers', 'other timers'].every((what) => lines.includes(what)));
+  for (const what of ['main checks', 'raft deadlines', 'raft timers', 'other timers'])
+    t.ok(lines.includes(what), `${what} are counted`);
   for (const [what, budget] of Object.entries(budgets)) {
     const count = lines.filter((line) => line === what).length;
     t.ok(count <= budget, `${what}: ${count} of ${budget}`);

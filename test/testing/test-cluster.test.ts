@@ -32,7 +32,7 @@ t.test('a cluster for tests', async (t) => {
     for (let round = 0; round < 2; round++) {
       const leader = await cluster.leader();
       await cluster.kill(leader);
-      t.notOk(leader.isRunning);
+      t.equal(leader.isRunning, false);
       await write();
       const next = await cluster.leader();
       t.not(next, leader);

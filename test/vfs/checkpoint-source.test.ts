@@ -78,7 +78,7 @@ t.test('a page is read when it is used for the first time, or in the background'
   t.equal(memory.readUncached(first + 7)[9], 8);
   t.equal(memory.residentPages, 1, 'who reads everything brings no page into memory');
   await filed.readAhead(always, () => setImmediate());
-  t.notOk(filed.hasNonResident);
+  t.equal(filed.hasNonResident, false);
   for (const at of [0, 1, 999]) t.equal(memory.page(first + at)[0], (at + 1) & 0xff);
   t.equal(reads.now, 2);
 });

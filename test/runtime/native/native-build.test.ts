@@ -1,4 +1,4 @@
-// Plan: nightly 200s
+// Plan: nightly 200s, may-skip "no io_uring here", may-skip "no direct I/O here"
 
 import { spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -18,7 +18,6 @@ const checks: readonly [fact: string, command: string, ...args: string[]][] = [
     ...(['clippy finds nothing', 'cargo', 'clippy', '--release', '--locked', '--quiet'] as const),
     ...['--all-targets', '--', '-D', 'warnings'],
   ],
-  ['the tests in Rust pass', 'cargo', 'test', '--release', '--locked', '--quiet'],
   ['addon.d.ts matches the Rust code', process.execPath, 'build.mjs', '--check'],
 ];
 
@@ -29,6 +28,20 @@ t.test('the addon', { skip: noCargo || ciOnly.skip }, async (t) => {
       encoding: 'utf8',
     });
     t.equal(status, 0, status === 0 ? fact : `${fact}: ${stdout}${stderr}`);
+  }
+});
+
+t.test('the tests in Rust pass', { skip: noCargo || ciOnly.skip }, async (t) => {
+  const args = ['test', '--release', '--locked', '--no-fail-fast'];
+  const { stderr, stdout } = spawnSync('cargo', args, { cwd: directory, encoding: 'utf8' });
+  const count = (pattern: RegExp) => stdout.match(pattern)?.length ?? 0;
+  const results = [...stdout.matchAll(/^test (.+) \.\.\. (\w+)/gm)];
+  t.ok(results.length > 0, 'they compile', { stderr });
+  t.equal(count(/^test result:/gm), count(/^running \d+ test/gm), 'none crashes', { stderr });
+  for (const [, name, result] of results) {
+    const output = stdout.split('\n---- ').find((section) => section.startsWith(`${name} `)) ?? '';
+    // Rust cannot skip a test at run time. See `require` in native-aio/src/testing.rs.
+    t.equal(result, 'ok', name, { output, skip: /^no .+ here(?=:)/m.exec(output)?.[0] });
   }
 });
 

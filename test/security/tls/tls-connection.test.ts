@@ -379,6 +379,6 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     writer.end();
     await once(client, 'end');
     t.equal(got.digest('hex'), sent.digest('hex'));
-    t.notOk(network.socket.errored);
+    t.equal(network.socket.errored, null);
   });
 }

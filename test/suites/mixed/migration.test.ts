@@ -76,7 +76,7 @@ async function startLoads(t: Test, phase: string, addresses: readonly string[]):
   // Start the Go workload first. The first call of `startGoLoad` blocks this process while it
   // builds a Go program, which would stall a workload that was already running here.
   const go = await startGoLoad(`${phase}-go`, addresses);
-  if (go === undefined) t.comment('without go-dqlite: go build fails in test/suites/mixed/go-load');
+  if (go === undefined) t.pass('the load of go-dqlite', { skip: 'go-load does not build' });
   else loads.set(`${phase}-go`, { load: go, rows: 0 });
   loads.set(`${phase}-own`, { load: await startOwnLoad(`${phase}-own`, addresses), rows: 0 });
   for (const { load } of loads.values()) started.push(load);

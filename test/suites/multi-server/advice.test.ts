@@ -209,7 +209,9 @@ t.test('the lag of a dead leader is unknown', async (t) => {
   const successor = await cluster.leader();
   const dead = (members) => members.find(({ address }) => address === leader.address);
   t.match((await dqlited(['status', ...local])).out, /NO ANSWER +- /);
-  t.equal(dead((await cluster.status(successor)).servers).matchIndex, undefined);
+  const { servers } = await cluster.status(successor);
+  t.ok(servers.some(({ matchIndex }) => matchIndex > 0));
+  t.equal(dead(servers).matchIndex, undefined);
   const listed = JSON.parse((await dqlited(['cluster', 'list', '--json', ...remote])).out);
   t.same([dead(listed).lag ?? null, dead(listed).lastIndex ?? null], [null, null]);
 });

@@ -6,6 +6,7 @@ import t from 'tap';
 import { Connection } from '../../../packages/client/src/internal.ts';
 import { Cluster, membersKnownBy, reportOf } from '../../../src/admin/cluster.ts';
 import { askControl } from '../../../src/observe/control.ts';
+import { archiveNameOf } from '../../../src/protocol/report.ts';
 import { readFoundingFile } from '../../../src/storage/directory/app-files.ts';
 import { readOriginal } from '../../../src/storage/directory/clone-marker.ts';
 import { dqlited } from '../../support/command-line.ts';
@@ -94,8 +95,10 @@ t.test('a clone of three servers cannot touch its original', async (t) => {
   t.same((await untilThreeVoters(production)).members, members, 'not during a restart either');
 
   await staging.kill(1);
+  const archiveName = async () => archiveNameOf(await readFoundingFile(staging.directory(1)));
+  const inherited = await archiveName();
   t.match(await dqlited(['recover', staging.directory(1)]), { code: 0 });
-  t.equal((await readFoundingFile(staging.directory(1))).archive, undefined, 'a new archive');
+  t.not(await archiveName(), inherited, 'a new archive');
   await staging.start(1);
   await post(staging.addresses[1], 'DELETE FROM orders WHERE column1 = 1');
   t.same([await orders(staging.addresses[1]), await orders(production.addresses[1])], [2, 3]);
