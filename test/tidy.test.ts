@@ -90,7 +90,7 @@ const imports = {
   'changes/live':
     'protocol vfs replica gateway/ports gateway/sessions frontends/forwarding formats runtime/slices observe',
   'frontends/http':
-    'observe/explain sqlite-file changes/diff changes/feed sql changes/live frontends/forwarding runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates settings observe frontends/dqlite security/access security/tls observe/metrics',
+    'observe/explain sqlite-file changes/diff changes/feed sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates settings observe frontends/dqlite security/access security/tls observe/metrics',
   kysely: '',
   'archive/thread':
     'protocol runtime/rpc runtime/native vfs replica archive/format archive/restore archive/lease archive/writer runtime/process observe cluster/raft-thread',

@@ -17,6 +17,7 @@ import {
   type Operations,
   operationTable,
 } from '../observe/operations.ts';
+import { requestStream } from '../runtime/native/request-stream.ts';
 
 const logIn = 'pass --auth-token, or name your certificate with --tls-dir';
 const nameCertificate = 'name your certificate with --tls-dir';
@@ -75,7 +76,10 @@ function send(
   // protects browsers from DNS rebinding, and always admits this name.
   const headers = { host: 'localhost', ...(authorization && { authorization }) };
   return new Promise((resolve, reject) => {
-    request({ createConnection: () => socket, headers, method, path, signal }, resolve)
+    request(
+      { createConnection: () => requestStream(socket), headers, method, path, signal },
+      resolve,
+    )
       .on('error', reject)
       .end(body);
   });

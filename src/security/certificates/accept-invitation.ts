@@ -4,6 +4,7 @@ import { connect, type DetailedPeerCertificate } from 'node:tls';
 import { type Endpoint, parseAddress } from '../../base/address.ts';
 import { Failure } from '../../base/errors.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
+import { requestStream } from '../../runtime/native/request-stream.ts';
 import { commonDnsName } from './authority.ts';
 import type { Admission } from './invitations.ts';
 import type { JoinToken } from './token.ts';
@@ -108,14 +109,14 @@ function chainOf(first: DetailedPeerCertificate): Buffer[] {
 async function post(endpoint: Endpoint, ca: string, body: string) {
   const socket = await connectTo(endpoint, { signal: AbortSignal.timeout(timeoutMs) });
   return new Promise<{ status: number | undefined; text: string }>((resolve, reject) => {
+    const secure = connect({ socket, ca, servername: commonDnsName });
     const sent = request(
       {
         ...('host' in endpoint ? endpoint : { socketPath: endpoint.path }),
         path: admissionPath,
         method: 'POST',
         headers: { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) },
-        createConnection: () => connect({ socket, ca, servername: commonDnsName }),
-        timeout: timeoutMs,
+        createConnection: () => requestStream(secure),
       },
       (response) => {
         response
@@ -127,7 +128,7 @@ async function post(endpoint: Endpoint, ca: string, body: string) {
       },
     );
     sent.once('error', reject);
-    sent.once('timeout', () => sent.destroy(new Error('no response')));
+    secure.setTimeout(timeoutMs, () => sent.destroy(new Error('no response')));
     sent.end(body);
   });
 }

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type IncomingMessage, request as sendRequest } from 'node:http';
 import { type Dial, openSocket } from '../../../../packages/client/src/internal.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
+import { requestStream } from '../../../runtime/native/request-stream.ts';
 import type { Exchange } from '../exchange.ts';
 import { headersFor } from '../forwarded-client.ts';
 import { aborted, type HttpError } from '../http-error.ts';
@@ -47,7 +48,7 @@ export async function forwardRequest(
   const [path = '', ...query] = (request.url ?? '').split('?');
   const route = path.split('/').filter(Boolean).slice(-2).join('/');
   const outgoing = sendRequest({
-    createConnection: () => socket,
+    createConnection: () => requestStream(socket),
     method: 'POST',
     path: [`/db/${encodeURIComponent(database)}/${route}`, ...query].join('?'),
     headers: {
