@@ -25,8 +25,9 @@ const budgets = {
   'main connections': 20,
   // The driver's one timer, for heartbeats and election timeouts. Its rate depends on the load.
   'raft deadlines': 1200,
-  // Apart from that, a Raft thread wakes only for the shared tick of its checks, once a second.
-  'raft timers': 180 + 150,
+  // Apart from that, a Raft thread wakes once a second for its checks, once a second for the expiry
+  // of certificates, and every six seconds for each peer. The slack is less than one poller.
+  'raft timers': 3 * (60 + 60 + 2 * 10) + 150,
   'raft checks': 350,
   'other timers': 450,
   'other checks': 550,
