@@ -157,10 +157,10 @@ t.test("a later snapshot's change of members can contradict a committed entry", 
     [3, meta.configuration, /^install/],
     [4, moved, /^install/],
   ]) {
-    const server = new PromptedServer({ committedBefore: { index: 3, term: 2 } });
+    const server = serverWith({ committedBefore: { index: 3, term: 2 } });
     const data = new TestSnapshotData({ index: 9, commands: 0 });
     const snapshot = { meta: { ...meta, configuration, configurationIndex }, data };
-    t.match(server.install(9, 3, { snapshot }), said);
+    t.match(server.install(9, 3, { snapshot }).summary, said);
   }
   t.end();
 });

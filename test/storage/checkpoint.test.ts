@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
-import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
+import { CheckpointFile, shortFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
 import type { DatabaseChange } from '../../src/storage/checkpoint/generation-writer.ts';
 import type { Disk, WritableFile } from '../../src/storage/disk/disk.ts';
 import { DiskFullError, StorageError } from '../../src/storage/errors.ts';
@@ -354,7 +354,7 @@ t.test(
       const changed = [Array.from({ length: pageCount }, page)];
       return file.write(metaAt(index, 1), [{ name: 'a', isNew: true, pageCount, changed }]);
     };
-    await write(1, 400);
+    await write(1, 2 * shortFile);
     await write(2, 10);
     t.ok(file.isMostlyFree);
     disk.fullAt = 0;

@@ -3,6 +3,7 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
+import { shortFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
 import { readWhole } from '../../src/storage/disk/disk.ts';
 import { until } from '../support/until.ts';
 import { MemoryDisk } from './memory-disk.ts';
@@ -181,10 +182,10 @@ t.test('the checkpoint becomes smaller with the databases', async (t) => {
     await server.write(encodeFrames('db', pages));
     await server.snapshot();
   };
-  await change(400);
-  t.ok((await size()) > 400 * pageBytes);
+  await change(2 * shortFile);
+  t.ok((await size()) > 2 * shortFile * pageBytes);
   await change(10);
-  // The file cannot shrink while the previous snapshot, of the 400-page database, is still reading
+  // The file cannot shrink while the previous snapshot, of the large database, is still reading
   // it, so poll until it has.
   await until(
     async () => (await size()) < 20 * pageBytes,
