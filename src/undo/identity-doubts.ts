@@ -6,6 +6,8 @@ const maxKeyLength = 80;
 
 /** Collects the commits in which an undo cannot tell an updated row from a recreated one. */
 export class IdentityDoubts {
+  /** Whether any update has been taken for a replacement. */
+  presumesReplaced = false;
   readonly #tables = new Set<string>();
   readonly #commits = new Set<string>();
   readonly #rows = new Set<string>();
@@ -26,7 +28,10 @@ export class IdentityDoubts {
     if (this.#commits.size === 0) return undefined;
     const commits = `commit${this.#commits.size > 1 ? 's' : ''} ${listOf(this.#commits)}`;
     const rows = this.#rows.size > 0 ? listOf(this.#rows) : 'them with `dqlited history`';
-    return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. If ids were reused, check ${rows}`;
+    const presumed = this.presumesReplaced
+      ? '. --skip-conflicts treats parents whose identifying values changed as replaced: if they were only updated, omit it'
+      : '';
+    return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. If ids were reused, check ${rows}${presumed}`;
   }
 }
 

@@ -9,12 +9,12 @@ import { literalOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 import type { NetChange, Origin, TableHistory } from './table-history.ts';
+import { identifyingColumns } from './table-sample.ts';
 import type { ForeignKey } from './table-shape.ts';
 import { type Row, rowidOf, rowsOf } from './version-diff.ts';
 
-/** The children that refer to a reused key at the end of the history. */
-export interface CheckedChildren {
-  /** The child's primary key or rowid, followed by its foreign key. */
+/** Some columns of the parents or children on which an undo depends, at the end of the history. */
+export interface CheckedRows {
   readonly columns: readonly string[];
   rows(): Iterable<Row>;
 }
@@ -35,7 +35,7 @@ export class ParentHistory {
   /** The name of the parent table, as its definition spells it. */
   readonly parent: string;
   /** Whether, as of the last `check`, the undo gives a reused key back to an earlier parent. */
-  returnsKeys = false;
+  #returnsKeys = false;
   readonly #parentKey: KeyReader;
   readonly #childKey: KeyReader;
   readonly #columnCount: number;
@@ -104,12 +104,40 @@ export class ParentHistory {
     this.#isChecked = true;
     const restored = new RowMap(this.#file);
     if (parents !== undefined) this.#checkParents(parents, restored, nameOf);
-    this.returnsKeys = restored.size > 0;
+    this.#returnsKeys = restored.size > 0;
     if (children !== undefined) this.#checkChildren(children, restored, nameOf);
   }
 
-  /** @param pages the database after the last commit, in which `child` is defined */
-  checkedChildren(child: SchemaEntry, pages: Pages): CheckedChildren {
+  /** Returns the key and the identifying values of each parent that gets a child back, if any does. */
+  checkedParents(
+    parent: SchemaEntry,
+    pages: Pages,
+    children: TableHistory,
+  ): CheckedRows | undefined {
+    const keys = new RowMap(this.#file);
+    for (const change of children.effectiveChanges()) {
+      const key = this.#childKey.restoredBy(change);
+      if (key !== undefined && keys.find(key) === undefined) keys.put(key, []);
+    }
+    const { to = [] } = this.key;
+    const names = identifyingColumns(rowsOf(pages, parent)).filter(
+      (name) => !to.map(foldedName).includes(foldedName(name)),
+    );
+    if (keys.size === 0 || names.length === 0) return undefined;
+    const columns = [...to, ...names];
+    const [reader, values] = [this.#parentKey, new KeyReader(columns, parent, [])];
+    function* rows(): Generator<Row> {
+      for (const row of rowsOf(pages, parent)) {
+        const key = reader.of(row.new, row.columns);
+        if (key !== undefined && keys.get(key)) yield values.valuesOf(row.new, row.columns);
+      }
+    }
+    return { columns, rows };
+  }
+
+  /** Returns the id and the reference of each child of a reused key, if the undo gives any back. */
+  checkedChildren(child: SchemaEntry, pages: Pages): CheckedRows | undefined {
+    if (!this.#returnsKeys) return undefined;
     const { key, keyNames, rowidNames } = child.definition;
     const [reader, holders] = [this.#childKey, this.#holders];
     function* rows(): Generator<Row> {

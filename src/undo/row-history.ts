@@ -8,7 +8,7 @@ import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { tableFilter } from './commit-summary.ts';
 import { IdentityDoubts, labelOf } from './identity-doubts.ts';
 import { itemsOf, type Versions } from './page-journal.ts';
-import { type CheckedChildren, ParentHistory } from './parent-history.ts';
+import { type CheckedRows, ParentHistory } from './parent-history.ts';
 import { RecreatedRows } from './recreated-rows.ts';
 import type { RowFile } from './row-file.ts';
 import { type Origin, TableHistory } from './table-history.ts';
@@ -146,13 +146,16 @@ export class RowHistory {
     return this.#hasKept || (runsLater && this.hasForeignKeys) ? this.#doubts.warning : undefined;
   }
 
-  /** Returns the children that `check` has covered, unless the undo gives no reused key back. */
-  checkedChildren(key: ForeignKey): CheckedChildren | undefined {
+  /** Returns the rows on one side of a foreign key that a printed script must compare, if any. */
+  checked(side: 'parents' | 'children', key: ForeignKey): CheckedRows | undefined {
     this.check();
-    const [parent, pages] = [this.#historyOf(key), this.#latest];
-    if (!parent?.returnsKeys || pages === undefined) return undefined;
-    const child = tableIn(schemaOf(pages, this.#deps.queries), key.child);
-    return child && parent.checkedChildren(child, pages);
+    const [history, pages] = [this.#historyOf(key), this.#latest];
+    if (history === undefined || pages === undefined) return undefined;
+    this.#schema ??= schemaOf(pages, this.#deps.queries);
+    const [parent, child] = [tableIn(this.#schema, key.parent), tableIn(this.#schema, key.child)];
+    if (side === 'children') return child && history.checkedChildren(child, pages);
+    const children = this.#current.get(key.child);
+    return parent && children && history.checkedParents(parent, pages, children);
   }
 
   /** Returns false for a foreign key that is newer than the range, or has been renamed since. */
@@ -288,6 +291,7 @@ export class RowHistory {
       history !== undefined &&
       this.#kinds.some((wanted) => wanted === kind || (isReplacement && wanted === 'update'));
     const parts = this.#presumesReplaced(change, isSelected) ? halvesOf(change) : [change];
+    this.#doubts.presumesReplaced ||= parts.length > 1;
     if (isSelected) {
       for (const part of parts) history.select(part, this.#origin.commit);
       if (op !== 'delete') this.#written.add(table);
@@ -309,9 +313,14 @@ export class RowHistory {
   #presumesReplaced(change: RowChange, isSelected: boolean): boolean {
     const { op, table } = change;
     if (op !== 'update' || this.#sampleOf === undefined) return false;
-    if (!this.#parents.get(table)?.some(({ parent }) => parent === table)) return false;
+    const keys = (this.#parents.get(table) ?? []).filter(({ parent }) => parent === table);
+    if (keys.length === 0) return false;
     const sample = this.#sampleOf(table);
-    return !(isSelected && sample.isBulkUpdate) && sample.looksReplaced(change);
+    // A reimport also changes every row, but an UPDATE deletes no children.
+    const losesChildren = ({ key }: ParentHistory): boolean =>
+      this.#sampleOf?.(key.child).isEmptied === true;
+    if (isSelected && sample.isBulkUpdate && !keys.some(losesChildren)) return false;
+    return sample.looksReplaced(change);
   }
 
   /** A kept write to a table's pages may recreate a row without changing any value. */

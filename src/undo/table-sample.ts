@@ -1,9 +1,13 @@
 import { isSameValue, type RowChange, sizeOfRow } from '../changes/diff/change.ts';
+import { literalOf } from './literals.ts';
 import { isSameRow, type Row } from './version-diff.ts';
 
 const minRows = 3;
 const maxRows = 32;
 const maxBytes = 64 * 1024;
+/** A script carries the identifying values of its parents, so they must be few and short. */
+const maxIdentifyingColumns = 3;
+const maxIdentifyingBytes = 256;
 
 /**
  * The first rows of a table before and after a commit without a reuse note. REPLACE and UPDATE can
@@ -12,6 +16,8 @@ const maxBytes = 64 * 1024;
 export class TableSample {
   /** Whether the commit looks like an UPDATE without WHERE: every row changed, and none moved. */
   readonly isBulkUpdate: boolean;
+  /** Whether all sampled rows are gone. */
+  readonly isEmptied: boolean;
   readonly #before: readonly RowChange[];
   readonly #after: readonly RowChange[];
 
@@ -20,6 +26,9 @@ export class TableSample {
     this.#before = firstOf(before);
     this.#after = firstOf(after);
     this.isBulkUpdate = isBulkUpdate(this.#before, this.#after);
+    this.isEmptied =
+      this.#before.length > 0 &&
+      this.#before.every(({ key }) => !this.#after.some((row) => isSameRow(row.key, key)));
   }
 
   /** Returns whether the values that an update changed identify its row, and the others do not. */
@@ -38,6 +47,19 @@ export class TableSample {
       !identifies(old, kept, this.#before)
     );
   }
+}
+
+/** Lists columns in which most of a table's first rows differ, apart from its primary key. */
+export function identifyingColumns(rows: Iterable<RowChange>): string[] {
+  const sample = firstOf(rows);
+  const { columns = [], keyColumns = [] }: Partial<RowChange> = sample[0] ?? {};
+  const identifying = columns.filter((name, at) => {
+    const values = sample
+      .map((row) => row.new?.[at] ?? null)
+      .filter((value) => value && sizeOfRow([value]) <= maxIdentifyingBytes);
+    return !keyColumns.includes(name) && 2 * new Set(values.map(literalOf)).size > sample.length;
+  });
+  return identifying.slice(0, maxIdentifyingColumns);
 }
 
 function firstOf(rows: Iterable<RowChange>): RowChange[] {

@@ -4,10 +4,11 @@ import { quotedName, quotedText } from '../formats/sql-names.ts';
 import { literalOf } from './literals.ts';
 import { linksOf, mayMoveRows } from './moved-rows.ts';
 import { isOn, type Reversal } from './reversal.ts';
+import { ScriptGuards } from './script-guards.ts';
 import { checkLinks, findings, links, phase, recordFinding, StagedTable } from './staged-table.ts';
 import type { Conflict } from './table-history.ts';
-import { type ForeignKey, foreignKeysOf, fullTextOf, isWellFormed } from './table-shape.ts';
-import { type Upload, upload, type Write } from './upload.ts';
+import { foreignKeysOf, fullTextOf, isWellFormed } from './table-shape.ts';
+import { upload, type Write } from './upload.ts';
 import { has, type Row, tableIn } from './version-diff.ts';
 
 export interface ScriptOptions {
@@ -20,7 +21,8 @@ export interface ScriptOptions {
 
 /** The conditions that the script asserts, with the errors that SQLite reports if they are false. */
 const assertions = {
-  unchanged: 'the schema has changed since the undo was planned',
+  unchanged: 'the schema has changed since the undo was planned (run the command again)',
+  related: 'a parent row may have been replaced since the script was printed (print it again)',
   unused: 'a table that the undo would drop holds later writes',
   complete: 'a step of the undo has failed',
   resolved: 'nothing was changed, because of conflicts or errors',
@@ -61,8 +63,7 @@ export class UndoScript {
   readonly #skipped: Conflict[] = [];
   /** How many of the conflicts in each table's history are in `#skipped`. */
   readonly #adopted: number[] = [];
-  /** The children that a printed script may find under the keys that it gives back. */
-  readonly #children: Upload[] = [];
+  readonly #guards: ScriptGuards;
   #linkCount = 0;
 
   constructor(reversal: Reversal, options: ScriptOptions) {
@@ -70,7 +71,8 @@ export class UndoScript {
     this.#options = options;
     this.#renumberings = reversal.history.renumberings;
     this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
-    this.transaction = this.#transaction(false);
+    this.#guards = new ScriptGuards(reversal.history);
+    this.transaction = this.#transaction();
     this.conflicts = new Map(
       this.#tables.map((one) => [one.reversal.shape.name, one.conflictsIn(findings)]),
     );
@@ -109,7 +111,7 @@ export class UndoScript {
       rows: () => this.#links(),
     };
     let done = 0;
-    const uploads = [...this.#tables.map((table) => table.upload), linked, ...this.#children];
+    const uploads = [...this.#tables.map((table) => table.upload), linked, ...this.#guards.uploads];
     await upload(write, uploads, (count) => {
       done = Math.min(done + count, this.rowCount);
       onRows?.(done, this.rowCount);
@@ -135,14 +137,14 @@ export class UndoScript {
 
   /** Writes the whole script. */
   async print(write: Write): Promise<void> {
-    const transaction = this.#transaction(true);
+    const transaction = this.#transaction(this.#guards);
     await this.stage(write);
     await this.skip(write, 0);
     const skippedCount = new Set(this.skipped.map(({ id }) => id)).size;
     await write(
       assertion(
         'complete',
-        `count(*) = ${skippedCount} AND (SELECT count(*) FROM ${links}) = ${this.#linkCount} FROM ${findings}`,
+        `count(*) = ${skippedCount} AND (SELECT count(*) FROM ${links}) = ${this.#linkCount} AND ${this.#guards.isStaged} FROM ${findings}`,
       ),
     );
     const checks = transaction.filter((sql) => sql.startsWith(recordFinding)).length + 1;
@@ -190,8 +192,7 @@ export class UndoScript {
     }
   }
 
-  /** @param runsLater whether commits that the history has not seen can precede the transaction */
-  #transaction(runsLater: boolean): string[] {
+  #transaction(guards?: ScriptGuards): string[] {
     const { counters, history, live, toCreate, toDrop, toRebuild } = this.#reversal;
     const { schemaCookie } = history;
     const tables = this.#tables;
@@ -205,7 +206,7 @@ export class UndoScript {
     const droppedFirst = [...suspended, ...toDrop.filter((entry) => !isTable(entry))];
     const newTables = toCreate.filter(isTable);
     const stored = [...live, ...newTables].filter(({ hasRows }) => hasRows);
-    const keys = this.#foreignKeyChecks(stored, runsLater);
+    const keys = this.#foreignKeyChecks(stored, guards);
     const rebuilt = (command: string, names: readonly string[]): string[] =>
       names.flatMap((name) => [
         `INSERT INTO main.${quotedName(name)} (${quotedName(name)}, rank) VALUES (${command})`,
@@ -258,7 +259,7 @@ export class UndoScript {
    */
   #foreignKeyChecks(
     schema: readonly SchemaEntry[],
-    runsLater: boolean,
+    guards: ScriptGuards | undefined,
   ): Record<'before' | 'after' | 'tables', string[]> {
     const checks = { before: [] as string[], after: [] as string[], tables: [] as string[] };
     const staged = (name: string): StagedTable | undefined =>
@@ -269,39 +270,16 @@ export class UndoScript {
       const [child, parent] = [staged(key.child), staged(key.parent)];
       const findsOrphans = checksForeignKeys || skipsConflicts;
       const asChild = (findsOrphans && child?.checkAsChild(key, parent, checksForeignKeys)) || [];
+      const hasSameParents = child && guards?.hasSameParents(key);
+      if (hasSameParents) checks.before.push(assertion('related', hasSameParents));
+      const isUnchecked = this.#reversal.history.follows(key) ? guards?.isNewChild(key) : '1';
       const { after = [], before = [] } =
-        parent?.checkAsParent(key, child, findsOrphans, this.#isUnchecked(key, runsLater)) ?? {};
+        parent?.checkAsParent(key, child, findsOrphans, isUnchecked) ?? {};
       checks.before.push(...before);
       checks.after.push(...asChild, ...after);
       if (asChild.length > 0) checks.tables.push(key.parent);
     }
     return checks;
-  }
-
-  /**
-   * Returns the condition that the history has not checked the child `c`, and adds the upload that the
-   * condition needs. An incomplete upload can only cause a refusal.
-   */
-  #isUnchecked(key: ForeignKey, runsLater: boolean): string | undefined {
-    const { history } = this.#reversal;
-    if (!history.follows(key)) return '1';
-    const checked = runsLater ? history.checkedChildren(key) : undefined;
-    if (checked === undefined) return undefined;
-    const table = `temp.dqlited_undo_checked_${this.#children.length + 1}`;
-    const columns = checked.columns.map((_, at) => `c${at}`);
-    this.#children.push({
-      table,
-      columns,
-      *rows() {
-        let id = 0n;
-        for (const row of checked.rows()) yield [++id, ...row];
-      },
-    });
-    // Unlike a row value, a text is never NULL, so NOT IN needs only one lookup.
-    const textOf = (names: string[]): string =>
-      names.map((name) => `quote(${name})`).join(" || ',' || ");
-    const live = checked.columns.map((name) => `c.${quotedName(name)}`);
-    return `${textOf(live)} NOT IN (SELECT ${textOf(columns)} FROM ${table})`;
   }
 
   /**
@@ -311,16 +289,21 @@ export class UndoScript {
   #hasSchema(names: readonly string[]): string {
     const { live, toCreate, toDrop } = this.#reversal;
     const tables = [...new Set([...names, ...[...toCreate, ...toDrop].map(({ table }) => table)])];
+    // However a name is quoted, its first word appears unchanged.
+    const words = tables.map((name) => /\w+/.exec(foldedName(name))?.[0] ?? '');
+    const patterns = words.map((word) => `references*[^a-z0-9_]${word}[^a-z0-9_]`);
+    const expressions = patterns.map((pattern) => new RegExp(pattern.replace('*', '.*'), 's'));
     const relevant = live.filter(
       (entry) =>
         entry.sql !== '' &&
         (entry.isVirtual ||
-          /references/i.test(entry.sql) ||
+          expressions.some((expression) => expression.test(foldedName(entry.sql))) ||
           tables.some((one) => isOn(entry, one))),
     );
     return `count(*) = ${relevant.length} AND count(*) = total(sql IN (${relevant.map(({ sql }) => `\n    ${literalOf(sql)}`).join()}))
   FROM main.sqlite_master WHERE sql NOT NULL AND (type = 'table' AND rootpage = 0
-    OR instr(lower(sql), 'references') OR tbl_name COLLATE NOCASE IN (${tables.map(quotedText).join(', ')}))`;
+    OR tbl_name COLLATE NOCASE IN (${tables.map(quotedText).join(', ')})
+    OR 1 IN (${patterns.map((pattern) => `lower(sql) GLOB '*${pattern}*'`).join(', ')}))`;
   }
 
   /** The statements that drop the temporary tables. */
@@ -328,7 +311,7 @@ export class UndoScript {
     const names = [
       findings,
       links,
-      ...this.#children.map(({ table }) => table),
+      ...this.#guards.uploads.map(({ table }) => table),
       ...this.#tables.flatMap(({ temporaries }) => temporaries),
     ];
     return names.map((name) => `DROP TABLE IF EXISTS ${name}`);

@@ -1,4 +1,4 @@
-// Plan: long 20s
+// Plan: long 14s
 
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
@@ -53,6 +53,29 @@ t.test('a script refuses children that are newer than itself under a reused id',
   }
 });
 
+t.test('a script restores no child to a parent that is newer than itself', async (t) => {
+  const site = await siteFor(t);
+  await site.sql(
+    'app',
+    parents,
+    'CREATE TABLE c (id INTEGER PRIMARY KEY, p REFERENCES p, v)',
+    adopt,
+  );
+  const [{ id }] = await site.commits('app', 'DELETE FROM c');
+  const { out: input } = await site.undo('app', id, '--sql');
+  for (const [write, error, count] of [
+    [replace, /parent row may have been replaced/, 0],
+    ["UPDATE p SET v = 1; REPLACE INTO p VALUES (2, 'Zed', 0)", /^$/, 1],
+    ['CREATE TABLE d (c REFERENCES cc)', /^$/, 1],
+    ['CREATE TABLE d (a References\n"C")', /schema has changed/, 0],
+  ]) {
+    const copy = await site.dump('app');
+    sqlite(copy, write);
+    t.match(String(spawnSync('sqlite3', [copy], { input }).stderr), error, write);
+    t.equal(Number(sqlite(copy, 'SELECT count(*) FROM c')), count);
+  }
+});
+
 t.test('without reuse notes, skipping tells a replaced parent by its values', async (t) => {
   const site = await siteFor(t, ['--engine', 'wa-sqlite']);
   const setup = `${parents};
@@ -66,6 +89,12 @@ t.test('without reuse notes, skipping tells a replaced parent by its values', as
     [replace, adopt, 'Zed0,Bob0,Cy0 8Bob,9Zed', 2],
     [replace, 'SELECT 1', 'Ann0,Bob0,Cy0 7Ann,8Bob', 0],
     [replace, 'SELECT 1', 'Zed0,Bob0,Cy0 8Bob', 1, '--table', 'c'],
+    [
+      "DELETE FROM p; INSERT INTO p (name, v) VALUES ('X', 1), ('Y', 2), ('Z', 3)",
+      adopt,
+      'X1,Y2,Z3 9X',
+      5,
+    ],
     [swap, adopt, 'Bob0,Ann0,Cy0 7Ann,8Bob,9Bob', 4],
     [rotate, adopt, 'Cy0,Ann0,Bob0 7Ann,8Bob,9Cy', 5],
     ['UPDATE p SET id = id - 1', adopt, 'Ann0,Bob0,Cy0 7Ann,8Bob,9Bob', 6],
@@ -87,6 +116,7 @@ t.test('without reuse notes, skipping tells a replaced parent by its values', as
     await site.sql(name, setup);
     const [{ id }] = await site.commits(name, `BEGIN; ${mistake}; COMMIT`, later);
     const { code, err } = await site.undo(name, id, '--yes', '--skip-conflicts', ...flags);
+    t.equal(/only updated, omit it/.test(err), left > 0);
     t.strictSame(
       [code, await site.sql(name, query), Number(err.match(/(?:for|left) (\d+) row/)?.[1] ?? 0)],
       [0, expected, left],
