@@ -6,11 +6,10 @@ const maxKeyLength = 80;
 
 /** Collects the commits in which an undo cannot tell an updated row from a recreated one. */
 export class IdentityDoubts {
-  /** Whether any update has been taken for a replacement. */
-  presumesReplaced = false;
   readonly #tables = new Set<string>();
   readonly #commits = new Set<string>();
   readonly #rows = new Set<string>();
+  #hasParents = false;
 
   /** Adds a commit that has written to a table on whose rows the undo depends. */
   addCommit(id: string, table: string): void {
@@ -23,15 +22,19 @@ export class IdentityDoubts {
     if (this.#rows.size <= maxListed) this.#rows.add(label);
   }
 
+  /** Adds a row that would get another row's children, had it been replaced. */
+  addParent(label: string): void {
+    this.#hasParents = true;
+    this.addRow(`the children of ${label}`);
+  }
+
   /** The text of the warning, or undefined if there is no doubt. */
   get warning(): string | undefined {
     if (this.#commits.size === 0) return undefined;
     const commits = `commit${this.#commits.size > 1 ? 's' : ''} ${listOf(this.#commits)}`;
     const rows = this.#rows.size > 0 ? listOf(this.#rows) : 'them with `dqlited history`';
-    const presumed = this.presumesReplaced
-      ? '. --skip-conflicts treats parents whose identifying values changed as replaced: if they were only updated, omit it'
-      : '';
-    return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. If ids were reused, check ${rows}${presumed}`;
+    const advice = this.#hasParents ? '. With --strict, such children are conflicts' : '';
+    return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. If ids were reused, check ${rows}${advice}`;
   }
 }
 

@@ -9,7 +9,6 @@ import { literalOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 import type { NetChange, Origin, TableHistory } from './table-history.ts';
-import { identifyingColumns } from './table-sample.ts';
 import type { ForeignKey } from './table-shape.ts';
 import { type Row, rowidOf, rowsOf } from './version-diff.ts';
 
@@ -85,9 +84,14 @@ export class ParentHistory {
     const { kept, selected } = this.#doubted;
     for (const [key] of this.#currentReferences()) yield* selected.get(key) ?? [];
     if (children === undefined || kept.size === 0) return;
+    for (const key of this.restoredKeys(children)) yield* kept.get(key) ?? [];
+  }
+
+  /** Yields the reference of each child that the undo restores or reassigns. */
+  *restoredKeys(children: TableHistory): Generator<string> {
     for (const change of children.effectiveChanges()) {
       const key = this.#childKey.restoredBy(change);
-      if (key !== undefined) yield* kept.get(key) ?? [];
+      if (key !== undefined) yield key;
     }
   }
 
@@ -108,19 +112,17 @@ export class ParentHistory {
     if (children !== undefined) this.#checkChildren(children, restored, nameOf);
   }
 
-  /** Returns the key and the identifying values of each parent that gets a child back, if any does. */
+  /** Returns the key and the other values of each parent that gets a child back, if any does. */
   checkedParents(
     parent: SchemaEntry,
     pages: Pages,
     children: TableHistory,
   ): CheckedRows | undefined {
     const keys = new RowMap(this.#file);
-    for (const change of children.effectiveChanges()) {
-      const key = this.#childKey.restoredBy(change);
-      if (key !== undefined && keys.find(key) === undefined) keys.put(key, []);
-    }
+    for (const key of this.restoredKeys(children)) keys.put(key, [], keys.find(key));
     const { to = [] } = this.key;
-    const names = identifyingColumns(rowsOf(pages, parent)).filter(
+    const [first] = rowsOf(pages, parent);
+    const names = (first?.columns ?? []).filter(
       (name) => !to.map(foldedName).includes(foldedName(name)),
     );
     if (keys.size === 0 || names.length === 0) return undefined;

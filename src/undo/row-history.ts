@@ -12,7 +12,6 @@ import { type CheckedRows, ParentHistory } from './parent-history.ts';
 import { RecreatedRows } from './recreated-rows.ts';
 import type { RowFile } from './row-file.ts';
 import { type Origin, TableHistory } from './table-history.ts';
-import { TableSample } from './table-sample.ts';
 import { type ForeignKey, foreignKeysOf } from './table-shape.ts';
 import {
   cookieOf,
@@ -40,8 +39,8 @@ export interface RowHistoryDependencies {
   readonly selection: Selection;
   readonly queries: SchemaQueries;
   readonly file: RowFile;
-  /** Whether a parent row that looks replaced counts as replaced if its commit has no reuse note. */
-  readonly isCautious?: boolean;
+  /** Whether a changed parent row counts as replaced unless the log shows that it was updated. */
+  readonly isStrict?: boolean;
   /** Called for each change that is read. */
   readonly onChange?: () => void;
 }
@@ -77,8 +76,6 @@ export class RowHistory {
   #schema: readonly SchemaEntry[] | undefined;
   /** The database after the last commit. */
   #latest: Pages | undefined;
-  /** Samples a table before and after the current commit. */
-  #sampleOf: ((table: string) => TableSample) | undefined;
   readonly #doubts = new IdentityDoubts();
   /** The tables in which a selected change has inserted or updated a row. */
   readonly #written = new Set<string>();
@@ -107,8 +104,6 @@ export class RowHistory {
     this.#origin = { commit, id, isInRange: this.#kinds.length > 0, isUndo: isUndo(versions) };
     this.#reuse = versions.reuse;
     this.#latest = versions.after;
-    if (this.#deps.isCautious && !versions.reuse) this.#sampleOf = this.#samplerOf(versions);
-    else this.#sampleOf = undefined;
     if (commit === 1) this.#start(versions);
     const cookie = cookieOf(versions.after);
     if (cookie !== this.schemaCookie || !this.#addRows(versions)) this.#addSchemaChange(versions);
@@ -138,12 +133,20 @@ export class RowHistory {
    * @param runsLater whether children can be written that the history will never see
    */
   warning(runsLater: boolean): string | undefined {
-    for (const parent of new Set([...this.#parents.values()].flat())) {
+    for (const parent of this.#deps.isStrict ? [] : new Set([...this.#parents.values()].flat())) {
       for (const label of parent.doubtedParents(this.#current.get(parent.key.child))) {
-        this.#doubts.addRow(`the children of ${label}`);
+        this.#doubts.addParent(String(label));
       }
     }
     return this.#hasKept || (runsLater && this.hasForeignKeys) ? this.#doubts.warning : undefined;
+  }
+
+  /** Whether the undo gives any child row a reference back. */
+  get restoresChildren(): boolean {
+    return [...this.#parents.values()].flat().some((history) => {
+      const children = this.#current.get(history.key.child);
+      return children !== undefined && !history.restoredKeys(children).next().done;
+    });
   }
 
   /** Returns the rows on one side of a foreign key that a printed script must compare, if any. */
@@ -155,6 +158,7 @@ export class RowHistory {
     const [parent, child] = [tableIn(this.#schema, key.parent), tableIn(this.#schema, key.child)];
     if (side === 'children') return child && history.checkedChildren(child, pages);
     const children = this.#current.get(key.child);
+    if (!this.#deps.isStrict) return undefined;
     return parent && children && history.checkedParents(parent, pages, children);
   }
 
@@ -178,21 +182,6 @@ export class RowHistory {
       ?.find(
         ({ key }) => key.child === child && key.parent === parent && `${key.from}` === `${from}`,
       );
-  }
-
-  #samplerOf({ after, before }: Versions): (table: string) => TableSample {
-    const { queries } = this.#deps;
-    const old = this.#schema ?? schemaOf(before, queries);
-    const now = cookieOf(before) === cookieOf(after) ? old : schemaOf(after, queries);
-    const samples = new Map<string, TableSample>();
-    this.#schema = old;
-    return (table) => {
-      const sample =
-        samples.get(table) ??
-        new TableSample(rowsOf(before, tableIn(old, table)), rowsOf(after, tableIn(now, table)));
-      samples.set(table, sample);
-      return sample;
-    };
   }
 
   #start({ before }: Versions): void {
@@ -290,8 +279,7 @@ export class RowHistory {
     const isSelected =
       history !== undefined &&
       this.#kinds.some((wanted) => wanted === kind || (isReplacement && wanted === 'update'));
-    const parts = this.#presumesReplaced(change, isSelected) ? halvesOf(change) : [change];
-    this.#doubts.presumesReplaced ||= parts.length > 1;
+    const parts = this.#presumesReplaced(change) ? halvesOf(change) : [change];
     if (isSelected) {
       for (const part of parts) history.select(part, this.#origin.commit);
       if (op !== 'delete') this.#written.add(table);
@@ -309,18 +297,10 @@ export class RowHistory {
     this.#deps.onChange?.();
   }
 
-  /** Exempts a mistaken UPDATE without WHERE, which would otherwise conflict with every new child. */
-  #presumesReplaced(change: RowChange, isSelected: boolean): boolean {
-    const { op, table } = change;
-    if (op !== 'update' || this.#sampleOf === undefined) return false;
-    const keys = (this.#parents.get(table) ?? []).filter(({ parent }) => parent === table);
-    if (keys.length === 0) return false;
-    const sample = this.#sampleOf(table);
-    // A reimport also changes every row, but an UPDATE deletes no children.
-    const losesChildren = ({ key }: ParentHistory): boolean =>
-      this.#sampleOf?.(key.child).isEmptied === true;
-    if (isSelected && sample.isBulkUpdate && !keys.some(losesChildren)) return false;
-    return sample.looksReplaced(change);
+  /** REPLACE and UPDATE can write the same pages, so only a reuse note tells them apart. */
+  #presumesReplaced({ op, table }: RowChange): boolean {
+    if (!this.#deps.isStrict || this.#reuse || op !== 'update') return false;
+    return (this.#parents.get(table) ?? []).some(({ parent }) => parent === table);
   }
 
   /** A kept write to a table's pages may recreate a row without changing any value. */

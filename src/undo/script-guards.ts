@@ -35,16 +35,16 @@ export class ScriptGuards {
     return `${textOf(live)} NOT IN (SELECT ${textOf(columns)} FROM ${table})`;
   }
 
-  /** Returns the condition that each parent of a restored child keeps an identifying value. */
+  /** Returns the condition that the parents of the restored children are unchanged. */
   hasSameParents(key: ForeignKey): string | undefined {
     const parents = this.#history.checked('parents', key);
     if (parents === undefined) return undefined;
     const { columns, table } = this.#add(parents);
-    const matches = parents.columns.map(
-      (name, at) =>
-        `p.${quotedName(name)} ${at < key.from.length ? '=' : 'IS NOT'} s.${columns[at]}`,
-    );
-    return `NOT EXISTS (SELECT 1 FROM ${table} s CROSS JOIN main.${quotedName(key.parent)} p ON ${matches.join(' AND ')})`;
+    const live = parents.columns.map((name) => `p.${quotedName(name)}`);
+    const staged = columns.map((name) => `s.${name}`);
+    const [liveKey, stagedKey] = [live, staged].map((names) => names.slice(0, key.from.length));
+    return `NOT EXISTS (SELECT 1 FROM ${table} s CROSS JOIN main.${quotedName(key.parent)} p
+    ON (${liveKey}) = (${stagedKey}) WHERE (${live}) IS NOT (${staged}))`;
   }
 
   #add(checked: CheckedRows): Upload {

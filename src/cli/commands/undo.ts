@@ -39,6 +39,7 @@ interface UndoOptions extends CommitOptions, ServersOptions, ConfirmOptions {
   readonly kind?: readonly ChangeKind[];
   readonly allTransactions?: boolean;
   readonly skipConflicts?: boolean;
+  readonly strict?: boolean;
   readonly copyTo?: string;
   readonly sql?: boolean;
 }
@@ -77,11 +78,12 @@ export function addUndoCommand(program: Command, terminal: Terminal): void {
       '--skip-conflicts',
       'leave the rows that conflict with later writes, and reverse the rest',
     )
+    .option('--strict', 'treat a changed parent row as replaced, unless the log shows an update')
     .addOption(
       new Option(
         '--copy-to <NAME>',
         'reverse nothing, but create this table with the rows that --table had before the commit',
-      ).conflicts(['kind', 'skipConflicts']),
+      ).conflicts(['kind', 'skipConflicts', 'strict']),
     )
     .option('--sql', 'print the SQL script instead of running it')
     .addOption(yesOption('changing the database'))
@@ -143,13 +145,13 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
   const selection = { tables: options.table, kinds: options.kind };
   const names = new TableNames(queries);
   let history: RowHistory | undefined;
-  const isCautious = options.skipConflicts === true;
+  const isStrict = options.strict === true;
   let changeCount = 0;
   const onChange = (): void => {
     if (++changeCount % changesPerReport === 0) steps.show(`reading changes: ${changeCount}`);
   };
   const visit: CommitVisitor = (versions, id, file) => {
-    history ??= new RowHistory({ selection, queries, file, isCautious, onChange });
+    history ??= new RowHistory({ selection, queries, file, isStrict, onChange });
     history.add(versions, id);
     names.add(versions);
   };
@@ -236,11 +238,14 @@ function warnerOf(
     'the archive lacks some of the later writes, so those were compared by value only';
   const duplicates =
     'if the mistake both moved and edited rows, some may exist twice after the undo: compare the skipped rows with the restored rows, and delete the duplicates';
+  const unguarded =
+    'the script cannot notice if the id of a parent row is reused before it runs: --strict adds that check';
   const reported = new Set<string>();
   return (outcome) => {
     steps.end();
     const warnings = [
       history.warning(options.sql === true),
+      options.sql && !options.strict && history.restoresChildren && unguarded,
       !later.isComplete && incomplete,
       outcome?.mayHaveDuplicates && duplicates,
     ];
