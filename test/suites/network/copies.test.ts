@@ -1,4 +1,4 @@
-// Plan: long 60s, nightly 240s, covers src/cluster/members
+// Plan: long 50s, nightly 230s, covers src/cluster/members
 
 import { cpSync, rmSync } from 'node:fs';
 import t from 'tap';
