@@ -98,7 +98,8 @@ export class CaseProcess {
     const env = { ...process.env, CI: '1', NIGHTLY: '', NODE_EXTRA_CA_CERTS: undefined };
     return fork(compiledPath('test/suites/mutation/case-runner.ts', this.#tree), this.#args, {
       cwd: join(import.meta.dirname, '../../..'),
-      env: { ...env, AWS_EC2_METADATA_DISABLED: 'true' },
+      // Each case has its own time limit. tap's would end the whole process after 30 seconds.
+      env: { ...env, AWS_EC2_METADATA_DISABLED: 'true', TAP_TIMEOUT: '0' },
       execArgv: ['--max-old-space-size=1024'],
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     });
