@@ -42,6 +42,7 @@ t.test('the first segment is small, and later ones have the full size', async (t
   t.match(await spares.take(), { path: pathOf('open-1'), sizeBytes: firstBytes });
   await spares.close(true);
   t.same([files.size('open-1'), files.size('reserve')], [firstBytes, reserveBytes]);
+  t.equal(files.size('reserve') % 4096, 0, 'the reserve can take direct writes');
   const later = await supply({ sizeBytes });
   t.same(
     [(await later.spares.take()).sizeBytes, later.files.size('open-1')],

@@ -70,6 +70,8 @@ src/storage/checkpoint/last-blocks.ts:
   - reason: A checksum is nonzero only after a nonzero block, which is found first.
     a95c35f918: at % 2 === 0 -> true
 src/storage/checkpoint/load-generation.ts:
+  - reason: An empty buffer between two adjacent tables takes no bytes of the read.
+    d854e17e8e: block > next -> block >= next
   - reason: "`decodeDirectory` throws other errors only if it has a bug."
     95fc051af6: "!(error instanceof WireError || error instanceof RangeError) -> false"
     6a5b5965d6: error instanceof WireError || error instanceof RangeError -> true

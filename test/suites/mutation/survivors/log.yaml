@@ -1,6 +1,6 @@
 src/storage/log/segment-reader.ts:
   - reason: With exactly 16 bytes there is no room for an entry header, so `batchCount` returns undefined anyway.
-    87c0030864: at.offset + batchHeaderBytes <= window.sizeBytes -> at.offset + batchHeaderBytes < window.sizeBytes
+    c2052f88b0: offset + batchHeaderBytes > window.sizeBytes -> offset + batchHeaderBytes >= window.sizeBytes
   - reason: "Only the type checker needs it: the other kinds have no `batch`."
     301f4dc4f1: found.kind === 'batch' -> true
   - reason: Every caller reads at ascending offsets, so no read starts before the window.
@@ -40,3 +40,6 @@ src/storage/log/write-queue.ts:
     3d2addaac8: group.length === 1 && only && 'write' in only -> false
   - reason: "Only the type checker needs it: a step is never grouped with a write."
     edac8ec67f: '[] -> ["Stryker was here"]'
+src/storage/log/segment-files.ts:
+  - reason: Renaming a file to its own name changes nothing.
+    0df0e9e840: closedPath !== path -> true

@@ -32,14 +32,12 @@ src/storage/recovery/missing-end.ts:
     f77d54d3d7: counterOf(name) > counterOf(newest.name) -> counterOf(name) >= counterOf(newest.name)
   - reason: The string in the list is ignored or filtered out, since it has none of the fields that are read.
     b2edc8b504: '[] -> ["Stryker was here"]'
-  - reason: "Only the type checker needs it: these are the names of open segments."
-    a41061baab: file.kind === 'open' -> true
 src/storage/recovery/recover.ts:
   - reason: The mark only saves the remover from reading the snapshot a second time.
     a840819824: "{ if (contentBytes !== undefined && !damage) remover.markVerified(snap... -> {}"
     e7972e246d: contentBytes !== undefined && !damage -> false
   - reason: Starting the scan early only saves time; otherwise it starts when it is needed.
-    73e19735ac: "{ begun = meta && scanFor(store, meta, verifiesAll); // Avoid an unhan... -> {}"
+    7d96aa0cd9: "{ begun = meta && scanFor(store, meta, scope); // Avoid an unhandled r... -> {}"
   - reason: The description of the damage only goes into a log line.
     0a2cdecc84: checked.damages[0]?.what -> checked.damages[0].what
   - reason: "Only the type checker needs the `?.`: there is data only if there is a callback."

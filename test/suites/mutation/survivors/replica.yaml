@@ -15,7 +15,7 @@ src/replica/checkpointing.ts:
     c8b8278071: steps > 0 -> steps >= 0
 src/sqlite-bridge/server/state/commit-ledger.ts:
   - reason: A cache of the newest serial of a version.
-    8b580f4d2b: serial === undefined -> true
+    a4f4a9565c: serial === undefined -> true
 src/replica/commit-stream.ts:
   - reason: A string has none of the optional callbacks, so it is skipped.
     6152923425: '[] -> ["Stryker was here"]'
@@ -52,10 +52,10 @@ src/replica/internal-databases.ts:
     e179bfdc30: pageOne !== undefined -> true
 src/sqlite-bridge/server/state/leases.ts:
   - reason: "A fast path: the same table yields the same silences, with the same times."
-    eee5579438: table === this.#applied -> false
+    9c89afae78: table === this.#applied -> false
 src/sqlite-bridge/server/state/ledger-file.ts:
   - reason: The record with that serial is in the last leaf, so both branches give the same count.
-    1d1f094251: record.serial > ledgerCapacity -> record.serial >= ledgerCapacity
+    5749ba49a7: record.serial > ledgerCapacity -> record.serial >= ledgerCapacity
 src/replica/outgoing.ts:
   - reason: "A fast path: after the last part, an empty range of pages would be prepared and never used."
     f797ea4719: this.sent === this.parts -> false
