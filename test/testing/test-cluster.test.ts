@@ -1,6 +1,7 @@
 // Plan: long 15s
 
-import { readdirSync, readlinkSync } from 'node:fs';
+import { openSync, readdirSync, readlinkSync } from 'node:fs';
+import { dirname } from 'node:path';
 import t from 'tap';
 import type { TestServer } from '../../src/testing/index.ts';
 import { packageModule } from '../support/embedded.ts';
@@ -73,6 +74,8 @@ t.test('a cluster that has stopped leaves no file open', async (t) => {
   const cluster = await startTestCluster(1);
   const isOfCluster = (path: string) => path.includes('dqlited-test-');
   t.ok(openFiles().some(isOfCluster));
+  // A server that is killed while it syncs its directory leaves this descriptor behind.
+  openSync(dirname(openFiles().find((path) => path.endsWith('/dqlite-lock'))));
   await cluster.stop();
   t.strictSame(openFiles().filter(isOfCluster), []);
 });

@@ -28,7 +28,7 @@ export const linuxSystem: OperatingSystem = {
   descriptors,
   maxDescriptors,
   descriptorsBelow: (directory) =>
-    descriptors().filter((descriptor) => targetOf(descriptor).startsWith(`${directory}/`)),
+    descriptors().filter((descriptor) => `${targetOf(descriptor)}/`.startsWith(`${directory}/`)),
   pathOfDescriptor,
   lockHolder,
   watchProcess: (name) => new LinuxProcess(name),

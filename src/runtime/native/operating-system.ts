@@ -31,7 +31,7 @@ export interface OperatingSystem {
   descriptors(): number[];
   /** Returns this process's limit on open files, or undefined if it cannot be determined. */
   maxDescriptors(): number | undefined;
-  /** Returns the descriptors of the open files under a directory. */
+  /** Returns the descriptors of a directory and of the files under it. */
   descriptorsBelow(directory: string): number[];
   /**
    * Returns a path that reopens a descriptor's file, even if it was renamed or unlinked, or

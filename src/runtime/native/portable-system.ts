@@ -36,7 +36,7 @@ export const portableSystem: OperatingSystem = {
   descriptors: () => [...openFiles().keys()],
   maxDescriptors: () => undefined,
   descriptorsBelow(directory) {
-    const files = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    const files = ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]
       .map((name) => statSync(join(directory, name), { bigint: true, throwIfNoEntry: false }))
       .flatMap((file) => (file === undefined ? [] : identityOf(file)));
     return [...openFiles()]
