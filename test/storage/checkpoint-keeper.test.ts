@@ -2,17 +2,14 @@ import t from 'tap';
 import { restartNeeded } from '../../src/base/errors.ts';
 import { nullLogger } from '../../src/base/logger.ts';
 import { headOf, headOfDatabase } from '../../src/protocol/snapshot-content.ts';
-import { tablesPerTurn as comparedPerTurn } from '../../src/storage/checkpoint/changed-locations.ts';
 import {
   minUsedShare,
   oversizeFactor,
   shortFile,
 } from '../../src/storage/checkpoint/checkpoint-file.ts';
-import {
-  CheckpointKeeper,
-  tablesPerTurn as searchedPerTurn,
-} from '../../src/storage/checkpoint/checkpoint-keeper.ts';
+import { CheckpointKeeper, tablesPerTurn } from '../../src/storage/checkpoint/checkpoint-keeper.ts';
 import { checkpointBlockBytes as blockBytes } from '../../src/storage/checkpoint/format.ts';
+import { tablesPerStep } from '../../src/storage/checkpoint/load-generation.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
 import { FileRemover } from '../../src/storage/recovery/file-remover.ts';
@@ -199,20 +196,20 @@ t.test('a file that uses a block twice needs a restart, and is not written to', 
 });
 
 t.test('work on many page tables yields to the event loop', async (t) => {
-  const tables = Math.max(comparedPerTurn, searchedPerTurn) + 1;
+  const tables = Math.max(tablesPerStep, tablesPerTurn) + 1;
   const pageCount = tables * 512;
   const { keeper, clock, write } = await opened(undefined, change('a', pageCount, { 1024: 7 }));
   await write(2, stateWith({}, undefined, pageCount));
-  t.equal(clock.turns, Math.floor(tables / comparedPerTurn));
+  t.equal(clock.turns, Math.floor(tables / tablesPerStep));
   clock.turns = 0;
   t.equal(await keeper.pageWith(0), undefined, 'an unwritten page has no checksum');
-  t.equal(clock.turns, Math.ceil(tables / searchedPerTurn));
+  t.equal(clock.turns, Math.ceil(tables / tablesPerTurn));
   const checksum = crc(page(7));
   t.strictSame(await keeper.pageWith(checksum), { database: 'a', number: 1024, checksum });
 });
 
 t.test('an error that is no damage does not ask for a restart', async (t) => {
-  const { clock, write } = await opened(undefined, change('a', comparedPerTurn * 512));
+  const { clock, write } = await opened(undefined, change('a', tablesPerStep * 512));
   clock.nextTurn = () => {
     throw broken;
   };
@@ -374,7 +371,7 @@ t.test('a mostly free file is compacted with the next checkpoint', async (t) => 
 });
 
 const oversized = Math.floor(shortFile * oversizeFactor) + 1;
-const half = shortFile / 2;
+const half = Math.ceil(oversized / 2);
 
 for (const [when, { precedes, shrinks, isHeld, changed = 0, length = oversized }, isCompacted] of [
   ['in normal operation', {}, false],
