@@ -450,7 +450,7 @@ t.test('a warning names the parents that may have been replaced', async (t) => {
     const [{ id }] = await unwatched.commits(`app${at}`, mistake, later);
     t.match(await unwatched.undo(`app${at}`, id, '--yes', ...flags), {
       code: 0,
-      err: /cannot tell.*check the children of t \(id = 1\)\n/,
+      err: /cannot tell.*check the children of t \(id = 1\)\. With --strict/,
     });
   }
 });
