@@ -4,6 +4,8 @@ import { createRequire } from 'node:module';
 import { DqliteError } from '../../src/base/errors.ts';
 import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
+import { extensions } from '../../src/sql-extensions/extensions.ts';
+import { fingerprintOf } from '../../src/statistics/normalize/fingerprint.ts';
 import { counterAt, countingModule } from '../support/counting-module.ts';
 import { Harness } from './harness.ts';
 
@@ -28,7 +30,7 @@ export function countedHarness() {
   // Each reading also takes a little time, which stands for the functions written in JavaScript.
   let readings = 0;
   const now = () => iterations() / iterationsPerMs + 0.01 * readings++;
-  const engine = new WasmEngine(build, { host, limits: { now } });
+  const engine = new WasmEngine(build, { host, limits: { now }, extensions, fingerprintOf });
   const harness = new Harness({
     moving: 'long',
     limits: { budgetMs: 3 },
