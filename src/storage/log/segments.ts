@@ -244,8 +244,8 @@ export class Segments {
       if (segment.last <= old || bytes > keepBytes) covered.unshift(segment);
     }
     // Remove the oldest first and make each removal durable before the next, so that after a crash
-    // the remaining segments still lead up to the open one without a gap. Recovery relies on this,
-    // since an open segment's name does not give its first index.
+    // the remaining segments still lead up to the open one without a gap. Older releases and C
+    // dqlite rely on this, since an open segment's name does not give its first index.
     for (const segment of covered) {
       const { first, last } = segment;
       if (!(await this.#remover.remove(closedSegmentName(first, last), last))) return false;

@@ -63,18 +63,6 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     world: 'a power cut while a deposed leader truncates its log',
     violates: ['a restart keeps the log', 'log matching'],
   },
-  'old segments are removed without a sync in between': {
-    file: 'src/storage/log/segments.ts',
-    patches: [
-      {
-        find: '      await this.#disk.syncDirectory(this.#directory);\n    }\n    return true;\n',
-        replace: '    }\n    await this.#disk.syncDirectory(this.#directory);\n    return true;\n',
-      },
-    ],
-    why: 'after a power cut an older segment may exist while a newer one is gone: the log has a gap',
-    world: 'a power cut while old segments are removed',
-    violates: ['a restart keeps the log'],
-  },
   'a truncation removes the oldest segment first': {
     file: 'src/storage/log/segments.ts',
     patches: [{ find: 'segments.toReversed()', replace: 'segments' }],
