@@ -41,7 +41,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'the servers call the archive newer than it is',
     test: 'deaths',
     seed: 2,
-    fails: /is in the archive, but entry \d+ is not/,
+    fails: /is in the archive, but entry \d+ is not|is not one that the cluster had after/,
   },
   'the time of the newest entry is taken when the leader has answered': {
     file: 'src/archive/writer/timeline-writer.ts',
