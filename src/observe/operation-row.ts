@@ -1,7 +1,7 @@
 import { Failure } from '../base/errors.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 
-/** One row of `operationTable`. The HTTP front end's `Route` explains the first four fields. */
+/** A row of `operationTable`. The HTTP front end's `Route` explains the first four fields. */
 export interface OperationRow<Given extends unknown[] = unknown[], Result = unknown> {
   /** Defaults to GET. */
   readonly method?: 'POST' | 'PUT' | 'DELETE';
