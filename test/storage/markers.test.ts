@@ -1,7 +1,9 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { knownArchivePath, readKnownArchive } from '../../src/archive/format/known-archive.ts';
+import { readPin } from '../../src/storage/directory/address-pin.ts';
 import { readAppendNote } from '../../src/storage/directory/append-note.ts';
+import { readOriginal } from '../../src/storage/directory/clone-marker.ts';
 import { readCommitNote } from '../../src/storage/directory/commit-note.ts';
 import { readLosses } from '../../src/storage/directory/losses.ts';
 import { readPositions } from '../../src/storage/directory/positions.ts';
@@ -35,6 +37,13 @@ t.test('the records of open segments and of lost data stay readable', async (t) 
   t.strictSame(readCommitNote(losses), { index: 45, term: 2 });
   t.equal(await knownArchivePath(losses), '/mnt/backup');
   t.strictSame(readLosses(losses), ['entries 43 to 45 are missing']);
+});
+
+t.test("a pinned address and the address of a clone's original stay readable", async (t) => {
+  // Never change this fixture. It has format 1 of both files.
+  const addresses = join(import.meta.dirname, '../fixtures/addresses');
+  t.equal(await readPin(addresses), 'db1.example:9001');
+  t.equal(await readOriginal(addresses), '[2001:db8::1]:9001');
 });
 
 t.test("an open segment's stamp stays readable", async (t) => {
