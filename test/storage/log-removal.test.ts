@@ -165,10 +165,11 @@ t.test('a directory holds writes if it has a snapshot, a command or corruption',
 t.test('a log is removed from its end, and the term and vote go last', async (t) => {
   const steps = [
     ['appended'],
-    ['snapshot-1-1-1.meta', 'open-2', 'open-1', 'checkpoint'],
+    ['snapshot-1-1-1.meta', 'open-10', 'open-9', 'checkpoint'],
     ['snapshot-1-1-1', '5-6', '3-4', '1-2'],
     ['metadata1'],
   ];
+  const log = ['1-2', '3-4', '5-6', 'open-9', 'open-10'];
   const names = new Set(['3-4', 'tmp-a', 'info.yaml', 'corrupt-1-a', ...steps.flat()]);
   const files = await tracedDisk(Object.fromEntries([...names].map((name) => [name, nothing])));
   for (const listing of await files.powerCutsDuring(() => removeLog(files.disk, directory))) {
@@ -176,9 +177,9 @@ t.test('a log is removed from its end, and the term and vote go last', async (t)
     const current = steps.findIndex((step) => step.some(isLeft));
     const later = current < 0 ? [] : steps.slice(current + 1).flat();
     t.ok(later.every(isLeft), `no step overtakes an earlier one: ${listing}`);
+    const left = log.filter(isLeft);
+    t.same(left, log.slice(0, left.length), 'a power cut leaves a prefix of the log');
   }
-  const segments = files.changes().flatMap((change) => /^remove (\d-\d)/.exec(change)?.[1] ?? []);
-  t.same(segments, ['5-6', '3-4', '1-2'], 'a killed process leaves a prefix of the log');
   t.same([await files.names(), files.isDurable()], [['corrupt-1-a', 'info.yaml'], true]);
 });
 

@@ -30,13 +30,17 @@ const kindsInOrder = [
  * last, so a crash leaves a prefix of the same log and the call can be retried.
  */
 export async function removeLog(disk: Disk, directory: string): Promise<void> {
-  const names = [...(await disk.list(directory))].sort().reverse();
+  // The numbers of open segments are not padded with zeros.
+  const { compare } = new Intl.Collator('en', { numeric: true });
+  const names = [...(await disk.list(directory))].sort(compare).reverse();
   // Left behind, these would make the next log look as if it had lost its end.
   await removeLogNotes(disk, directory);
   for (const kinds of kindsInOrder) {
     for (const name of names) {
-      if (kinds.includes(parseFileName(name).kind)) await disk.remove(join(directory, name));
+      if (!kinds.includes(parseFileName(name).kind)) continue;
+      await disk.remove(join(directory, name));
+      // A power cut may reorder removals, and `holdsWrites` would take the gap for corruption.
+      await disk.syncDirectory(directory);
     }
-    await disk.syncDirectory(directory);
   }
 }
