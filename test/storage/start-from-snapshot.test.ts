@@ -12,7 +12,7 @@ t.test('a start from a snapshot reads a bounded part of the log before it', asyn
   const first = storeOn(disk, '/data', options);
   await first.load();
   await first.persist(vote(1, 1n));
-  // These entries fill four segments, each of which grows to hold 15.
+  // A segment grows to hold 15 entries, so 60 entries fill four segments.
   for (let index = 1; index <= 60; index++)
     await first.persist(append(entry(index, 1, entryBytes)));
   await first.writeSnapshot({ meta: metaAt(58, 1), data: content(Buffer.alloc(100)) });

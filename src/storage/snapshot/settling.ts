@@ -3,8 +3,8 @@ import type { Entry } from '../../raft/types.ts';
 import { type Footprint, isOversized, minSettledBytes, wouldShrink } from './snapshot-policy.ts';
 
 /**
- * The pause before a directory is measured. Each round frees what the previous one has made obsolete.
- * What remains after `quickRounds` is held for a reader, so the pause then doubles.
+ * The pause before a directory is measured. Each round removes the files that the previous one made
+ * obsolete. Files that outlast `quickRounds` are retained for a reader, so the pause then doubles.
  */
 const pause = { minMs: 5000, maxMs: 3_600_000, quickRounds: 4 };
 /** A server is busy if its log grows by this fraction of the data during one pause. */
