@@ -45,6 +45,8 @@ export interface HttpServerDependencies {
   readonly login: HttpLogin;
   readonly limits: Pick<SessionLimits, 'maxStalledQueryMs'>;
   readonly logger: Logger;
+  /** Schedules the periodic check of the connections. Defaults to the thread's shared timer. */
+  readonly checkEvery?: typeof checkEvery;
 }
 
 /** How often connections are checked for timeouts and expired credentials. */
@@ -131,7 +133,7 @@ export class HttpServer {
       fallBack('http-parser');
       deps.logger.warn({}, 'HTTP has no fast path on this Node.js release, and will be slower');
     }
-    this.#timer = checkEvery(checkMs, () => this.#checkConnections());
+    this.#timer = (deps.checkEvery ?? checkEvery)(checkMs, () => this.#checkConnections());
   }
 
   /** Serves a connection, on the fast path where possible. */

@@ -67,10 +67,10 @@ export class EchoServer {
   readonly #waiting: (() => void)[] = [];
   #port = 0;
   /** The server's periodic check, which runs only when a test calls it. */
-  readonly check: () => void;
+  check: () => void;
 
   static async start(t: Test, transport: Transport): Promise<EchoServer> {
-    const server = new EchoServer(t, transport);
+    const server = new EchoServer(transport);
     const { tls } = transport;
     const accept = (socket: Socket): void => server.#accept(socket);
     const listener =
@@ -86,14 +86,13 @@ export class EchoServer {
     return server;
   }
 
-  private constructor(t: Test, transport: Transport) {
+  private constructor(transport: Transport) {
     this.#transport = transport;
     const logger = {
       ...nullLogger,
       error: (fields: unknown) => void this.errors.push(fields),
       warn: (_: unknown, message?: unknown) => void this.warnings.push(message),
     };
-    const intervals = t.capture(globalThis, 'setInterval', () => setTimeout(() => {}));
     this.http = new HttpServer({
       routes: this.#routes(),
       upgrades: [rawEcho],
@@ -109,9 +108,11 @@ export class EchoServer {
       },
       site: { hosts: [], origins: ['http://listed'] },
       logger,
+      checkEvery: (_intervalMs, check) => {
+        this.check = check;
+        return { cancel: () => {} };
+      },
     });
-    this.check = intervals().find(({ args }) => args[1] === 1000)?.args[0] as () => void;
-    intervals.restore();
   }
 
   /** Lets the requests to `/wait` and `/late` continue. */
