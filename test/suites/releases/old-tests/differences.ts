@@ -4,14 +4,4 @@
  * still runs. The reason is 'corrected wrong result' or 'reworded message'. Any other failure is a
  * break, and must be fixed in the product.
  */
-export const differences = [
-  {
-    release: '0.4.0',
-    file: 'client/queries.test.ts',
-    reason: 'corrected wrong result',
-    why: 'A savepoint could not undo a write that it had asked other code for. 0.3.0 undid it.',
-    before: `await t.rejects(beside("INSERT INTO notes (text) VALUES ('parallel')"), /await each savepoint/);`,
-    after: `await beside("INSERT INTO notes (text) VALUES ('parallel')");
-  t.strictSame(await database.query('DELETE FROM notes RETURNING text'), [{ text: 'first' }]);`,
-  },
-];
+export const differences = [];

@@ -9,16 +9,7 @@ export const supersededFiles = {};
  * accept a changed result: the repaired test must still hold for its own release.
  */
 export const repairs = [
-  ...[
-    { before: 't.strictSame(', after: 't.has(' },
-    { before: 'reserved\\n$/', after: 'reserved\\n/' },
-  ].map((edit) => ({
-    release: '0.4.0',
-    file: 'cli/database-settings.test.ts',
-    why: 'The test expects no settings but its own, and later releases add some.',
-    ...edit,
-  })),
-  ...['0.4.0', '0.5.0'].flatMap((release) => [
+  ...['0.5.0', '0.6.0'].flatMap((release) => [
     {
       release,
       file: 'cli/failures.test.ts',
