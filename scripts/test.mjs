@@ -6,17 +6,18 @@
  * task took.
  *
  * Arguments are test files or directories: `npm test -- test/raft/paper.test.ts test/storage`.
- * `--list` prints the files that would run and their estimated times, and runs nothing.
+ * `--list` prints the files that would run, and runs nothing. `--continue` runs what has not passed
+ * in the last `.ci/run` or `.ci/nightly` of this checkout, and the files that the arguments name.
  */
 import { spawn } from 'node:child_process';
-import { appendFileSync, statSync, writeFileSync } from 'node:fs';
-import { delimiter, dirname, join, relative, resolve } from 'node:path';
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { oldestNodeVersion, shippedNodeVersion } from './packages/node-releases.mjs';
 import { installedProgram } from './runner/installed-program.mjs';
 import { childCpuSeconds, runInParallel } from './runner/parallel.mjs';
-import { cleanCommit, headCommit, recordRun } from './runner/passed-runs.mjs';
+import { readRecord, testedCommit, uncommitted, writeRecord } from './runner/passed-runs.mjs';
 import { Progress } from './runner/progress.mjs';
 import { startTestClock } from './runner/test-clock.mjs';
 import { setUpOrExit } from './setup.mjs';
@@ -31,9 +32,13 @@ const logFile = 'test.log';
 const inherited = process.env;
 const isCi = Boolean(inherited.CI);
 const isNightly = isCi && Boolean(inherited.NIGHTLY);
+const size = isNightly ? 'nightly' : isCi ? 'full' : 'short';
+/** The name under which the run is recorded. */
+const runName = isNightly ? 'nightly' : 'run';
 const isListing = process.argv.includes('--list');
-/** A CI run's deadline is its budget plus this allowance for the setup and for wrong estimates. */
-const graceMinutes = 6;
+const continues = process.argv.includes('--continue');
+const named = process.argv.slice(2).filter((one) => !['--list', '--continue'].includes(one));
+const isWholeRun = named.length === 0 || continues;
 /**
  * A test file is killed after this long, in case it is stuck in a loop where its own timeout cannot
  * fire.
@@ -41,6 +46,8 @@ const graceMinutes = 6;
 const fileTimeoutMs = (isNightly ? 240 : 30) * 60_000;
 /** The third-party tools that tests run must not send telemetry. */
 const noTelemetry = { DO_NOT_TRACK: '1', CHECKPOINT_DISABLE: '1' };
+
+const nodeVersions = [oldestNodeVersion, shippedNodeVersion];
 
 const checks = [
   { name: 'types', args: ['node_modules/typescript/bin/tsc', '-p', '.'] },
@@ -57,7 +64,7 @@ const checks = [
 const counts = { passed: 0, failed: 0, skipped: 0 };
 /** The tests that were skipped or shortened. */
 const leftOut = [];
-/** The names of the tasks that failed. */
+/** The names of the tasks that failed, each followed by the command that repeats it. */
 const failedTasks = [];
 /** How long each task took. */
 const times = [];
@@ -83,17 +90,11 @@ const { compiledPath, compileTests, withSourcePositions } = await import(
 );
 await compileTests();
 const load = (path) => import(pathToFileURL(compiledPath(path)).href);
-const { leftToNightly, planOf, plansUnder, sharedDirectory } = await load('test/plan.ts');
+const { leftToNightly, sharedDirectory } = await load('test/plan.ts');
 const { nodeRelease } = await load('test/suites/interop/tools.ts');
-const { changeIn } = await load('scripts/runner/changes.ts');
-const { budgetMinutes, describeSelection, jobOf, nightlyJobs, runSeconds, runsNightly, select } =
-  await load('scripts/runner/selection.ts');
+const { jobsAt, newSeed, startingPoint } = await load('scripts/runner/jobs.ts');
 
-const named = process.argv.slice(2).filter((argument) => argument !== '--list');
-const isWholeRun = named.length === 0;
-const testedCommit = isCi && isWholeRun ? cleanCommit(root) : undefined;
-const minutes = Number(inherited.CI_MINUTES || budgetMinutes);
-const { required, optional, explanation } = chooseJobsOrExit();
+const { jobs, seed, record, explanation } = chooseJobsOrExit();
 if (isListing) {
   await printList();
   process.exit(0);
@@ -105,157 +106,137 @@ if (!['real', 'inherited'].includes(inherited.TEST_CLOCK)) {
     process.stdout.write(`The test clock is unavailable, so tests run in real time: ${message}\n`);
   });
 }
-// The longest tasks start first, so that none is left running alone at the end.
-const tasks = [
-  ...(isWholeRun && !isNightly ? checks : []),
-  ...tasksFor(required).sort((a, b) => b.seconds - a.seconds),
-  ...tasksFor(optional).map((task) => ({ ...task, isOptional: true })),
-];
-/** The tasks that run one at a time at the end, and have not yet started. */
-const lastTasks = tasks.filter(({ runsAlone }) => runsAlone);
+const tasks = [...(isWholeRun && !isNightly ? checks : []), ...tasksFor(jobs)];
 // `childCpuSeconds` returns the CPU time used since its last call. Call it once now, so that setup
 // and compilation are not charged to the first task.
 childCpuSeconds();
 
-writeFileSync(logFile, '');
+// A run that continues another keeps the reports of the files that it does not repeat.
+if (Object.keys(record?.passed ?? {}).length === 0) writeFileSync(logFile, '');
+saveRecord();
 const progress = new Progress(tasks.length);
 progress.print(...explanation);
 await runInParallel(
   tasks.filter(({ runsAlone }) => !runsAlone),
   runTask,
 );
-while (lastTasks.length > 0) await runTask(lastTasks.shift());
+for (const task of tasks.filter(({ runsAlone }) => runsAlone)) await runTask(task);
 progress.end();
 if (clock !== undefined) {
   const seconds = (await clock.stop()) / 1000;
   appendFileSync(logFile, `# The test clock waited ${seconds.toFixed(1)} s for the machine\n`);
 }
 printSummary();
-if (testedCommit !== undefined && testedCommit === cleanCommit(root)) {
-  recordRun(root, testedCommit, isNightly ? 'nightly' : 'run', counts.failed === 0);
-}
+saveRecord({ isComplete: counts.failed === 0 && record?.commit === testedCommit(root) });
 process.exitCode = counts.failed > 0 ? 1 : 0;
 
 /**
- * Returns the jobs that must run, those that run if there is time, and the lines that explain the
- * choice.
+ * Returns the jobs to run, their seed, and the lines that explain the choice. Only a CI run of all
+ * files has a record.
  */
 function chooseJobsOrExit() {
   try {
-    if (isCi && isWholeRun && !isNightly) return selectedJobs();
-    return {
-      required: (isWholeRun ? [join(root, 'test')] : named).flatMap(jobsAt),
-      optional: [],
-      explanation: [],
-    };
+    const given = givenSeed();
+    const namedJobs = named.map((one) => jobsAt(one, size, nodeVersions));
+    const found = isWholeRun ? [jobsAt(join(root, 'test'), size, nodeVersions)] : namedJobs;
+    for (const plan of found.flatMap(({ omitted }) => omitted)) leaveOut(plan);
+    const all = found.flatMap(({ jobs }) => jobs);
+    if (!isCi && continues) throw new Error('only .ci/run and .ci/nightly can continue a run');
+    if (!isCi || !isWholeRun) {
+      const seed = given ?? newSeed(size);
+      return { jobs: all, seed, explanation: isNightly ? [`TEST_SEED=${seed}`] : [] };
+    }
+    const commit = testedCommit(root);
+    const { seed, passed } = startingPoint(readRecord(root, runName), {
+      size,
+      commit: commit === uncommitted ? undefined : commit,
+      seed: given,
+      continues,
+      repeated: namedJobs.flatMap(({ jobs }) => jobs),
+    });
+    const jobs = all.filter(({ name }) => passed[name] === undefined);
+    const done = all.length - jobs.length;
+    const rest = done > 0 ? `, continuing a run that has passed ${done} of ${all.length} jobs` : '';
+    const record = { commit, seed, passed, isComplete: false };
+    return { jobs, seed, record, explanation: [`TEST_SEED=${seed}${rest}`] };
   } catch ({ message }) {
     process.stderr.write(`dqlited: ${message}\n`);
     process.exit(1);
   }
 }
 
-function selectedJobs() {
-  if (!(minutes > 0)) throw new Error('CI_MINUTES must be a positive number');
-  const plans = plansUnder('test');
-  const change = changeIn(root, inherited.CI_BASE);
-  const selection = select(plans, headCommit(root) ?? '0', change, minutes);
-  const { always, share, touched, others } = selection;
-  const selected = new Set([...always, ...share, ...touched, ...others].map(({ plan }) => plan));
-  for (const plan of plans) if (!selected.has(plan)) leaveOut(plan.file);
-  return {
-    required: [...always, ...share],
-    optional: [...touched, ...others],
-    explanation: [
-      describeSelection(selection, change),
-      `To repeat its share of the nightly run: .ci/nightly ${share.map(({ name }) => name).join(' ')}`,
-    ],
-  };
+function givenSeed() {
+  const text = inherited.TEST_SEED;
+  if (!text) return undefined;
+  if (!/^[1-9]\d{0,9}$/.test(text)) throw new Error('TEST_SEED must be a positive integer');
+  return Number(text);
 }
 
-/** Returns the jobs for an argument: a directory, a file, or one part of it as `FILE:NUMBER`. */
-function jobsAt(argument) {
-  const [path, part] = relative(root, resolve(argument)).split(/:(?=\d+$)/);
-  const stats = statSync(resolve(root, path), { throwIfNoEntry: false });
-  if (stats === undefined) throw new Error(`there is no test file or directory ${argument}`);
-  if (!stats.isDirectory()) {
-    const plan = planOf(path);
-    if (part === undefined) return isNightly ? nightlyJobs(plan) : [jobOf(plan)];
-    const job = nightlyJobs(plan).find((job) => (job.part ?? 1) === Number(part));
-    if (job === undefined) throw new Error(`${path} has no part ${part}`);
-    return [{ ...job, isNightly }];
-  }
-  const plans = plansUnder(path);
-  if (isNightly) return plans.filter(runsNightly).flatMap(nightlyJobs);
-  const belongs = ({ kind }) => (isCi ? kind !== 'nightly' : kind === 'short');
-  for (const plan of plans) if (!belongs(plan)) leaveOut(plan.file);
-  return plans.filter(belongs).map(jobOf);
+function saveRecord(changes = {}) {
+  if (record !== undefined) writeRecord(root, runName, { ...record, ...changes });
 }
 
 /** Counts a file that does not run as one skip. */
-function leaveOut(name) {
+function leaveOut({ file, nightlyReason }) {
   counts.skipped += 1;
-  leftOut.push(`  ${name}`);
+  leftOut.push(nightlyReason ? `  ${file}: ${nightlyReason}` : `  ${file}`);
 }
 
 function printList() {
-  const jobs = [...required, ...optional];
-  const lines = jobs.map(({ name, plan, seconds, isNightly }) => {
-    const times = isCi && plan.traits.has('both-nodes') ? '2 x ' : '';
-    return `${`${times}${seconds}`.padStart(8)} s  ${(isNightly ? 'nightly' : plan.kind).padEnd(7)}  ${name}`;
-  });
-  const total = `${jobs.length} files and parts, about ${(runSeconds(jobs) / 60).toFixed(1)} minutes in CI`;
-  const text = `${[...lines, ...explanation, total].join('\n')}\n`;
+  const lines = jobs.map(({ name, plan }) => `${plan.kind.padEnd(7)}  ${name}`);
+  const files = new Set(jobs.map(({ plan }) => plan.file));
+  const text = `${[...lines, `${files.size} files in ${jobs.length} jobs`].join('\n')}\n`;
   return new Promise((resolve) => process.stdout.write(text, resolve));
 }
 
 /**
- * Groups jobs into tasks. In some directories, the short test files run in one shared process, so
- * each such directory is one task. Every other job has tasks of its own.
+ * Groups jobs into tasks, in the order in which they start. In some directories, the short test
+ * files run in one shared process, so each such directory is one task. Every other job is a task of
+ * its own.
  */
 function tasksFor(jobs) {
-  // The files of a CI run's nightly share need another environment than their neighbors.
-  const groupOf = (job) => job.isNightly === isNightly && !job.part && sharedDirectory(job.plan);
-  const groups = jobs.map(groupOf);
-  const directoryOf = (job) => {
-    const group = groupOf(job);
-    return groups.indexOf(group) !== groups.lastIndexOf(group) && group;
-  };
-  const directories = new Set(jobs.map(directoryOf).filter(Boolean));
-  const shared = [...directories].map((name) => {
-    const members = jobs.filter((job) => directoryOf(job) === name);
-    const seconds = members.reduce((sum, job) => sum + job.seconds, 0);
-    const allowedSkips = members.flatMap(({ plan }) => plan.allowedSkips);
-    const plan = { traits: new Set(), allowedSkips };
-    const files = members.map((job) => job.name);
-    return testTask({ name, plan, seconds, isNightly }, [
-      'scripts/runner/shared-process.mjs',
-      ...files,
-    ]);
-  });
-  return [...shared, ...jobs.filter((job) => !directoryOf(job)).flatMap(ownTasks)];
+  const groups = new Map();
+  for (const job of jobs) {
+    const name = (!job.part && sharedDirectory(job.plan)) || job.name;
+    groups.set(name, [...(groups.get(name) ?? []), job]);
+  }
+  return [...groups]
+    .map(([name, members]) =>
+      members.length > 1 ? sharedTask(name, members) : ownTask(members[0]),
+    )
+    .sort((a, b) => startingRank(a) - startingRank(b));
 }
 
-/** Returns one task for each release of Node.js on which a job must run. */
-function ownTasks(job) {
-  const { plan, part } = job;
-  const task = testTask(job, [compiledPath(plan.file)]);
-  task.environment.TEST_PART = part && `${part}/${plan.nightly.parts}`;
-  if (!isCi || !plan.traits.has('both-nodes')) return [task];
-  return [oldestNodeVersion, shippedNodeVersion].map((version) => {
-    const { command, missing } = nodeRelease(version);
-    if (missing !== undefined) {
-      process.stderr.write(`dqlited: cannot install Node.js ${version}: ${missing}\n`);
-      process.exit(1);
-    }
-    // The servers and commands that the test starts find Node.js in PATH.
-    const path = `${dirname(command)}${delimiter}${inherited.PATH}`;
-    const name = `${job.name} on Node.js ${version}`;
-    return { ...task, name, node: command, environment: { ...task.environment, PATH: path } };
-  });
+/** The longest tasks start first, so that none is left running alone at the end. */
+function startingRank({ plan, jobs }) {
+  const kind = jobs[0].part ? 'nightly' : plan.kind;
+  return 2 * ['nightly', 'long', 'short'].indexOf(kind) + (plan.startsFirst ? 0 : 1);
 }
 
-function testTask(job, args) {
-  const { traits } = job.plan;
+function sharedTask(name, jobs) {
+  const allowedSkips = jobs.flatMap(({ plan }) => plan.allowedSkips);
+  const plan = { kind: 'short', startsFirst: true, traits: new Set(), allowedSkips };
+  const files = jobs.map(({ plan }) => plan.file);
+  return testTask({ name, plan, jobs }, ['scripts/runner/shared-process.mjs', ...files]);
+}
+
+function ownTask(job) {
+  const { name, plan, part, nodeVersion } = job;
+  const task = testTask({ name, plan, jobs: [job] }, [compiledPath(plan.file)]);
+  task.environment.TEST_PART = part && `${part}/${plan.parts}`;
+  if (nodeVersion === undefined) return task;
+  const { command, missing } = nodeRelease(nodeVersion);
+  if (missing !== undefined) {
+    process.stderr.write(`dqlited: cannot install Node.js ${nodeVersion}: ${missing}\n`);
+    process.exit(1);
+  }
+  // The servers and commands that the test starts find Node.js in PATH.
+  task.environment.PATH = `${dirname(command)}${delimiter}${inherited.PATH}`;
+  return { ...task, node: command };
+}
+
+function testTask(task, args) {
+  const { traits } = task.plan;
   // Unset NODE_EXTRA_CA_CERTS unless the test downloads something. Node parses those certificates
   // on every start, which doubles a process's startup time.
   const certificates = traits.has('downloads') ? {} : { NODE_EXTRA_CA_CERTS: undefined };
@@ -264,30 +245,15 @@ function testTask(job, args) {
   const testClock = clock && { LD_PRELOAD: preloads.join(':'), TEST_CLOCK: 'inherited' };
   const time = traits.has('real-clock') ? { TEST_CLOCK: 'real' } : testClock;
   return {
-    ...job,
+    ...task,
     runsAlone: traits.has('alone'),
     args: ['--enable-source-maps', ...args],
-    environment: { ...certificates, ...time, NIGHTLY: job.isNightly ? '1' : '' },
+    environment: { ...certificates, ...time, NIGHTLY: isNightly ? '1' : '', TEST_SEED: `${seed}` },
   };
-}
-
-/**
- * Whether a task would end after the run's deadline. The selection relies on estimates, and this
- * check keeps the budget where they are wrong, or where the machine is slow.
- */
-function isTooLate(task) {
-  const toCome = [task, ...lastTasks.filter(({ isOptional }) => !isOptional)];
-  const seconds = toCome.reduce((sum, { seconds }) => sum + seconds, process.uptime());
-  return seconds > (minutes + graceMinutes) * 60;
 }
 
 async function runTask(task) {
   const { name } = task;
-  if (task.isOptional && isTooLate(task)) {
-    leaveOut(name);
-    progress.skip(name, 'no time is left');
-    return;
-  }
   progress.begin(name);
   const startedAt = performance.now();
   const { code, lines, cpuSeconds } = await run(task);
@@ -298,11 +264,27 @@ async function runTask(task) {
   const failedBefore = counts.failed;
   const problems = task.plan ? countTests(task, code, lines) : countCheck(code, lines);
   const isOk = counts.failed === failedBefore;
-  if (!isOk) {
-    failedTasks.push(name);
-    appendFileSync(logFile, `# Failed: ${name}\n\n`);
+  if (isOk) {
+    if (record) for (const job of task.jobs ?? []) record.passed[job.name] = record.commit;
+    saveRecord();
+    progress.finish(name, true, problems);
+    return;
   }
-  progress.finish(name, isOk, problems);
+  const command = task.jobs ? repeatCommand(task, lines) : 'npm run check';
+  failedTasks.push(`  ${name}`, `    ${command}`);
+  appendFileSync(logFile, `# Failed: ${name}\n# To repeat it: ${command}\n\n`);
+  progress.finish(name, false, [...problems, `  To repeat it: ${command}`]);
+}
+
+/** Returns the command that runs a failed task again, at the same size and with the same seed. */
+function repeatCommand({ jobs }, lines) {
+  const hasFailed = ({ name }) =>
+    lines.some((line) => /^not ok \d+ - (\S+)/.exec(line)?.[1] === name);
+  const failed = jobs.some(hasFailed) ? jobs.filter(hasFailed) : jobs;
+  // test/support/settings.ts reports each setting that it has found in the environment.
+  const settings = new Set(lines.flatMap((line) => /^\s*# setting: (.*)$/.exec(line)?.[1] ?? []));
+  const script = isCi ? `.ci/${runName}` : 'npm test --';
+  return [`TEST_SEED=${seed}`, ...settings, script, ...failed.map((job) => job.argument)].join(' ');
 }
 
 function printSummary() {
@@ -317,9 +299,12 @@ function printSummary() {
     progress.print('Slowest (elapsed, CPU):', ...slowestFirst.slice(0, slowestShown));
   }
   progress.print(...explanation);
-  if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks.map((name) => `  ${name}`));
+  if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks);
+  if (failedTasks.length > 0 && record !== undefined) {
+    progress.print(`To run only what has not passed: .ci/${runName} --continue`);
+  }
   if (leftOut.length > 0 && !isNightly) {
-    const more = isCi ? '.ci/nightly adds the other tests' : 'CI=1 adds long tests';
+    const more = isCi ? '.ci/nightly adds the other tests' : '.ci/run adds the long tests';
     progress.print(`${more}, which ${logFile} lists.`);
   }
   const { passed, failed, skipped } = counts;
@@ -333,7 +318,7 @@ function countCheck(code, lines) {
 }
 
 /** Records the results in a file's report (TAP version 14), and returns the lines to print. */
-function countTests({ name, plan, isNightly }, code, lines) {
+function countTests({ name, plan }, code, lines) {
   // The line looks like "# { total: 9, pass: 7, fail: 1, skip: 1 }".
   const totals = lines.findLast((line) => line.startsWith('# {')) ?? '';
   const of = (outcome) => Number(new RegExp(`\\b${outcome}: (\\d+)`).exec(totals)?.[1] ?? 0);

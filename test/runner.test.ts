@@ -1,4 +1,4 @@
-// Plan: always 20s
+// Plan: long
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { oldestNodeVersion, shippedNodeVersion } from '../scripts/packages/node-releases.mjs';
-import { headCommit, recordRun, releaseObstacle } from '../scripts/runner/passed-runs.mjs';
+import { releaseObstacle, testedCommit, writeRecord } from '../scripts/runner/passed-runs.mjs';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
 import { until } from './support/until.ts';
@@ -14,13 +14,20 @@ import { until } from './support/until.ts';
 const runner = join(import.meta.dirname, '../scripts/test.mjs');
 
 /** Runs `npm test` on one file, in which `t` is the root test. */
-async function run(t: Test, body: string, ci: '' | '1', nightly: '' | '1' = '') {
+async function run(
+  t: Test,
+  body: string,
+  ci: '' | '1',
+  nightly: '' | '1' = '',
+  variables = ['TEST_SEED='],
+) {
   const cwd = await temporaryDirectory(t);
   const file = join(cwd, 'one.test.mjs');
   writeFileSync(file, `import t from '${import.meta.resolve('tap')}';\n${body}`);
   const command = outside('env', [
     `CI=${ci}`,
     `NIGHTLY=${nightly}`,
+    ...variables,
     process.execPath,
     runner,
     file,
@@ -38,6 +45,20 @@ t.test('a file that would pass the second time fails the run', async (t) => {
   const { status, total, log } = await run(t, body, '1');
   t.strictSame([status, total], [1, '0 passed, 1 failed']);
   t.match(log, /# Times.*\n( +\d+\.\d s){2} {2}.*one\.test\.mjs/);
+});
+
+t.test('a failure prints the command that repeats it, with its seed and settings', async (t) => {
+  const settings = join(
+    import.meta.dirname,
+    '../node_modules/.cache/compiled/test/support/settings.mjs',
+  );
+  const body = `import { numberSetting, testSeed } from '${settings}';
+    t.fail('seed ' + testSeed + ' in ' + numberSetting('ROUNDS', 1) + ' rounds');`;
+  const given = await run(t, body, '1', '', ['TEST_SEED=7', 'ROUNDS=3']);
+  t.match(given.stdout, 'seed 7 in 3 rounds');
+  t.match(given.stdout, /To repeat it: TEST_SEED=7 ROUNDS=3 \.ci\/run \S+one\.test\.mjs\n/);
+  const nightly = await run(t, body, '1', '1');
+  t.match(nightly.stdout, /seed (\d{7,}) in 1 rounds.*To repeat it: TEST_SEED=\1 \.ci\/nightly /s);
 });
 
 t.test('a skip counts as a skip, and fails CI unless it is listed', async (t) => {
@@ -106,7 +127,13 @@ t.test('a release needs a commit that has passed both complete runs', async (t) 
     git('add', '.');
     git('commit', '--no-gpg-sign', '--message', 'test');
   };
-  const record = (run, isPass) => recordRun(cwd, headCommit(cwd), run, isPass);
+  const record = (run, isComplete, passedOn = testedCommit(cwd)) =>
+    writeRecord(cwd, run, {
+      commit: testedCommit(cwd),
+      seed: 1,
+      passed: { a: passedOn },
+      isComplete,
+    });
   git('init');
   writeFileSync(join(cwd, '.gitignore'), 'node_modules\n');
   commit();
@@ -116,10 +143,19 @@ t.test('a release needs a commit that has passed both complete runs', async (t) 
   t.equal(releaseObstacle(cwd), undefined);
   record('run', false);
   t.match(releaseObstacle(cwd), 'must first pass .ci/run in');
+  const earlier = testedCommit(cwd);
   writeFileSync(join(cwd, 'change'), '');
   t.match(releaseObstacle(cwd), 'commit the changes first');
   commit();
   t.match(releaseObstacle(cwd), 'must first pass .ci/run and .ci/nightly');
+
+  record('run', true, earlier);
+  record('nightly', true, earlier);
+  t.match(releaseObstacle(cwd), 'must first pass .ci/run in', 'only the nightly may span commits');
+  record('run', true);
+  t.equal(releaseObstacle(cwd), undefined);
+  record('nightly', true, 'uncommitted');
+  t.match(releaseObstacle(cwd), 'must first pass .ci/nightly in');
 });
 
 t.test('the tested releases of Node.js are those of package.json and the image', async (t) => {

@@ -1,5 +1,3 @@
-// Plan: short 5s
-
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -37,12 +37,6 @@ export class Progress {
     if (this.#out.isTTY) this.#showRunning();
   }
 
-  /** Reports a task that does not run. */
-  skip(name, reason) {
-    this.#done += 1;
-    this.print(`skipped - ${name} (${reason}, ${this.#done} of ${this.#total})`);
-  }
-
   print(...lines) {
     this.#clear();
     for (const line of lines) this.#out.write(`${line}\n`);

@@ -9,8 +9,7 @@ import { compiledPath, tapBundle } from './compile-tests.mjs';
 
 const fileTimeoutMs = 300_000;
 
-// Remove the file names from `process.argv`. Otherwise some tests would read them as a random seed,
-// and tap would name its temporary directories after them.
+// Remove the file names from `process.argv`, or tap would name its temporary directories after them.
 const files = process.argv.splice(2);
 const { t, setDefaultTest } = await import(pathToFileURL(tapBundle).href);
 

@@ -1,4 +1,4 @@
-// Plan: long 20s
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: nightly 400s
+// Plan: long
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
@@ -7,7 +7,7 @@ import { openLocation } from '../../src/archive/format/archive-location.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { damaged, pickObject } from './random-damage.ts';
@@ -17,7 +17,7 @@ import { S3Server, versitygw } from './s3-server.ts';
 t.setTimeout(3_600_000);
 t.jobs = 2;
 
-const seed = numberSetting('DAMAGE_SEED', 1);
+const seed = testSeed;
 const rounds = numberSetting('DAMAGE_ROUNDS', { short: 1, full: 2, nightly: 15 });
 
 async function namesIn(store, directory = '') {
@@ -59,7 +59,7 @@ async function startWriting(t, servers, pauseMs) {
 }
 
 async function damageRepeatedly(t, location) {
-  t.comment(`DAMAGE_SEED=${seed}`);
+  t.comment(`TEST_SEED=${seed}`);
   const random = seededRandom(seed);
   const access = location.endpoint ? ['--backup-endpoint', location.endpoint] : [];
   const cluster = await steadyCluster(t, 3, [

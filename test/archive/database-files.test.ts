@@ -1,4 +1,4 @@
-// Plan: long 5s
+// Plan: long
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

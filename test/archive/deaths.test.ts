@@ -1,15 +1,15 @@
-// Plan: long 90s
+// Plan: long
 
 import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { numberSetting } from '../support/settings.ts';
+import { testSeed } from '../support/settings.ts';
 import type { Step } from './simulated-bucket.ts';
 import { SimulatedWorld } from './simulated-world.ts';
 
 t.setTimeout(900_000);
 
-const first = numberSetting('ARCHIVE_SEED', 2);
+const first = testSeed + 1;
 
 t.test('a server may die at each step of its work for the archive', async (t) => {
   await loadHashing();
@@ -32,7 +32,7 @@ t.test('a server may die at each step of its work for the archive', async (t) =>
         await new SimulatedWorld(first, { deathAt }).run();
       } catch (error) {
         const location = `death ${when} request ${chosen} of "${kind}"`;
-        t.fail(`ARCHIVE_SEED=${first}, ${location}: ${(error as Error).message}`);
+        t.fail(`${location}: ${(error as Error).message}`);
         return;
       }
     }

@@ -1,4 +1,4 @@
-// Plan: nightly 250s, alone
+// Plan: long, alone
 
 import t from 'tap';
 import type { ArchiveStatus } from '../../src/observe/status.ts';

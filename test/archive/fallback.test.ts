@@ -1,4 +1,4 @@
-// Plan: always 3s
+// Plan: long
 
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

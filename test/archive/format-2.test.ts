@@ -1,4 +1,4 @@
-// Plan: long 7s
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';

@@ -1,9 +1,9 @@
-// Plan: long 15s, nightly 400s
+// Plan: long
 
 import t from 'tap';
 import { removeExpired } from '../../src/archive/writer/expiry.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { damaged, pickObject } from './random-damage.ts';
 import { SimulatedLog } from './simulated-cluster.ts';
 import { SimulatedSite } from './simulated-site.ts';
@@ -102,7 +102,7 @@ t.test('a corrupt object is found at startup, and kept out of the listed ranges'
 });
 
 t.test('after each verification, the newest state and all listed ranges restore', async (t) => {
-  const first = numberSetting('HEALING_SEED', 1);
+  const first = testSeed;
   const seeds = numberSetting('HEALING_SEEDS', { short: 1, full: 3, nightly: 100 });
   for (let seed = first; seed < first + seeds; seed++) {
     const keepMs = seed % 2 === 0 ? 2 * minute : day;
@@ -135,7 +135,7 @@ t.test('after each verification, the newest state and all listed ranges restore'
     t.equal(
       await rounds().catch(({ message }) => message),
       undefined,
-      `HEALING_SEED=${seed} HEALING_SEEDS=1`,
+      `TEST_SEED=${seed} HEALING_SEEDS=1`,
     );
   }
 });

@@ -1,4 +1,4 @@
-// Plan: long 10s, nightly 350s
+// Plan: long
 
 import t from 'tap';
 import { decodeHolder } from '../../src/archive/format/holder.ts';

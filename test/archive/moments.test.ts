@@ -1,4 +1,4 @@
-// Plan: long 10s, nightly 30s
+// Plan: long
 
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,14 +7,14 @@ import { connect } from '../../packages/client/src/database.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { dumpHash } from '../suites/multi-server/dump-hash.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { directoryPlace, hashOfFile, restoredFiles, sqlite3 } from './restored.ts';
 
 t.setTimeout(240_000);
 
-const seed = numberSetting('SEED', 1);
+const seed = testSeed;
 const moments = numberSetting('MOMENTS', { short: 15, full: 40, nightly: 100 });
 const writes = 80;
 
@@ -29,7 +29,7 @@ interface State {
 }
 
 t.test('every moment of a run comes back, page by page', async (t) => {
-  t.comment(`SEED=${seed}`);
+  t.comment(`TEST_SEED=${seed}`);
   const random = seededRandom(seed);
   const location = directoryPlace(await temporaryDirectory(t));
   // Take a snapshot every 40 entries, so that the archive ends up with several snapshots and log

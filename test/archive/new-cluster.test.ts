@@ -1,4 +1,4 @@
-// Plan: long 10s
+// Plan: long
 
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 45s
+// Plan: long
 
 import {
   closeSync,

@@ -1,4 +1,4 @@
-// Plan: long 55s
+// Plan: long
 
 import t from 'tap';
 import { failuresIn, planted, runPlanted } from '../suites/sim/plant.ts';
@@ -14,7 +14,7 @@ t.test('the source still holds the text that each planted bug replaces', (t) => 
 
 t.test('tests with the simulated bucket find the planted bugs', ciOnly, async (t) => {
   for (const [name, bug] of Object.entries(archiveBugs)) {
-    const variables = [`ARCHIVE_SEED=${bug.seed}`, 'ARCHIVE_SEEDS=1'];
+    const variables = [`TEST_SEED=${bug.seed ?? 1}`, 'ARCHIVE_SEEDS=1'];
     const { out } = await runPlanted(bug, `test/archive/${bug.test}.test.ts`, { variables });
     t.match(failuresIn(out).join('\n'), bug.fails, name);
   }

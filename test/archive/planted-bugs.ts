@@ -26,7 +26,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     ],
     why: 'a server that dies in between leaves a gap in the log',
     test: 'deaths',
-    seed: 2,
+    seed: 1,
     fails: /the archive is missing the writes/,
   },
   'a piece counts as stored before the bucket has it': {
@@ -40,7 +40,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     ],
     why: 'the servers call the archive newer than it is',
     test: 'deaths',
-    seed: 2,
+    seed: 1,
     fails: /is in the archive, but entry \d+ is not|is not one that the cluster had after/,
   },
   'the time of the newest entry is taken when the leader has answered': {

@@ -1,4 +1,4 @@
-// Plan: long 20s
+// Plan: long
 
 import { execFile, execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';

@@ -1,4 +1,4 @@
-// Plan: long 50s, nightly 90s
+// Plan: long
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

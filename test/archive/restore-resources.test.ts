@@ -1,4 +1,4 @@
-// Plan: long 20s, nightly 500s
+// Plan: long
 
 /** A restore needs disk space only for what it restores, and no file descriptor per database. */
 import { execFile } from 'node:child_process';

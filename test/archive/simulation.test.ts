@@ -1,13 +1,13 @@
-// Plan: long 35s, nightly 110s
+// Plan: long
 
 import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { SimulatedWorld } from './simulated-world.ts';
 
 t.setTimeout(600_000);
 
-const first = numberSetting('ARCHIVE_SEED', 1);
+const first = testSeed;
 const seeds = numberSetting('ARCHIVE_SEEDS', { short: 2, full: 4, nightly: 12 });
 
 for (const rests of [false, true]) {
@@ -20,7 +20,7 @@ for (const rests of [false, true]) {
       try {
         await world.run();
       } catch (error) {
-        t.fail(`ARCHIVE_SEED=${seed} ARCHIVE_SEEDS=1 repeats it: ${(error as Error).message}`);
+        t.fail(`TEST_SEED=${seed} ARCHIVE_SEEDS=1 repeats it: ${(error as Error).message}`);
         return;
       }
       for (const name of Object.keys(findings)) findings[name] += world.findings[name];

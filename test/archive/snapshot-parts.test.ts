@@ -1,4 +1,4 @@
-// Plan: always 1s
+// Plan: long
 
 import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';

@@ -1,4 +1,4 @@
-// Plan: always 1s, nightly 120s
+// Plan: long
 
 import t, { type Test } from 'tap';
 import { openLocation } from '../../src/archive/format/archive-location.ts';

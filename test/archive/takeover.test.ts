@@ -1,4 +1,4 @@
-// Plan: long 45s, nightly 180s
+// Plan: long
 
 import t from 'tap';
 import type { Status } from '../../src/observe/status.ts';

@@ -1,4 +1,4 @@
-// Plan: long 60s
+// Plan: long
 
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { replaceFile } from '../support/replace-file.ts';
 import { lastingPort, startServer } from '../support/server-process.ts';
-import { numberSetting } from '../support/settings.ts';
+import { testSeed } from '../support/settings.ts';
 import { steadyProgram } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { breakArchive } from './break-archive.ts';
@@ -249,8 +249,8 @@ t.test('`backup verify` fails for a database that SQLite calls damaged', async (
 });
 
 t.test('a restore from a damaged archive is right, or leaves the old file', async (t) => {
-  const seed = numberSetting('SEED', 1);
-  t.comment(`SEED=${seed}`);
+  const seed = testSeed;
+  t.comment(`TEST_SEED=${seed}`);
   const { int } = seededRandom(seed);
   const one = await site(t);
   const flags = ['--snapshot-threshold', '8', '--snapshot-trailing', '8'];

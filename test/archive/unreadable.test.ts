@@ -1,4 +1,4 @@
-// Plan: long 20s
+// Plan: long
 
 import { join } from 'node:path';
 import t from 'tap';

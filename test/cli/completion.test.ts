@@ -1,4 +1,4 @@
-// Plan: always 4s, covers src/admin src/settings
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';

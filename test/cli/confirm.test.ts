@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/admin
+// Plan: long
 
 /** Every command that destroys data asks at a terminal, and takes --yes. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 30s, covers src/admin
+// Plan: long
 
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';

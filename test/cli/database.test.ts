@@ -1,4 +1,4 @@
-// Plan: long 30s, covers src/admin
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';

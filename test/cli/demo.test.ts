@@ -1,4 +1,4 @@
-// Plan: long 25s, covers src/admin
+// Plan: long
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 6s, covers src/admin
+// Plan: long
 
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/formats src/sqlite-file
+// Plan: long
 
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 35s, covers src/admin src/settings
+// Plan: long
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

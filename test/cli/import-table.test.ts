@@ -1,4 +1,4 @@
-// Plan: long 45s, nightly 120s, covers src/formats src/sqlite-file
+// Plan: long
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { mutated } from '../support/mutations.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { savedForms } from '../support/saved-files.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 
 t.setTimeout(300_000);
 
@@ -165,7 +165,7 @@ t.test('rows far behind the beginning decide, too', async (t) => {
 });
 
 t.test('native SQLite reads the same texts from a file that it has written', async (t) => {
-  const random = seededRandom(numberSetting('SEED', 1));
+  const random = seededRandom(testSeed);
   const pieces = ['"', ',', ';', '\n', '\r\n', ' ', 'x', 'é', '😀', "'", '\\', '\t', 'long text '];
   const text = () =>
     `x${Array.from({ length: random.int(0, 9) }, () => pieces[random.int(0, pieces.length - 1)]).join('')}`;
@@ -339,7 +339,7 @@ t.test('inside of a transaction a failure undoes only the import', async (t) => 
 });
 
 t.test('no damaged file shows a bug', async (t) => {
-  const seed = numberSetting('SEED', 1);
+  const seed = testSeed;
   const random = seededRandom(seed);
   const samples = [
     clean,
@@ -358,7 +358,7 @@ t.test('no damaged file shows a bug', async (t) => {
       ...servers,
     ]);
     if (code !== 0 && !/^dqlited: .*file-\d/m.test(err))
-      t.fail(`SEED=${seed}: ${JSON.stringify(String(content))}: ${err}`);
+      t.fail(`TEST_SEED=${seed}: ${JSON.stringify(String(content))}: ${err}`);
   }
   t.equal(await judged('fuzz', 'PRAGMA integrity_check'), 'ok');
 });

@@ -1,4 +1,4 @@
-// Plan: long 75s, covers src/formats src/sqlite-file
+// Plan: long
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// Plan: nightly 100s
+// Plan: long
 
 import { readdirSync } from 'node:fs';
 import t from 'tap';

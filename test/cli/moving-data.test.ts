@@ -1,4 +1,4 @@
-// Plan: long 35s, nightly 70s, covers src/formats src/sqlite-file
+// Plan: long
 
 import type { ChildProcess } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -12,7 +12,7 @@ import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { type Fault, FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
@@ -22,7 +22,7 @@ import { until } from '../support/until.ts';
 
 t.setTimeout(900_000);
 
-const seed = numberSetting('SEED', 1);
+const seed = testSeed;
 const rounds = numberSetting('ROUNDS', { short: 6, full: 12, nightly: 24 });
 const random = seededRandom(seed);
 const pick = <T>(choices: readonly T[]): T => choices[random.int(0, choices.length - 1)] as T;
@@ -270,7 +270,7 @@ t.test('exit code 0 means the new content, and any other the old state', async (
     if (hasHappened) happened++;
     for (const node of cluster.nodes) if (!node.process.running) await cluster.start(node);
 
-    const what = `SEED=${seed} round ${round}: ${name} (${move.note ?? 'whole'}), ${hasHappened ? `${faultName} ${JSON.stringify(when)}` : 'no fault'}: exit ${code}, ${err.trim()}`;
+    const what = `TEST_SEED=${seed} round ${round}: ${name} (${move.note ?? 'whole'}), ${hasHappened ? `${faultName} ${JSON.stringify(when)}` : 'no fault'}: exit ${code}, ${err.trim()}`;
     const found = await move.observe();
     const allowed =
       code === 0

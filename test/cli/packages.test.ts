@@ -1,4 +1,4 @@
-// Plan: long 40s, covers packages
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises';

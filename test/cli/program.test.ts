@@ -1,4 +1,4 @@
-// Plan: short 50s
+// Plan: first
 
 import { spawn } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/admin
+// Plan: long
 
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

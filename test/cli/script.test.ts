@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/admin
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/admin
+// Plan: long
 
 import { spawn } from 'node:child_process';
 import {

@@ -1,4 +1,4 @@
-// Plan: long 5s, covers src/admin
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

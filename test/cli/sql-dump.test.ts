@@ -1,4 +1,4 @@
-// Plan: long 20s, nightly 400s, covers src/formats src/sqlite-file
+// Plan: long
 
 /** Whatever `.dump` writes loads into a server with default settings, and into `sqlite3`. */
 import { createWriteStream } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 5s, covers src/admin
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/admin
+// Plan: long
 
 import { cpSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

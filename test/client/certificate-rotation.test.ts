@@ -1,4 +1,4 @@
-// Plan: always 2s, covers packages/client, both-nodes
+// Plan: long, both-nodes
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

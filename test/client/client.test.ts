@@ -1,4 +1,4 @@
-// Plan: short 15s
+// Plan: first
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import dns from 'node:dns';

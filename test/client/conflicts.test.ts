@@ -1,4 +1,4 @@
-// Plan: always 4s, covers packages/client
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

@@ -1,4 +1,4 @@
-// Plan: long 12s, covers packages/client
+// Plan: long
 
 import { once } from 'node:events';
 import { createServer, connect as dial } from 'node:net';

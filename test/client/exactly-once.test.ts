@@ -1,4 +1,4 @@
-// Plan: long 20s, nightly 40s, covers packages/client
+// Plan: long
 
 import { subscribe } from 'node:diagnostics_channel';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 20s, covers packages/client
+// Plan: long
 
 import { EventEmitter, once } from 'node:events';
 import t, { type Test } from 'tap';

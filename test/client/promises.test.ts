@@ -1,4 +1,4 @@
-// Plan: long 35s, nightly 60s, covers packages/client docs/guides
+// Plan: long
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

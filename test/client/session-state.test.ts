@@ -1,5 +1,3 @@
-// Plan: short 5s
-
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { ClientError, connect, libsqlClient } from '../../packages/client/src/index.ts';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers packages/client, alone
+// Plan: long, alone
 
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

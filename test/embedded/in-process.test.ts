@@ -1,4 +1,4 @@
-// Plan: long 10s
+// Plan: long
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import t, { type Test } from 'tap';

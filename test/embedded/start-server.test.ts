@@ -1,4 +1,4 @@
-// Plan: long 6s
+// Plan: long
 
 import { once } from 'node:events';
 import { createServer } from 'node:net';

@@ -1,4 +1,4 @@
-// Plan: long 35s, nightly 3x300s, covers src/sql-extensions src/sql
+// Plan: long, parts 3
 
 /**
  * Whatever a statement does, the main thread's share of it is bounded. The functions and modules

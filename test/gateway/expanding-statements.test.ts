@@ -1,4 +1,4 @@
-// Plan: always 16s
+// Plan: long
 
 /** Work that SQLite does without calling the progress handler must not stay on the main thread. */
 import t from 'tap';

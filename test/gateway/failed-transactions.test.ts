@@ -1,4 +1,4 @@
-// Plan: always 7s
+// Plan: long
 
 import t from 'tap';
 import { SessionBug } from '../../src/base/assert.ts';

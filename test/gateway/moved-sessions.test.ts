@@ -1,4 +1,4 @@
-// Plan: always 7s
+// Plan: long
 
 import t, { type Test } from 'tap';
 import { request } from '../support/wire.ts';

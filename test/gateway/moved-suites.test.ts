@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/sql
+// Plan: long
 
 /**
  * Reruns some of the other suites with a main-thread budget so small that every statement moves to

@@ -1,4 +1,4 @@
-// Plan: long 45s, covers src/sql
+// Plan: long
 
 import t from 'tap';
 import { failuresIn, planted, runPlanted } from '../suites/sim/plant.ts';

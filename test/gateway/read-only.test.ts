@@ -1,10 +1,8 @@
-// Plan: short 5s, nightly 20s
-
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { randomSql } from '../suites/hostile/random-sql.ts';
 import { GivenIdentity } from '../support/identities.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { type Client, Harness } from './harness.ts';
 
@@ -109,8 +107,8 @@ t.test('settings do not open a way, and reads work as for everybody', async (t) 
 
 t.test('random statements of a reader change nothing', async (t) => {
   const count = numberSetting('READ_ONLY_STATEMENTS', { short: 500, full: 3000, nightly: 10_000 });
-  const seed = numberSetting('READ_ONLY_SEED', 1);
-  t.comment(`READ_ONLY_SEED=${seed}`);
+  const seed = testSeed;
+  t.comment(`TEST_SEED=${seed}`);
   const random = seededRandom(seed);
   for (const moving of ['none', 'all'] as const) {
     const { client, harness, owner } = await shop(moving);

@@ -1,4 +1,4 @@
-// Plan: always 18s
+// Plan: long
 
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';

@@ -1,13 +1,13 @@
-// Plan: long 10s, nightly 30s, covers src/sql
+// Plan: long
 
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { connectionCount, type Step, sessionOf } from '../suites/interop/random-sessions.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { type Client, Harness, type HarnessOptions } from './harness.ts';
 
 const sessions = numberSetting('SAME_ANSWERS', { short: 3, full: 4, nightly: 10 });
-const seed = numberSetting('SAME_ANSWERS_SEED', 1);
+const seed = testSeed;
 
 t.setTimeout(60_000 + sessions * 10_000);
 
@@ -19,7 +19,7 @@ t.test('random sessions have the same responses with SQL threads and without', a
       const moved = await responsesTo(steps, moving);
       const at = here.findIndex((response, i) => !isSame(response, moved[i] ?? ''));
       const lines = steps.slice(0, at + 1).map(({ connection, text }) => `${connection} ${text}`);
-      t.equal(moved[at], here[at], `SAME_ANSWERS_SEED=${next}, ${moving}\n${lines.join('\n')}`);
+      t.equal(moved[at], here[at], `TEST_SEED=${next}, ${moving}\n${lines.join('\n')}`);
     }
     t.notOk(here.includes(''), 'every request is answered');
   }

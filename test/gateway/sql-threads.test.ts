@@ -1,4 +1,4 @@
-// Plan: always 5s
+// Plan: long
 
 import t, { type Test } from 'tap';
 import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/sql
+// Plan: long
 
 /**
  * The main thread can stop a statement at a function call or by failing an allocation. The latter

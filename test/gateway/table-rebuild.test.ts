@@ -1,4 +1,4 @@
-// Plan: always 20s
+// Plan: long
 
 import t from 'tap';
 import { keepChildRowsHint } from '../../src/base/sql-hints.ts';

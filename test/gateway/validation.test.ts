@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/sql
+// Plan: long
 
 import t from 'tap';
 import { hurry } from './disturbances.ts';

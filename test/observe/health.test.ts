@@ -1,5 +1,3 @@
-// Plan: short 7s
-
 import t from 'tap';
 import type { Index, ServerId, Term } from '../../src/base/ids.ts';
 import { type HealthFacts, healthOf } from '../../src/observe/health.ts';

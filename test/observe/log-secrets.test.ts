@@ -1,4 +1,4 @@
-// Plan: long 7s
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';

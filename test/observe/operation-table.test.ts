@@ -1,4 +1,4 @@
-// Plan: long 5s, covers src/cli src/frontends/http src/server
+// Plan: long
 
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,3 @@
-// Plan: short 7s
-
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { auditOf } from '../support/audit.ts';

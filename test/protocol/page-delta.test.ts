@@ -1,5 +1,3 @@
-// Plan: short 5s, nightly 200s
-
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { compressSync } from 'lz4-napi';
@@ -23,14 +21,14 @@ import {
 } from '../../src/protocol/page-delta.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { deltaCodec } from '../../src/storage/log/delta-codec.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 
 const fuzzedEntries = numberSetting('DELTA_ENTRIES', {
   short: 20_000,
   full: 100_000,
   nightly: 10_000_000,
 });
-const seed = numberSetting('DELTA_SEED', 1);
+const seed = testSeed;
 
 t.setTimeout(60_000 + fuzzedEntries);
 

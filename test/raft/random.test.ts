@@ -1,8 +1,9 @@
 import t from 'tap';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { World } from './random-world.ts';
 
-// biome-ignore lint/style/noProcessEnv: RAFT_SEEDS=from-to runs these seeds instead of the few that CI runs.
-const [from = 1, to = 12] = (process.env.RAFT_SEEDS ?? '1-12').split('-').map(Number);
+const from = testSeed;
+const to = from + numberSetting('RAFT_SEEDS', { short: 12, full: 12, nightly: 200 }) - 1;
 
 t.test(
   `random clusters with seeds ${from} to ${to} never break a rule of Raft, and work again after all faults`,

@@ -1,4 +1,4 @@
-// Plan: long 25s, covers native-aio, both-nodes
+// Plan: long, both-nodes
 
 import { once } from 'node:events';
 import http from 'node:http';

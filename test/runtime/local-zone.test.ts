@@ -1,4 +1,4 @@
-// Plan: long 8s, nightly 60s, covers src/sql/engines, may-skip "needs a mount namespace"
+// Plan: long, may-skip "needs a mount namespace"
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

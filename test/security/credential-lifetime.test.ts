@@ -1,4 +1,4 @@
-// Plan: always 45s, both-nodes
+// Plan: long, both-nodes
 
 import { once } from 'node:events';
 import { Agent, request } from 'node:https';

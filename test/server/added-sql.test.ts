@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/sql-extensions src/gateway src/runtime
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

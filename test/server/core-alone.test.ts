@@ -1,4 +1,4 @@
-// Plan: always 8s
+// Plan: long
 
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';

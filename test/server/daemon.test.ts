@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/gateway src/runtime, may-skip "Node.js 22 and newer need no addon for these sockets"
+// Plan: long, may-skip "Node.js 22 and newer need no addon for these sockets"
 
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,3 @@
-// Plan: short 5s
-
 import t from 'tap';
 import { connect, type Database } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';

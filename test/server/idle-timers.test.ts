@@ -1,4 +1,4 @@
-// Plan: long 100s, covers src
+// Plan: long
 
 import { readFileSync, truncateSync } from 'node:fs';
 import { get } from 'node:https';

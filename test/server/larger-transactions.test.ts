@@ -1,4 +1,4 @@
-// Plan: long 50s, covers src/gateway src/runtime
+// Plan: long
 
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/gateway src/runtime
+// Plan: long
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

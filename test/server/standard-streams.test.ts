@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/gateway src/runtime
+// Plan: long
 
 import { execFileSync, spawn } from 'node:child_process';
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: always 4s, covers src/gateway src/runtime
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

@@ -1,4 +1,4 @@
-// Plan: long 20s, nightly 80s, covers src/gateway src/runtime
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';

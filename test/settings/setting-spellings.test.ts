@@ -1,4 +1,4 @@
-// Plan: long 20s
+// Plan: long
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -18,7 +18,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { mutated } from '../support/mutations.ts';
 import { savedForms } from '../support/saved-files.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const directory = await temporaryDirectory(t);
@@ -168,7 +168,7 @@ t.test('a server reads files of PowerShell, and asks for a missing unit', async 
 });
 
 t.test('a damaged file or value is read or refused, and no message shows a password', async (t) => {
-  const seed = numberSetting('SEED', 1);
+  const seed = testSeed;
   const random = seededRandom(seed);
   const packaged = readFileSync(join(import.meta.dirname, '../../packaging/dqlited.yaml'));
   const access = `server: server\nboss: { role: admin, password: "${hash}" }\nshop:\n  "*": read\n`;
@@ -199,6 +199,6 @@ t.test('a damaged file or value is read or refused, and no message shows a passw
         wrong.push(`${name}: ${text}`);
     }
   }
-  t.strictSame(wrong, [], `SEED=${seed}`);
+  t.strictSame(wrong, [], `TEST_SEED=${seed}`);
   t.ok(refused > rounds / 2 && refused < 2 * rounds, 'some are refused, and some are read');
 });

@@ -1,4 +1,4 @@
-// Plan: long 6s, covers src/vfs
+// Plan: long
 
 import t from 'tap';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';

@@ -1,4 +1,4 @@
-// Plan: always 6s
+// Plan: long
 
 import { RE2JS } from 're2js';
 import t from 'tap';

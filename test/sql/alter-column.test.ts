@@ -1,4 +1,4 @@
-// Plan: long 7s, covers src/vfs
+// Plan: long
 
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/vfs
+// Plan: long
 
 import t from 'tap';
 import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 // SQLite documents the signals at which the extension commits, but not what it does with their errors.
 // Each scenario therefore runs with several versions of SQLite. Add new versions to `drivers`.

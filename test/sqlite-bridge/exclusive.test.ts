@@ -1,4 +1,4 @@
-// Plan: long 20s, nightly 70s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 15s, nightly 200s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 // Programs with three versions of SQLite and an SQL client increment one counter, and record each
 // increment, while leaders die and clients freeze. The seed determines the transactions and the faults,
@@ -11,12 +11,12 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { Application, drivers } from './application.ts';
 
-const firstSeed = numberSetting('RUN_SEED', 1);
+const firstSeed = testSeed;
 const seeds = numberSetting('RUN_SEEDS', { short: 1, full: 1, nightly: 5 });
 const rounds = numberSetting('RUN_ROUNDS', { short: 1, full: 1, nightly: 3 });
 

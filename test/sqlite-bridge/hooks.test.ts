@@ -1,4 +1,4 @@
-// Plan: long 25s, covers native-aio bin, downloads
+// Plan: long, downloads
 
 // The startup hooks. Without LD_PRELOAD, a driver that uses libsqlite3 behaves like one that has its own
 // SQLite. interop/own-sqlite.test.ts has the drivers that take long to install.

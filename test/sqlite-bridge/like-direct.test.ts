@@ -1,4 +1,4 @@
-// Plan: long 20s, nightly 450s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 // Runs the same programs directly and under `dqlited run`. They may differ only as the reference says.
 import { execFile } from 'node:child_process';
@@ -10,13 +10,13 @@ import t from 'tap';
 import { root } from '../suites/docs/page.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 
 t.setTimeout(3600_000);
 
 /** Every run catches all signals. This limits the cases that each need a program of their own. */
 const count = numberSetting('DIRECT_CASES', { short: 2, full: 2, nightly: 64 });
-const seed = numberSetting('DIRECT_SEED', 1);
+const seed = testSeed;
 const { SIGINT, SIGSTOP, SIGTSTP } = constants.signals;
 const generated = (make: (at: number) => number) =>
   Array.from({ length: count }, (_, at) => make(seed + at));

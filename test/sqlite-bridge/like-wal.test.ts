@@ -1,4 +1,4 @@
-// Plan: always 4s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 // Runs the same statements on a mapped file and on a local file in WAL mode, with the same SQLite.
 import { execFileSync } from 'node:child_process';

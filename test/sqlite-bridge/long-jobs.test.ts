@@ -1,4 +1,4 @@
-// Plan: long 15s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 // A program that works from SQLite's cache, or sleeps, sends nothing that the server could see.
 import { spawnSync } from 'node:child_process';

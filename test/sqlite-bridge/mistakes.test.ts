@@ -1,4 +1,4 @@
-// Plan: long 20s, covers native-aio bin, downloads
+// Plan: long, downloads
 
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';

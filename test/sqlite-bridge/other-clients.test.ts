@@ -1,4 +1,4 @@
-// Plan: long 30s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: always 2s, covers native-aio bin, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 import t from 'tap';
 import { ServerList } from '../../packages/client/src/leader.ts';

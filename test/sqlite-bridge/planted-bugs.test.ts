@@ -1,4 +1,4 @@
-// Plan: always 1s, nightly 400s, covers native-aio bin, downloads
+// Plan: long, downloads
 
 // Plants bugs at the commit point, in the server, in `dqlited run` and in the extension. Each names
 // the test that must catch it.

@@ -1,4 +1,4 @@
-// Plan: long 25s, covers native-aio bin, downloads
+// Plan: long, downloads
 
 // LD_PRELOAD must reach every program that uses a shared libsqlite3, and change nothing else.
 import { execFileSync } from 'node:child_process';

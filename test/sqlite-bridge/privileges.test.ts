@@ -1,4 +1,4 @@
-// Plan: long 6s, covers native-aio bin, downloads
+// Plan: long, downloads
 
 // Programs that start as root, and then become another user.
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// Plan: long 25s, covers native-aio bin, downloads
+// Plan: long, downloads
 
 // An instance of `dqlited run --exclusive` is one healthy service, whether or not its program runs.
 // packaging/systemd-service.test.ts shows the same with a real systemd.

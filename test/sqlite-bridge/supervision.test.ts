@@ -1,4 +1,4 @@
-// Plan: long 15s, covers native-aio bin, downloads
+// Plan: long, downloads
 
 // `dqlited run` as a service manager sees it.
 import { execFile, spawn } from 'node:child_process';

@@ -1,4 +1,4 @@
-// Plan: always 8s
+// Plan: long
 
 import t from 'tap';
 import { explain } from '../../src/observe/explain/explain.ts';

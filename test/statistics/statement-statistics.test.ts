@@ -1,5 +1,3 @@
-// Plan: short 5s, nightly 60s
-
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 7s
+// Plan: long
 
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';

@@ -1,4 +1,4 @@
-// Plan: always 8s
+// Plan: long
 
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
@@ -6,6 +6,7 @@ import { CheckpointFile, shortFile } from '../../src/storage/checkpoint/checkpoi
 import type { DatabaseChange } from '../../src/storage/checkpoint/generation-writer.ts';
 import type { Disk, WritableFile } from '../../src/storage/disk/disk.ts';
 import { DiskFullError, StorageError } from '../../src/storage/errors.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { metaAt } from './store-support.ts';
 
@@ -181,7 +182,7 @@ async function firstFailure(
   seeds: number,
   plant: (disk: Disk) => Disk,
 ): Promise<string | undefined> {
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (let seed = testSeed; seed < testSeed + seeds; seed++) {
     for (let operation = 1; ; operation++) {
       const failure = await crashAt(seed, operation, plant);
       if (failure === 'no crash') break;
@@ -191,8 +192,7 @@ async function firstFailure(
   return undefined;
 }
 
-/** To run more seeds: npx tap --test-arg=50 test/storage/checkpoint.test.ts */
-const seeds = Number(process.argv[2] ?? 8);
+const seeds = numberSetting('CHECKPOINT_SEEDS', { short: 8, full: 8, nightly: 40 });
 
 t.test('a power cut at any operation leaves the last checkpoint or the one after it', async (t) => {
   t.equal(await firstFailure(seeds, (disk) => disk), undefined);

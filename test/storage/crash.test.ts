@@ -1,4 +1,4 @@
-// Plan: always 20s
+// Plan: long
 
 import t from 'tap';
 import type { Index } from '../../src/base/ids.ts';
@@ -13,6 +13,7 @@ import { StallMonitor } from '../../src/storage/disk/stall-monitor.ts';
 import { Segments } from '../../src/storage/log/segments.ts';
 import { FaultyDisk } from '../suites/sim/faulty-disk.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import {
   append,
@@ -274,17 +275,14 @@ async function recover(life: Life, found: MemoryDisk, random: Random): Promise<s
   return undefined;
 }
 
-/**
- * Each seed yields about 300 crashes, each of which is recovered three times. To run more seeds:
- * npx tap --test-arg=50 test/storage/crash.test.ts
- */
-const seeds = Number(process.argv[2] ?? 2);
+/** Each seed yields about 300 crashes, each of which is recovered three times. */
+const seeds = numberSetting('CRASH_SEEDS', { short: 2, full: 2, nightly: 10 });
 
 t.setTimeout(300_000);
 
 t.test('a crash at any disk operation loses no acknowledged write', async (t) => {
   let states = 0;
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (let seed = testSeed; seed < testSeed + seeds; seed++) {
     for (let operation = 1; ; operation++) {
       const failure = await crashAt(seed, operation);
       if (failure === 'no crash') break;

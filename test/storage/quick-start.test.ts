@@ -1,10 +1,11 @@
-// Plan: long 30s
+// Plan: long
 
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
 import { shortFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
 import { readWhole } from '../../src/storage/disk/disk.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Life, page, Server, text, withCheckpoint } from './quick-server.ts';
@@ -103,8 +104,7 @@ async function crashAt(seed: number, operation: number): Promise<Run> {
   return { failure, crashed: disk.crashed, quickStarts, absent, left };
 }
 
-/** To run more seeds: npx tap --test-arg=50 test/storage/quick-start.test.ts */
-const seeds = Number(process.argv[2] ?? 2);
+const seeds = numberSetting('QUICK_START_SEEDS', { short: 2, full: 2, nightly: 4 });
 const step = 17;
 
 t.setTimeout(120_000);
@@ -113,7 +113,7 @@ t.test('after a crash at any operation the databases are those of the log', asyn
   let quickStarts = 0;
   let absent = 0;
   let left = 0;
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (let seed = testSeed; seed < testSeed + seeds; seed++) {
     // Each seed crashes at different operations.
     for (let operation = 1 + (seed % step); ; operation += step) {
       const run = await crashAt(seed, operation);

@@ -1,4 +1,4 @@
-// Plan: always 5s
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';

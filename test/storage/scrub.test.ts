@@ -1,4 +1,4 @@
-// Plan: long 15s
+// Plan: long
 
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';

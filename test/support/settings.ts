@@ -1,8 +1,8 @@
 /**
- * Reads the settings that control how many rounds or seeds the long tests run. `npm test` should
- * take at most three minutes on two CPUs. `.ci/run` sets the CI variable, and should take at most
- * forty minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. A file's tag
- * decides which of these runs include it (see test/plan.ts).
+ * Reads the settings that control the seed of the tests, and how many rounds they run. `npm test`
+ * should take at most three minutes on two CPUs. `.ci/run` sets the CI variable, and should take at
+ * most 45 minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. A file's tag decides
+ * which of these runs include it (see test/plan.ts).
  */
 import { leftToNightly } from '../plan.ts';
 
@@ -15,6 +15,12 @@ function setting(name: string): string | undefined {
 const runsInFull = Boolean(setting('CI'));
 const isNightly = runsInFull && Boolean(setting('NIGHTLY'));
 
+/**
+ * The seed of every generator: 1, unless TEST_SEED is set, as it is to a new value in each nightly
+ * run. A test of several cases gives them the seeds `testSeed`, `testSeed + 1` and so on.
+ */
+export const testSeed = Number(setting('TEST_SEED') || 1);
+
 /** Options for a test that runs only if CI is set. */
 export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
 
@@ -25,7 +31,7 @@ const [part = 1, partCount = 1] = setting('TEST_PART')?.split('/').map(Number) ?
 
 /**
  * Whether this process should run the seed or case with this index. The tags of the longest
- * nightly files split them into parts, so that each fits into a CI run.
+ * nightly files split them into parts, so that an interrupted run loses little work.
  */
 export function isInThisPart(index: number): boolean {
   return index % partCount === part - 1;
@@ -46,7 +52,7 @@ export interface Amount {
  * unset.
  */
 export function textSetting(name: string, otherwise: string): string {
-  return setting(name) ?? otherwise;
+  return reportedSetting(name) ?? otherwise;
 }
 
 /**
@@ -54,8 +60,21 @@ export function textSetting(name: string, otherwise: string): string {
  * unset.
  */
 export function numberSetting(name: string, otherwise: number | Amount): number {
-  const value = Number(setting(name) ?? defaultOf(name, otherwise));
+  if (/(^|_)SEED$/.test(name)) throw new Error(`use testSeed instead of the setting ${name}`);
+  const value = Number(reportedSetting(name) ?? defaultOf(name, otherwise));
   if (!Number.isFinite(value)) throw new Error(`${name} must be a number`);
+  return value;
+}
+
+/**
+ * Prints a setting as a TAP comment, which the runner adds to the command that repeats a failure.
+ * The variables that the runner itself provides are left out.
+ */
+function reportedSetting(name: string): string | undefined {
+  const value = setting(name);
+  if (value === undefined || /^(PATH|LD_PRELOAD|TEST_PROGRAM|TEST_CLOCK)$/.test(name)) return value;
+  const quoted = /^[\w./-]*$/.test(value) ? value : `'${value.replaceAll("'", "'\\''")}'`;
+  process.stdout.write(`# setting: ${name}=${quoted}\n`);
   return value;
 }
 

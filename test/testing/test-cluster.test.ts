@@ -1,4 +1,4 @@
-// Plan: long 15s
+// Plan: long
 
 import { openSync, readdirSync, readlinkSync } from 'node:fs';
 import { dirname } from 'node:path';

@@ -1,18 +1,18 @@
-// Plan: long 34s, nightly 200s, covers src/replica/outgoing.ts src/gateway/writes
+// Plan: long
 
 /** Runs busy-run.ts on real servers. `UNDO_PROGRAM` selects another `dqlited` executable. */
 import { execFile } from 'node:child_process';
 import { findArchives } from '../../src/archive/format/find-archive.ts';
 import { dqlited } from '../support/command-line.ts';
 import { directoryUntilExit } from '../support/daemon.ts';
-import { numberSetting, textSetting } from '../support/settings.ts';
+import { numberSetting, testSeed, textSetting } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { BusyRun } from './busy-run.ts';
 
 const count = numberSetting('UNDO_RUNS', { short: 10, full: 10, nightly: 100 });
 const serverCount = numberSetting('UNDO_SERVERS', 3);
-const firstSeed = numberSetting('UNDO_SEED', 1);
+const firstSeed = testSeed;
 const otherProgram = textSetting('UNDO_PROGRAM', '') || undefined;
 /** These run side by side. A snapshot follows, so that the next commands have less to replay. */
 const batchSize = 5;

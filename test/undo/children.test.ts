@@ -1,4 +1,4 @@
-// Plan: long 14s
+// Plan: long
 
 import { spawnSync } from 'node:child_process';
 import t from 'tap';

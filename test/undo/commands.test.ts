@@ -1,4 +1,4 @@
-// Plan: long 45s, covers src/changes/diff
+// Plan: long
 
 import { execFile, spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

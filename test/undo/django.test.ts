@@ -1,4 +1,4 @@
-// Plan: nightly 20s, downloads
+// Plan: long, downloads
 
 import { appendFileSync, cpSync } from 'node:fs';
 import { join } from 'node:path';

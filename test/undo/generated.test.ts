@@ -1,12 +1,12 @@
-// Plan: nightly 400s
+// Plan: long
 
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { historyOf } from './histories.ts';
 import { judgeFor } from './judge.ts';
 import { siteFor } from './site.ts';
 
 const count = numberSetting('UNDO_HISTORIES', { short: 8, full: 8, nightly: 200 });
-const firstSeed = numberSetting('UNDO_SEED', 1);
+const firstSeed = testSeed;
 /** Each command replays the log since the last snapshot, which follows this many histories. */
 const batchSize = 8;
 const perServer = 200;

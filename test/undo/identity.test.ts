@@ -1,15 +1,15 @@
-// Plan: long 20s, nightly 110s, covers src/sql/watched-write.ts src/sql/engines/row-watcher.ts src/protocol/reuse-note.ts
+// Plan: long
 
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { SqlRunner } from '../../src/cli/sql-runner.ts';
 import { dqlited } from '../support/command-line.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { countsOf, familyOf, IdentityModel, stateQuery } from './identity-model.ts';
 import { siteFor } from './site.ts';
 
 const count = numberSetting('UNDO_FAMILIES', { short: 24, full: 24, nightly: 200 });
-const firstSeed = numberSetting('UNDO_SEED', 1);
+const firstSeed = testSeed;
 /** Each command replays the log since the last snapshot, which follows this many histories. */
 const batchSize = 8;
 const perServer = 200;

@@ -1,4 +1,4 @@
-// Plan: long 17s, covers src/archive/writer/archive-writer.ts src/server/request-flush.ts
+// Plan: long
 
 import t from 'tap';
 import { LaterCommits } from '../../src/undo/later-commits.ts';

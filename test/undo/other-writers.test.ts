@@ -1,4 +1,4 @@
-// Plan: long 55s, covers src/replica/outgoing.ts src/gateway/writes src/sql/engines/row-watcher.ts src/sql/watched-write.ts
+// Plan: long
 
 import { spawnSync } from 'node:child_process';
 import t from 'tap';

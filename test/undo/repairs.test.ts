@@ -1,4 +1,4 @@
-// Plan: long 14s, covers docs/operations/undo.md src/cli/undo-advice.ts
+// Plan: long
 
 import { spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// Plan: long 15s, nightly 220s, covers src/changes/diff
+// Plan: long
 
 /**
  * Plans undos from native SQLite's pages, and has native SQLite run their scripts. It needs no
@@ -15,12 +15,12 @@ import { RowHistory } from '../../src/undo/row-history.ts';
 import { UndoScript } from '../../src/undo/undo-script.ts';
 import { schemaOf } from '../../src/undo/version-diff.ts';
 import { schemaQueries } from '../changes/diff/native.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { historyOf } from './histories.ts';
 import { judgeFor } from './judge.ts';
 
 const count = numberSetting('UNDO_SCRIPTS', { short: 60, full: 150, nightly: 2000 });
-const firstSeed = numberSetting('UNDO_SEED', 1);
+const firstSeed = testSeed;
 
 t.setTimeout(4 * 3_600_000);
 

@@ -1,4 +1,4 @@
-// Plan: nightly 200s
+// Plan: long
 
 /**
  * Finds and reverses a wrong DELETE in the shop database, while 16 clients write and the leader is

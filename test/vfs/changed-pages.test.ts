@@ -1,4 +1,4 @@
-// Plan: always 5s
+// Plan: long
 
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';

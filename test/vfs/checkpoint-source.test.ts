@@ -1,4 +1,4 @@
-// Plan: always 8s
+// Plan: long
 
 import { closeSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';

@@ -5,8 +5,9 @@ import { resultCode } from '../../src/vfs/files/sqlite-codes.ts';
 import { TemporaryFile } from '../../src/vfs/files/temporary-file.ts';
 import { chunkBytes, newUse, TemporarySpace } from '../../src/vfs/files/temporary-space.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { testSeed } from '../support/settings.ts';
 
-const seed = Number(process.argv[2] ?? 1);
+const seed = testSeed;
 
 t.test('a file that is partly on the disk has the content of one in memory', async (t) => {
   const directory = await temporaryDirectory(t);

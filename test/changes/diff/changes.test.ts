@@ -1,4 +1,4 @@
-// Plan: always 12s
+// Plan: long
 
 import { inspect, isDeepStrictEqual } from 'node:util';
 import sqlite3InitModule from '@sqlite.org/sqlite-wasm';

@@ -1,14 +1,14 @@
-// Plan: long 15s, nightly 30s
+// Plan: long
 
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { ChangeFinder, contentOf } from '../../../src/changes/diff/change-finder.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { Copy, changesOf } from './copy.ts';
 import { follow, newDatabase, schemaQueries } from './native.ts';
 import { randomProgram } from './program.ts';
 
-const firstSeed = numberSetting('CHANGES_SEED', 1);
+const firstSeed = testSeed;
 const seeds = numberSetting('CHANGES_SEEDS', { short: 3, full: 8, nightly: 16 });
 
 /**
@@ -37,7 +37,7 @@ function differing(before, after) {
 }
 
 for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-  t.test(`a copy made of changes equals native SQLite (CHANGES_SEED=${seed})`, async (t) => {
+  t.test(`a copy made of changes equals native SQLite (TEST_SEED=${seed})`, async (t) => {
     const random = seededRandom(seed);
     const { setup, steps } = randomProgram(random, 80);
     const database = newDatabase();

@@ -1,4 +1,4 @@
-// Plan: long 8s
+// Plan: long
 
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';

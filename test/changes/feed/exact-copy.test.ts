@@ -1,11 +1,11 @@
-// Plan: long 20s, nightly 400s
+// Plan: long
 
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { randomProgram } from '../diff/program.ts';
 import { ExactCopies } from './exact-copies.ts';
@@ -14,7 +14,7 @@ import { switchFeed } from './subscriber.ts';
 
 t.setTimeout(1_800_000);
 
-const firstSeed = numberSetting('COPY_SEED', 1);
+const firstSeed = testSeed;
 const seeds = numberSetting('COPY_SEEDS', { short: 2, full: 4, nightly: 100 });
 const checkpoints = 4;
 const stepsPerCheckpoint = 12;
@@ -44,7 +44,7 @@ async function run(connection: SqlConnection, statements: readonly string[]): Pr
 }
 
 for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-  t.test(`a consumer that follows the manual has an exact copy (COPY_SEED=${seed})`, async (t) => {
+  t.test(`a consumer that follows the manual has an exact copy (TEST_SEED=${seed})`, async (t) => {
     const random = seededRandom(seed);
     const directory = await temporaryDirectory(t);
     const database = `copied${seed}`;

@@ -1,4 +1,4 @@
-// Plan: long 25s
+// Plan: long
 
 import { cp, open, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: nightly 120s
+// Plan: long
 
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { cNodeMissing } from '../../suites/interop/c-node.ts';
 import { MixedCluster } from '../../suites/mixed/mixed-cluster.ts';
 import { Listed, untilThreeVoters } from '../../suites/multi-server/listed.ts';
 import { errorLines, temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { testSeed } from '../../support/settings.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import { randomProgram } from '../diff/program.ts';
@@ -22,7 +22,7 @@ import { command, linesAfter, Subscriber, switchFeed } from './subscriber.ts';
 
 t.setTimeout(900_000);
 
-const seed = numberSetting('FEED_SEED', 1);
+const seed = testSeed;
 
 /**
  * Runs statements on the current leader and ignores failures, since the feed must report whatever
@@ -76,7 +76,7 @@ async function finish(reader, database, addresses, directory) {
 }
 
 t.test(
-  `copies made of the feed equal native SQLite, while servers die and lose their disks (FEED_SEED=${seed})`,
+  `copies made of the feed equal native SQLite, while servers die and lose their disks (TEST_SEED=${seed})`,
   async (t) => {
     const random = seededRandom(seed);
     const directory = await temporaryDirectory(t);

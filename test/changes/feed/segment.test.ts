@@ -1,4 +1,4 @@
-// Plan: always 1s
+// Plan: long
 
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 10s, downloads
+// Plan: long, downloads
 
 import { join } from 'node:path';
 import t from 'tap';

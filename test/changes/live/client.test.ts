@@ -1,4 +1,4 @@
-// Plan: short 15s
+// Plan: first
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

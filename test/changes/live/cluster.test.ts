@@ -1,4 +1,4 @@
-// Plan: long 45s
+// Plan: long
 
 import { spawn } from 'node:child_process';
 import t, { type Test } from 'tap';

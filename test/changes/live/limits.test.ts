@@ -1,4 +1,4 @@
-// Plan: long 10s
+// Plan: long
 
 import { once } from 'node:events';
 import { request } from 'node:http';

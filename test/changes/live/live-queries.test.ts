@@ -1,4 +1,4 @@
-// Plan: long 35s, nightly 60s
+// Plan: long
 
 import { once } from 'node:events';
 import { request } from 'node:http';
@@ -11,7 +11,7 @@ import { StoppableClock } from '../../security/stoppable-clock.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
-import { ciOnly, numberSetting } from '../../support/settings.ts';
+import { ciOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
 import { inSeconds, TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -250,7 +250,7 @@ t.test('a change of the schema is a change, and a dropped table ends the query',
 });
 
 t.test('after random writes, each query has the result that a read gives', async (t) => {
-  const seed = numberSetting('LIVE_SEED', 1);
+  const seed = testSeed;
   let state = seed + 1;
   const random = (below: number): number => {
     state = (state * 48_271) % 2_147_483_647;
@@ -296,7 +296,7 @@ t.test('after random writes, each query has the result that a read gives', async
     const results: unknown[] = JSON.parse(await run('random', queries));
     for (const [i, rows] of results.entries()) {
       await clients[i]?.until(JSON.stringify({ rows })).catch((error) => {
-        throw new Error(`LIVE_SEED=${seed}: ${queries[i]} after ${statements}: ${error.message}`);
+        throw new Error(`TEST_SEED=${seed}: ${queries[i]} after ${statements}: ${error.message}`);
       });
     }
   }

@@ -8,7 +8,7 @@ import { patchBetween } from '../../../src/changes/live/result-patch.ts';
 import type { Rows } from '../../../src/frontends/forwarding/wire-session.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { inSlices } from '../../../src/runtime/slices/time-slice.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { testSeed } from '../../support/settings.ts';
 
 const pacer = new Pacer({ times: () => ({ active: 0, idle: 0 }), pause: async () => {} });
 const text = (value: string): Value => ({ type: 'text', value });
@@ -56,7 +56,7 @@ t.test('there is no patch when the columns differ', async (t) => {
 });
 
 t.test('a patch turns any result into the next one, and is shorter than that', async (t) => {
-  const seed = numberSetting('PATCH_SEED', 1);
+  const seed = testSeed;
   const source = seededRandom(seed);
   const random = (below: number): number => source.int(0, below - 1);
   const values: Value[] = [
@@ -84,7 +84,7 @@ t.test('a patch turns any result into the next one, and is shorter than that', a
     if (line === undefined) continue;
     patches++;
     const made = applyPatch(JSON.parse(`${before.line}`).rows, JSON.parse(`${line}`).patch);
-    const label = `PATCH_SEED=${seed}, round ${round}`;
+    const label = `TEST_SEED=${seed}, round ${round}`;
     deepStrictEqual(made, JSON.parse(`${after.line}`).rows, label);
     ok(line.length < after.line.length, label);
   }

@@ -1,9 +1,9 @@
-// Plan: long 10s, nightly 45s, covers src/formats src/sqlite-file
+// Plan: long
 
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { importerFor } from './importer.ts';
 
 t.setTimeout(600_000);
@@ -113,7 +113,7 @@ function randomFile(random) {
 t.test(
   'a random table in a random dialect loads exactly, at once or with the flags that the errors name',
   async (t) => {
-    const first = numberSetting('DIALECT_SEED', 1);
+    const first = testSeed;
     const count = numberSetting('DIALECT_SEEDS', { short: 150, full: 150, nightly: 600 });
     let [ordinary, unaided] = [0, 0];
     for (let seed = first; seed < first + count; seed++) {
@@ -137,7 +137,7 @@ t.test(
       const isExact = isDeepStrictEqual([result.names, result.rows], [names, rows]);
       if (!(isExact && result.said.includes(`\n${lineCount} lines: `))) {
         const shown = JSON.stringify([text.slice(0, 600), options, result.error ?? result.said]);
-        t.fail(`DIALECT_SEED=${seed}: ${shown}`, { diagnostic: false });
+        t.fail(`TEST_SEED=${seed}: ${shown}`, { diagnostic: false });
       }
     }
     // More than 75% of the files must import without flags. Skip this check for fewer than 100

@@ -1,4 +1,4 @@
-// Plan: long 30s, covers src/formats src/sqlite-file
+// Plan: long
 
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';

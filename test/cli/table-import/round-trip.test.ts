@@ -1,11 +1,11 @@
-// Plan: long 10s, nightly 45s, covers src/formats src/sqlite-file
+// Plan: long
 
 import { writeFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { sqlCommand } from '../sql-command.ts';
 import { importerFor } from './importer.ts';
 
@@ -64,7 +64,7 @@ function randomTable(random) {
 }
 
 t.test('random tables come back the same from every format that can be imported', async (t) => {
-  const first = numberSetting('ROUND_TRIP_SEED', 1);
+  const first = testSeed;
   const count = numberSetting('ROUND_TRIP_SEEDS', { short: 25, full: 25, nightly: 100 });
   for (let seed = first; seed < first + count; seed++) {
     const { definition, names, rows } = randomTable(seededRandom(seed));
@@ -78,7 +78,7 @@ t.test('random tables come back the same from every format that can be imported'
     const wanted = await contentOf('source');
     const check = (format, text, got) => {
       if (isDeepStrictEqual(got, wanted)) return;
-      t.fail(`ROUND_TRIP_SEED=${seed}, ${format}: ${JSON.stringify([definition, text, got])}`, {
+      t.fail(`TEST_SEED=${seed}, ${format}: ${JSON.stringify([definition, text, got])}`, {
         diagnostic: false,
       });
     };

@@ -1,4 +1,4 @@
-// Plan: long 5s, nightly 120s, covers src/formats src/sqlite-file
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

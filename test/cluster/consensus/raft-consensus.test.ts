@@ -1,5 +1,3 @@
-// Plan: covers src/raft
-
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
 import type { Clock } from '../../../src/base/clock.ts';

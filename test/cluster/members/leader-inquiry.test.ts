@@ -1,4 +1,4 @@
-// Plan: long 6s
+// Plan: long
 
 import t from 'tap';
 import { Cluster } from '../../../src/admin/cluster.ts';

@@ -1,4 +1,4 @@
-// Plan: long 7s
+// Plan: long
 
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';

@@ -1,4 +1,4 @@
-// Plan: long 10s
+// Plan: long
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

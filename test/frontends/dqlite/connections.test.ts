@@ -1,4 +1,4 @@
-// Plan: long 6s, both-nodes
+// Plan: long, both-nodes
 
 import { connect as dial } from 'node:net';
 import t from 'tap';

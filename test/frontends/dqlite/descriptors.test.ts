@@ -1,4 +1,4 @@
-// Plan: long 20s, covers src/runtime/process src/frontends/http
+// Plan: long
 
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';

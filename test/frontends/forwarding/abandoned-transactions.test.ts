@@ -1,4 +1,4 @@
-// Plan: long 20s
+// Plan: long
 
 /**
  * A transaction that its client has given up must release the write lock at once. The servers have

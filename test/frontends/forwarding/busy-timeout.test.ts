@@ -1,4 +1,4 @@
-// Plan: always 3s
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

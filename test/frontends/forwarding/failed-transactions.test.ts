@@ -1,4 +1,4 @@
-// Plan: always 4s
+// Plan: long
 
 /**
  * Tests the rules of docs/guides/transactions.md in the front ends that keep a session for their client.

@@ -1,4 +1,4 @@
-// Plan: long 7s
+// Plan: long
 
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';

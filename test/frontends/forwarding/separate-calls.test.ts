@@ -1,4 +1,4 @@
-// Plan: always 2s
+// Plan: long
 
 /** Sends the requests of `@libsql/client`, which opens a stream for each call or transaction. */
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 5s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import { writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';

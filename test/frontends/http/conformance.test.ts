@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 /** Checks a real server against RFC 9110 and RFC 9112, with and without TLS. */
 import { execFile } from 'node:child_process';

@@ -1,4 +1,4 @@
-// Plan: always 4s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import t, { type Test } from 'tap';
 import { loadLlhttp } from '../../../src/frontends/http/fast-path/request-parser.ts';

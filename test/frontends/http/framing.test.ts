@@ -1,4 +1,4 @@
-// Plan: long 30s, nightly 300s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 /**
  * Sends the same bytes, in the same pieces, to the fast path and to plain `node:http`. The routes
@@ -8,10 +8,10 @@ import t, { type Test } from 'tap';
 import { type Random, seededRandom } from '../../../src/base/random.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { EchoServer, maxBodyBytes, post, type Transport } from './echo-server.ts';
 
-const firstSeed = numberSetting('FRAMING_SEED', 1);
+const firstSeed = testSeed;
 const seedCount = numberSetting('FRAMING_SEEDS', { short: 30, full: 100, nightly: 1000 });
 
 t.setTimeout(300_000 + seedCount * 1000);
@@ -207,7 +207,7 @@ for (const [name, transport] of Object.entries(transports)) {
       ...'a slow body.',
     ]);
     for (let seed = firstSeed; seed < firstSeed + seedCount; seed++) {
-      await compare(`FRAMING_SEED=${seed}`, randomScript(seededRandom(seed)));
+      await compare(`TEST_SEED=${seed}`, randomScript(seededRandom(seed)));
     }
     t.strictSame(fast.errors, []);
     t.ok(fast.wasFast.includes(true) && fast.wasFast.includes(false), 'both paths were taken');

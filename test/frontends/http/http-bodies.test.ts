@@ -1,4 +1,4 @@
-// Plan: always 10s, nightly 25s, both-nodes
+// Plan: long, both-nodes
 
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
@@ -15,9 +15,9 @@ import { locationOf } from '../../../src/frontends/http/body/text-location.ts';
 import { blobValue } from '../../../src/frontends/http/body/values.ts';
 import { inSlices } from '../../../src/runtime/slices/time-slice.ts';
 import { mutated } from '../../support/mutations.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 
-const seed = numberSetting('SEED', 1);
+const seed = testSeed;
 const rounds = numberSetting('FUZZ_ROUNDS', { short: 2000, full: 10_000, nightly: 30_000 });
 const memory = { take: () => {} };
 const parsed = (bytes) => inSlices(new JsonParser(bytes, () => {}).parse());
@@ -56,7 +56,7 @@ t.test('the parser of JSON accepts and refuses what JSON.parse does', async (t) 
         : isDeepStrictEqual(rounded(own), expected) && isDeepStrictEqual(quick, own);
     if (!isRight) wrong.push(String(bytes));
   }
-  t.strictSame(wrong.slice(0, 5), [], `SEED=${seed}`);
+  t.strictSame(wrong.slice(0, 5), [], `TEST_SEED=${seed}`);
   t.ok(accepted > rounds / 20 && accepted < rounds / 2, `${accepted} are JSON`);
 });
 
@@ -95,7 +95,7 @@ t.test('a blob is what atob reads, or is refused as atob refuses it', async (t) 
     if (expected instanceof Error ? own.status !== 400 : !own.value?.equals(expected))
       wrong.push(text);
   }
-  t.strictSame(wrong.slice(0, 5), [], `SEED=${seed}`);
+  t.strictSame(wrong.slice(0, 5), [], `TEST_SEED=${seed}`);
 });
 
 t.test('other work runs while a long body is read', async (t) => {

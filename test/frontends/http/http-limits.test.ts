@@ -1,4 +1,4 @@
-// Plan: long 30s, nightly 60s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import { connect } from 'node:net';
 import t from 'tap';
@@ -6,7 +6,7 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, statement } from '../../support/libsql.ts';
 import { mutated } from '../../support/mutations.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(300_000);
@@ -160,7 +160,7 @@ t.test('a long script and a long batch have all their results', async (t) => {
 });
 
 t.test('no damaged request is answered as a bug of the server', async (t) => {
-  const seed = numberSetting('SEED', 1);
+  const seed = testSeed;
   const random = seededRandom(seed);
   const pick = (list) => list[random.int(0, list.length - 1)];
   const condition = { type: 'and', conds: [{ type: 'not', cond: { type: 'error', step: 0 } }] };
@@ -219,7 +219,7 @@ t.test('no damaged request is answered as a bug of the server', async (t) => {
     statuses.add(status);
     if (status >= 500) wrong.push(`${path} ${body}`);
   }
-  t.strictSame(wrong.slice(0, 3), [], `SEED=${seed}`);
+  t.strictSame(wrong.slice(0, 3), [], `TEST_SEED=${seed}`);
   t.ok(statuses.has(200) && statuses.has(400));
   t.strictSame(errorLines(daemon).slice(0, 3), []);
 });

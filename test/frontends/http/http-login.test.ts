@@ -1,4 +1,4 @@
-// Plan: long 25s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import { type RequestOptions, request } from 'node:https';
 import { join } from 'node:path';

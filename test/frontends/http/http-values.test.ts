@@ -1,4 +1,4 @@
-// Plan: short 7s, both-nodes
+// Plan: both-nodes
 
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// Plan: long 7s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import { once } from 'node:events';
 import { Agent } from 'node:https';

@@ -1,4 +1,4 @@
-// Plan: short 10s, both-nodes
+// Plan: both-nodes
 
 import { get, type IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';

@@ -1,4 +1,4 @@
-// Plan: short 10s, both-nodes
+// Plan: both-nodes
 
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';

@@ -1,4 +1,4 @@
-// Plan: long 7s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import { createRequire } from 'node:module';
 import t from 'tap';

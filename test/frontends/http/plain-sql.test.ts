@@ -1,4 +1,4 @@
-// Plan: short 15s, both-nodes
+// Plan: first, both-nodes
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';

@@ -1,4 +1,4 @@
-// Plan: always 4s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 6s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

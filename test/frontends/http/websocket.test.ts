@@ -1,4 +1,4 @@
-// Plan: long 5s, covers src/runtime/sockets, both-nodes
+// Plan: long, both-nodes
 
 import type { Socket } from 'node:net';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 25s
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 20s
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

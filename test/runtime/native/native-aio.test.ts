@@ -1,4 +1,4 @@
-// Plan: always 20s
+// Plan: long
 
 import { spawn } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';

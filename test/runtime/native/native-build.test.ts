@@ -1,4 +1,4 @@
-// Plan: nightly 200s, may-skip "no io_uring here", may-skip "no direct I/O here"
+// Plan: nightly "builds the crates of the addon from scratch", may-skip "no io_uring here", may-skip "no direct I/O here"
 
 import { spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: always 4s, covers native-aio, both-nodes
+// Plan: long, both-nodes
 
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';

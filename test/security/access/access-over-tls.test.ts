@@ -1,4 +1,4 @@
-// Plan: long 15s, both-nodes
+// Plan: long, both-nodes
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,5 +1,3 @@
-// Plan: short 10s
-
 import { join } from 'node:path';
 import t from 'tap';
 import { parseAccessFile } from '../../../src/security/access/access-file.ts';

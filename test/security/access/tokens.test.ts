@@ -1,4 +1,4 @@
-// Plan: always 70s, downloads
+// Plan: long, downloads
 
 import { createHmac } from 'node:crypto';
 import { rmSync, statSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 6s
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { cpSync, readFileSync, statSync } from 'node:fs';

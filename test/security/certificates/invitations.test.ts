@@ -1,4 +1,4 @@
-// Plan: short 5s, both-nodes
+// Plan: both-nodes
 
 import { X509Certificate } from 'node:crypto';
 import type { AddressInfo } from 'node:net';

@@ -1,4 +1,4 @@
-// Plan: long 20s, both-nodes
+// Plan: long, both-nodes
 
 import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';

@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/gateway src/protocol
+// Plan: long
 
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/gateway src/protocol
+// Plan: long
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 50s, covers docs README.md src/cli
+// Plan: long
 
 // Runs the manual's commands as a new user would. test/suites/packaging/new-user.test.ts does the same
 // with the Debian package, and test/suites/mixed/migration.test.ts follows docs/operations/migration.md under load.

@@ -1,4 +1,4 @@
-// Plan: nightly 500s, downloads
+// Plan: nightly "boots three Debian machines", downloads
 
 // Follows docs/guides/failover.md on three Debian machines with systemd.
 import { mkdirSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 70s, covers docs README.md src/cli
+// Plan: long
 
 // Runs the commands of docs/operations/runbooks.md against a cluster that was set up by following
 // docs/operations/deploy.md. Rolling upgrades and downgrades are tested in

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers docs README.md src/cli
+// Plan: long
 
 // Runs the commands of docs/tutorial.md in two shells, and compares their output with the output
 // shown on the page.

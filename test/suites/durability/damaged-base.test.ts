@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/storage src/replica src/vfs
+// Plan: long
 
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';

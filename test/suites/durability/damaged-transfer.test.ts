@@ -1,4 +1,4 @@
-// Plan: long 35s, covers src/storage src/cluster
+// Plan: long
 
 import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';

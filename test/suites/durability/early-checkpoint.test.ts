@@ -1,4 +1,4 @@
-// Plan: long 20s, covers src/storage src/replica src/vfs
+// Plan: long
 
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 50s, covers src/storage src/cluster
+// Plan: long
 
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 35s, covers src/storage src/cluster
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, rmSync, statfsSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 35s, covers src/cluster src/storage/disk
+// Plan: long
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 50s, covers src/runtime src/vfs src/server
+// Plan: long
 
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 60s, nightly 120s, covers src/storage src/cluster
+// Plan: long
 
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
@@ -11,13 +11,13 @@ import {
   type ServerProcess,
   startServer,
 } from '../../support/server-process.ts';
-import { ciOnly, numberSetting } from '../../support/settings.ts';
+import { ciOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
 import { killLoop } from './kill-loop.ts';
 
 const rounds = numberSetting('KILL_ROUNDS', { short: 1, full: 2, nightly: 4 });
-const seed = numberSetting('KILL_SEED', 1);
+const seed = testSeed;
 
 const timeoutMs = 120_000 + rounds * 30_000;
 t.setTimeout(timeoutMs + 120_000);
@@ -32,7 +32,7 @@ t.test(
     const directory = await temporaryDirectory(t);
     const command = daemonCommand({ directory, port: await freePort(), flags });
     const report = await killLoop([command], rounds, seededRandom(seed));
-    t.comment(`KILL_SEED=${seed} KILL_ROUNDS=${rounds}: ${JSON.stringify(report)}`);
+    t.comment(`TEST_SEED=${seed} KILL_ROUNDS=${rounds}: ${JSON.stringify(report)}`);
     t.same(report.broken, []);
     t.ok(report.acknowledged > 0);
   },
@@ -44,7 +44,7 @@ t.test(
   async (t) => {
     const commands = await threeServers(t);
     const report = await killLoop(commands, rounds, seededRandom(seed));
-    t.comment(`three, KILL_SEED=${seed} KILL_ROUNDS=${rounds}: ${JSON.stringify(report)}`);
+    t.comment(`three, TEST_SEED=${seed} KILL_ROUNDS=${rounds}: ${JSON.stringify(report)}`);
     t.same(report.broken, []);
     t.ok(report.acknowledged > 0);
   },

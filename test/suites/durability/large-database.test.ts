@@ -1,4 +1,4 @@
-// Plan: long 60s, covers src/vfs src/gateway, alone
+// Plan: long, alone
 
 import { statSync } from 'node:fs';
 import { join } from 'node:path';

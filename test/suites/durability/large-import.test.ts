@@ -1,4 +1,4 @@
-// Plan: long 50s, covers src/vfs src/gateway, alone
+// Plan: long, alone
 
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 80s, covers src/vfs src/gateway, alone
+// Plan: long, alone
 
 import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/storage src/replica src/vfs
+// Plan: long
 
 import t from 'tap';
 import { readEntries } from '../../../src/raft/describe.ts';

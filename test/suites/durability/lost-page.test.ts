@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/storage src/cluster
+// Plan: long
 
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';

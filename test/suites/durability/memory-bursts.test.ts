@@ -1,4 +1,4 @@
-// Plan: long 45s, nightly 200s, covers src/runtime src/vfs src/server
+// Plan: long
 
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';

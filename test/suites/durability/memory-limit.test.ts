@@ -1,4 +1,4 @@
-// Plan: long 70s, covers src/runtime src/vfs src/server
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

@@ -1,4 +1,4 @@
-// Plan: long 50s, covers src/storage src/cluster, alone
+// Plan: long, alone
 
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 110s, nightly 300s, covers src/storage src/cluster
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

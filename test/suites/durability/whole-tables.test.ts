@@ -1,21 +1,21 @@
-// Plan: long 70s, covers src/vfs src/gateway
+// Plan: long
 
 import { join } from 'node:path';
 import t from 'tap';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { changeWholeTables } from './whole-tables.ts';
 
 // This test runs statements that change whole tables, while it kills the server.
 // `bench/whole-tables.ts` runs the same scenario at any database size, and prints each statement's
 // resource usage.
 const kills = numberSetting('WHOLE_KILLS', 1);
-const seed = numberSetting('WHOLE_SEED', 1);
+const seed = testSeed;
 
 t.setTimeout(300_000);
 
 t.test('an import, UPDATE, CREATE INDEX and VACUUM happen as a whole or not at all', async (t) => {
-  t.comment(`WHOLE_SEED=${seed}`);
+  t.comment(`TEST_SEED=${seed}`);
   const figures = await changeWholeTables({
     // Make the database (20 MB) larger than the server's memory (16 MiB).
     megabytes: 20,

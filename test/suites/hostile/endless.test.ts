@@ -1,4 +1,4 @@
-// Plan: long 50s, covers src/sql-extensions src/frontends src/protocol src/sql
+// Plan: long
 
 import { availableParallelism } from 'node:os';
 import t from 'tap';

@@ -1,16 +1,16 @@
-// Plan: long 10s, covers src/frontends src/protocol src/sql
+// Plan: long
 
 import { connect } from 'node:net';
 import t from 'tap';
 import { type Random, seededRandom } from '../../../src/base/random.ts';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { ask } from '../../support/web-client.ts';
 import { stillServes } from './conversation.ts';
 import { databaseNames, FrameSource } from './frames.ts';
 
-const seed = numberSetting('FUZZ_SEED', 1);
+const seed = testSeed;
 const frames = numberSetting('FUZZ_FRAMES', 20_000);
 
 const timeoutMs = 120_000 + 2 * frames;
@@ -38,7 +38,7 @@ t.test(
   { timeout: timeoutMs },
   async (t) => {
     const daemon = await daemonFor(t, flags);
-    t.comment(`FUZZ_SEED=${seed} FUZZ_FRAMES=${frames}`);
+    t.comment(`TEST_SEED=${seed} FUZZ_FRAMES=${frames}`);
     const random = seededRandom(seed);
     const source = new FrameSource(random);
     const begin = performance.now();

@@ -1,4 +1,4 @@
-// Plan: always 4s, covers src/frontends src/protocol src/sql
+// Plan: long
 
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';

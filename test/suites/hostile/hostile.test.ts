@@ -1,4 +1,4 @@
-// Plan: long 20s, covers src/frontends src/protocol src/sql
+// Plan: long
 
 import t from 'tap';
 import { daemonFor, errorLines } from '../../support/daemon.ts';

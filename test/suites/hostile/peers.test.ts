@@ -1,4 +1,4 @@
-// Plan: long 20s, covers src/cluster/peers src/protocol
+// Plan: long
 
 import { readdirSync, statSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';

@@ -1,4 +1,4 @@
-// Plan: long 20s, covers src/security, downloads
+// Plan: long, downloads
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

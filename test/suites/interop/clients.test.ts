@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/frontends/dqlite src/gateway src/protocol, downloads
+// Plan: long, downloads
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

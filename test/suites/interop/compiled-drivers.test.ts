@@ -1,4 +1,4 @@
-// Plan: nightly 300s, downloads
+// Plan: nightly "builds SQLite drivers for Go, Rust and Java", downloads
 
 // The build flags and the lines that docs/guides/run.md gives for Go, Rust and Java, run as printed.
 import { execFile } from 'node:child_process';

@@ -1,18 +1,18 @@
-// Plan: long 15s, covers src/gateway src/sql src/protocol, downloads
+// Plan: long, downloads
 
 import { createHash } from 'node:crypto';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { daemonCommand, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort, startServer } from '../../support/server-process.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { handshake, type Received, request, WireConnection } from '../../support/wire.ts';
 import { describeResponse } from '../compat/describe.ts';
 import { masked } from '../compat/replay.ts';
 import { cNodeCommand, cNodeMissing } from './c-node.ts';
 import { connectionCount, type Step, sessionOf } from './random-sessions.ts';
 
-const seed = numberSetting('DIFFERENTIAL_SEED', 1);
+const seed = testSeed;
 const sessions = numberSetting('DIFFERENTIAL_SESSIONS', 30);
 
 const timeoutMs = 120_000 + sessions * 5000;
@@ -56,11 +56,11 @@ t.test(
       const at = expected.findIndex((response, j) => !isSame(steps[j], response, actual[j] ?? ''));
       if (at >= 0) {
         const lines = steps.slice(0, at + 1).map(({ connection, text }) => `${connection} ${text}`);
-        t.equal(actual[at], expected[at], `DIFFERENTIAL_SEED=${seed + i}\n${lines.join('\n')}`);
+        t.equal(actual[at], expected[at], `TEST_SEED=${seed + i}\n${lines.join('\n')}`);
         break;
       }
     }
-    t.comment(`${sessions} sessions, ${responses} answers, DIFFERENTIAL_SEED=${seed}`);
+    t.comment(`${sessions} sessions, ${responses} answers, TEST_SEED=${seed}`);
     t.ok(responses > sessions);
     // Tolerate a few writes that only the C library rejects, about one per 50 sessions. There would
     // be many more if dqlited let two clients write at once.

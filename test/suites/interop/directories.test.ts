@@ -1,4 +1,4 @@
-// Plan: long 20s, covers src/storage, downloads
+// Plan: long, downloads
 
 import t from 'tap';
 import { convertToC } from '../../../src/admin/offline/conversion.ts';

@@ -1,4 +1,4 @@
-// Plan: nightly 90s, downloads
+// Plan: long, downloads
 
 import { spawn } from 'node:child_process';
 import { cpSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 30s, covers src/frontends, downloads
+// Plan: long, downloads
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,4 +1,4 @@
-// Plan: long 20s, covers examples packages/client, downloads
+// Plan: long, downloads
 
 import { spawn } from 'node:child_process';
 import { copyFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: nightly 120s, downloads
+// Plan: long, downloads
 
 /**
  * Tests how real drivers handle a transaction that the server has aborted. Each driver runs in a

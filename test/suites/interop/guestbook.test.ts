@@ -1,4 +1,4 @@
-// Plan: long 25s, covers examples packages/client, downloads
+// Plan: long, downloads
 
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, writeFileSync } from 'node:fs';

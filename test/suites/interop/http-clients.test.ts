@@ -1,4 +1,4 @@
-// Plan: long 25s, nightly 120s, covers src/frontends/http, downloads
+// Plan: long, downloads
 
 import { join } from 'node:path';
 import t from 'tap';

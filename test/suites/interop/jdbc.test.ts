@@ -1,4 +1,4 @@
-// Plan: nightly 120s, downloads
+// Plan: long, downloads
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 20s, covers src/frontends, downloads
+// Plan: long, downloads
 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,4 +1,4 @@
-// Plan: long 20s, covers packages/client packages/kysely, downloads
+// Plan: long, downloads
 
 import { type Generated, Kysely, sql } from 'kysely';
 import { Migrator } from 'kysely/migration';

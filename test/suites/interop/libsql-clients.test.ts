@@ -1,4 +1,4 @@
-// Plan: nightly 150s, downloads
+// Plan: long, downloads
 
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// Plan: nightly 100s, downloads
+// Plan: long, downloads
 
 import { execFile, spawn } from 'node:child_process';
 import { cpSync, symlinkSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: nightly 400s, downloads
+// Plan: long, downloads
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,12 +12,12 @@ import { connect } from '../../../packages/client/src/index.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { program } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
-import { numberSetting, textSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed, textSetting } from '../../support/settings.ts';
 import { Servers } from '../judge/servers.ts';
 import { nodePackages, type Tool } from './tools.ts';
 
 const rounds = numberSetting('MIGRATION_ROUNDS', 2);
-const random = seededRandom(numberSetting('MIGRATION_SEED', 1));
+const random = seededRandom(testSeed);
 
 /** Enough rows that a rebuild lasts long enough for a fault to interrupt it. */
 const rowCount = 20_000;

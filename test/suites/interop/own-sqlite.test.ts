@@ -1,4 +1,4 @@
-// Plan: nightly 500s, downloads
+// Plan: nightly "builds other projects' drivers and test suites", downloads
 
 // Runs other projects' drivers and test suites under `dqlited run`, on three servers.
 import { execFile } from 'node:child_process';

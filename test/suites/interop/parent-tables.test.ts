@@ -1,4 +1,4 @@
-// Plan: nightly 300s, downloads
+// Plan: long, downloads
 
 /**
  * Real migration tools alter a table that has children, and the result must equal what the same tool

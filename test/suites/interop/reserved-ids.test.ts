@@ -1,4 +1,4 @@
-// Plan: nightly 150s, downloads
+// Plan: long, downloads
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 30s, covers examples packages/client, downloads
+// Plan: long, downloads
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers docs README.md packages, downloads
+// Plan: long, downloads
 
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/security, downloads
+// Plan: long, downloads
 
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

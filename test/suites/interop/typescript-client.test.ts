@@ -1,4 +1,4 @@
-// Plan: always 1s, covers packages/client packages/kysely, downloads
+// Plan: long, downloads
 
 import t from 'tap';
 import { connect, sql } from '../../../packages/client/src/index.ts';

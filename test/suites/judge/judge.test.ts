@@ -1,14 +1,14 @@
-// Plan: long 45s, nightly 2x400s, covers src/gateway src/sql src/vfs src/frontends
+// Plan: long, parts 2
 
 import t from 'tap';
 import { program as ownProgram, temporaryDirectory } from '../../support/daemon.ts';
-import { isInThisPart, numberSetting, textSetting } from '../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed, textSetting } from '../../support/settings.ts';
 import { NativeSqlite, noNativeSqlite } from './native.ts';
 import { frontEndNames } from './program.ts';
 import { Servers } from './servers.ts';
 import { type Court, Trial } from './trial.ts';
 
-const first = numberSetting('JUDGE_SEED', 1);
+const first = testSeed;
 const seeds = numberSetting('JUDGE_SEEDS', { short: 25, full: 30, nightly: 500 });
 /** Set this to test a different build, such as an older release. */
 const program = textSetting('JUDGE_PROGRAM', ownProgram);
@@ -49,7 +49,7 @@ t.test('every result matches that of native SQLite', { skip: noNativeSqlite }, a
       await trial.run().catch((error) => {
         failures++;
         t.comment([`the program of seed ${seed}:`, ...trial.transcript, `-- ${error}`].join('\n'));
-        const again = `JUDGE_SEED=${seed} JUDGE_SEEDS=1 npm test -- test/suites/judge/judge.test.ts`;
+        const again = `TEST_SEED=${seed} JUDGE_SEEDS=1 npm test -- test/suites/judge/judge.test.ts`;
         t.fail(`seed ${seed}: ${String(error).split('\n')[0]}`, {
           again,
           stack: error.stack,

@@ -1,13 +1,13 @@
-// Plan: long 50s, covers src/gateway src/sql src/vfs src/frontends
+// Plan: long
 
 import t from 'tap';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { NativeSqlite, noNativeSqlite } from './native.ts';
 import { Race } from './race.ts';
 import { Servers } from './servers.ts';
 
-const first = numberSetting('RACE_SEED', 1);
+const first = testSeed;
 const seeds = numberSetting('RACE_SEEDS', 20);
 const lanes = 4;
 const maxFailures = 3;
@@ -33,7 +33,7 @@ t.test('concurrent transactions are serializable', { skip: noNativeSqlite }, asy
       await race.run().catch((error) => {
         failures++;
         t.comment([`the race of seed ${seed}:`, ...race.transcript, `-- ${error}`].join('\n'));
-        const again = `RACE_SEED=${seed} RACE_SEEDS=1 npm test -- test/suites/judge/race.test.ts`;
+        const again = `TEST_SEED=${seed} RACE_SEEDS=1 npm test -- test/suites/judge/race.test.ts`;
         t.fail(`seed ${seed}: ${String(error).split('\n')[0]}`, { again, at: null });
       });
     }

@@ -1,4 +1,4 @@
-// Plan: long 110s, nightly 400s, covers src/raft src/cluster src/protocol
+// Plan: long
 
 import { readdir } from 'node:fs/promises';
 import t, { type Test } from 'tap';

@@ -1,4 +1,4 @@
-// Plan: always 3s, covers src/cli src/admin
+// Plan: long
 
 import { join } from 'node:path';
 import t from 'tap';

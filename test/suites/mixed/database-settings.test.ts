@@ -1,4 +1,4 @@
-// Plan: long 5s, covers src/cli src/admin
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

@@ -1,4 +1,4 @@
-// Plan: long 70s, covers src/storage
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// Plan: long 5s, covers src/raft src/cluster src/protocol
+// Plan: long
 
 import t from 'tap';
 import { Cluster } from '../../../src/admin/cluster.ts';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/raft src/cluster src/protocol
+// Plan: long
 
 import t from 'tap';
 import { cNodeMissing } from '../interop/c-node.ts';

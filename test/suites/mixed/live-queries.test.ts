@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/changes
+// Plan: long
 
 import t from 'tap';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';

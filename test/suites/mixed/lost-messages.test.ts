@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/raft src/cluster src/protocol
+// Plan: long
 
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: nightly 150s
+// Plan: long
 
 import t, { type Test } from 'tap';
 import { ciOnly } from '../../support/settings.ts';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/cluster src/protocol
+// Plan: long
 
 import t from 'tap';
 import { Cluster } from '../../../src/admin/cluster.ts';

@@ -1,4 +1,4 @@
-// Plan: always 4s, covers src/raft src/cluster src/protocol
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

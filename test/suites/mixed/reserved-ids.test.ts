@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/gateway, downloads
+// Plan: long, downloads
 
 import t from 'tap';
 import { builtRelease } from '../../support/built-release.ts';

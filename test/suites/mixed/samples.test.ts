@@ -1,4 +1,4 @@
-// Plan: nightly 90s
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: nightly 120s
+// Plan: long
 
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-// Plan: nightly 100s
+// Plan: long
 
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';

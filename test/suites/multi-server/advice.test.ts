@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/observe
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/raft src/cluster
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/database.ts';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/cluster src/storage src/admin
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/database.ts';

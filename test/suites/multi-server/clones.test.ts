@@ -1,4 +1,4 @@
-// Plan: long 80s, covers src/cluster/members src/cluster/peers src/frontends/forwarding
+// Plan: long
 
 import { cp, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

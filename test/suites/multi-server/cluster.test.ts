@@ -1,4 +1,4 @@
-// Plan: long 60s, covers src/raft src/cluster
+// Plan: long
 
 import t from 'tap';
 import { roleChanged } from '../../../src/cluster/members/role-manager.ts';

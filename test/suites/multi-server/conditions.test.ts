@@ -1,4 +1,4 @@
-// Plan: long 50s, covers src/observe
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';

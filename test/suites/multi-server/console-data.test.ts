@@ -1,4 +1,4 @@
-// Plan: long 20s, covers packages/console src/observe
+// Plan: long
 
 import { readFileSync } from 'node:fs';
 import { chromium } from 'playwright-core';

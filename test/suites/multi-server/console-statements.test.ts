@@ -1,4 +1,4 @@
-// Plan: long 25s, covers packages/console src/observe
+// Plan: long
 
 import { chromium } from 'playwright-core';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: nightly 90s
+// Plan: long
 
 import { join } from 'node:path';
 import { chromium } from 'playwright-core';

@@ -1,4 +1,4 @@
-// Plan: long 30s, covers packages/console src/observe
+// Plan: long
 
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 15s, nightly 60s, covers src/cli src/admin src/sql
+// Plan: long
 
 /** One corrupt database affects only itself, and can be downloaded, restored, replaced and dropped. */
 import { readFileSync, writeFileSync } from 'node:fs';

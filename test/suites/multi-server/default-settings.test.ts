@@ -1,4 +1,4 @@
-// Plan: long 6s, nightly 40s, covers src/replica src/gateway
+// Plan: long
 
 import t from 'tap';
 import { databaseSettingTable } from '../../../src/protocol/database-settings.ts';

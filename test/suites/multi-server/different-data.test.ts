@@ -1,4 +1,4 @@
-// Plan: nightly 90s
+// Plan: long
 
 import { join } from 'node:path';
 import { isDeepStrictEqual as isEqual } from 'node:util';

@@ -1,4 +1,4 @@
-// Plan: nightly 150s
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/cli src/admin src/sql
+// Plan: long
 
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';

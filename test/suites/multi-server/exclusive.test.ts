@@ -1,4 +1,4 @@
-// Plan: long 25s, nightly 60s, covers src/sqlite-bridge
+// Plan: long
 
 // Two instances under `dqlited run --exclusive`, and a job that shares the lease, increment a counter
 // while holders and leaders are killed, frozen and partitioned.
@@ -13,11 +13,11 @@ import { Cluster } from '../../../src/admin/cluster.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { type Host, namespacesMissing, SeparateHosts } from './namespaces.ts';
 
-const seed = numberSetting('EXCLUSIVE_SEED', 1);
+const seed = testSeed;
 const rounds = numberSetting('EXCLUSIVE_ROUNDS', { short: 4, full: 4, nightly: 10 });
 const leaseMs = 3000;
 const application = join(import.meta.dirname, 'exclusive-app.py');

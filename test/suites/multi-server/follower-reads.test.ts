@@ -1,4 +1,4 @@
-// Plan: long 7s, covers src/raft src/gateway
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/cluster src/server
+// Plan: long
 
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';

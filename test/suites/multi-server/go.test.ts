@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/cluster src/server
+// Plan: long
 
 import t from 'tap';
 import { ciOnly, numberSetting } from '../../support/settings.ts';

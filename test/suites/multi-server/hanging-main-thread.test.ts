@@ -1,4 +1,4 @@
-// Plan: long 25s, covers src/cluster src/server
+// Plan: long
 
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

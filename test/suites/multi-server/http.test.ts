@@ -1,4 +1,4 @@
-// Plan: always 15s, both-nodes
+// Plan: long, both-nodes
 
 import t from 'tap';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';

@@ -1,4 +1,4 @@
-// Plan: long 6s, covers src/raft src/cluster
+// Plan: long
 
 import t from 'tap';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';

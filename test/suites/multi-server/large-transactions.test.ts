@@ -1,21 +1,21 @@
-// Plan: long 40s, nightly 120s, covers src/replica src/gateway
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { directoryPlace, hashOfFile, restoredFiles } from '../../archive/restored.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { allWell } from './acknowledgements.ts';
 import { dumpHash } from './dump-hash.ts';
 import { Load } from './load.ts';
 
-// For more rounds, another seed and a larger table: LARGE_ROUNDS=50 LARGE_SEED=7
+// For more rounds, another seed and a larger table: LARGE_ROUNDS=50 TEST_SEED=7
 // LARGE_MEGABYTES=1000.
 const rounds = numberSetting('LARGE_ROUNDS', { short: 1, full: 1, nightly: 3 });
-const seed = numberSetting('LARGE_SEED', 1);
+const seed = testSeed;
 const megabytes = numberSetting('LARGE_MEGABYTES', 24);
 
 t.setTimeout(180_000 + rounds * (10_000 + 100 * megabytes));
@@ -60,7 +60,7 @@ t.test('a transaction on a whole table happens or not when its leader is killed'
   }
 
   await large.exec('VACUUM');
-  t.comment(`LARGE_SEED=${seed}: ${round - 1} of ${rounds} happened`);
+  t.comment(`TEST_SEED=${seed}: ${round - 1} of ${rounds} happened`);
   await load.stop();
   t.strictSame(await load.check(), allWell);
   await cluster.untilApplied();

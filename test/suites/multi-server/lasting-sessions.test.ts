@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/frontends packages/client
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

@@ -1,4 +1,4 @@
-// Plan: long 7s, covers src/raft src/gateway
+// Plan: long
 
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 25s, covers src/cluster src/server
+// Plan: long
 
 import t from 'tap';
 import { Database } from '../../../packages/client/src/database.ts';

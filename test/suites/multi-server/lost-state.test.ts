@@ -1,4 +1,4 @@
-// Plan: long 30s, covers src/cluster src/storage src/admin
+// Plan: long
 
 import {
   existsSync,

@@ -1,4 +1,4 @@
-// Plan: long 45s, covers src/raft src/cluster
+// Plan: long
 
 import { rm } from 'node:fs/promises';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 85s, covers src/cluster/members src/cluster/peers src/server/manual-moves.ts
+// Plan: long
 
 import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';

@@ -1,4 +1,4 @@
-// Plan: long 15s, covers src/runtime src/server, both-nodes, downloads
+// Plan: long, both-nodes, downloads
 
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';

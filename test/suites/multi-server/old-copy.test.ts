@@ -1,4 +1,4 @@
-// Plan: nightly 90s
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { cp, readdir, rename, rm } from 'node:fs/promises';

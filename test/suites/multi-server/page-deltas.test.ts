@@ -1,4 +1,4 @@
-// Plan: always 45s, nightly 70s, covers src/replica src/gateway
+// Plan: long
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

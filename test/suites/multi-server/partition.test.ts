@@ -1,4 +1,4 @@
-// Plan: long 25s, covers src/raft src/cluster
+// Plan: long
 
 import t, { type Test } from 'tap';
 import { Connection } from '../../../packages/client/src/connection.ts';

@@ -1,4 +1,4 @@
-// Plan: long 20s, covers src/observe
+// Plan: long
 
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';

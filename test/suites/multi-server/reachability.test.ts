@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/observe src/admin src/server
+// Plan: long
 
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';

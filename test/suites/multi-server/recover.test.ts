@@ -1,4 +1,4 @@
-// Plan: always 40s, covers src/cluster src/storage src/admin
+// Plan: long
 
 import { cp, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 30s, nightly 300s, covers src/cluster src/protocol src/server, downloads
+// Plan: long, downloads
 
 import t from 'tap';
 import { packageVersion } from '../../../src/runtime/process/package-version.ts';

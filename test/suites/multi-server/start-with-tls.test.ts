@@ -1,4 +1,4 @@
-// Plan: long 30s, covers src/security src/cluster
+// Plan: long
 
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';

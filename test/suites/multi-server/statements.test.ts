@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/observe
+// Plan: long
 
 import { join } from 'node:path';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long 35s, covers src/security src/cluster, both-nodes
+// Plan: long, both-nodes
 
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

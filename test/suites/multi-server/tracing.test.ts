@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/observe
+// Plan: long
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

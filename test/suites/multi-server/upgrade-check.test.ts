@@ -1,4 +1,4 @@
-// Plan: long 6s, covers src/observe
+// Plan: long
 
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';

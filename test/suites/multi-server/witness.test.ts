@@ -1,4 +1,4 @@
-// Plan: long 45s, covers src/raft src/cluster
+// Plan: long
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';

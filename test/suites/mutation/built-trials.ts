@@ -3,6 +3,9 @@ import { type Judge, judgesOf } from './judges.ts';
 import type { Mutant } from './mutants.ts';
 import { Sandbox } from './sandbox.ts';
 
+/** A mutant that makes a test take this long has put it into an endless loop. */
+const timeoutMs = 300_000;
+
 /** Judges mutants by the tests that need a built program. A survivor takes a quarter of an hour. */
 export class BuiltTrials {
   readonly #plans: readonly Plan[];
@@ -24,7 +27,7 @@ export class BuiltTrials {
       for (const judge of judgesOf(mutant.file, this.#plans)) {
         if (await baselines.get(judge.name)) continue;
         sandbox.apply(mutant);
-        const failure = await sandbox.failureOf(judge.files, timeoutMsOf(judge));
+        const failure = await sandbox.failureOf(judge.files, timeoutMs);
         if (failure === undefined) continue;
         // A failure counts only if the same tests pass without the mutant.
         if (!baselines.has(judge.name)) baselines.set(judge.name, this.#baselineOf(judge, sandbox));
@@ -38,13 +41,8 @@ export class BuiltTrials {
 
   async #baselineOf(judge: Judge, sandbox: Sandbox): Promise<string | undefined> {
     sandbox.apply(undefined);
-    const failure = await sandbox.failureOf(judge.files, timeoutMsOf(judge));
+    const failure = await sandbox.failureOf(judge.files, timeoutMs);
     if (failure) this.#say(`${judge.name} fails without a mutant: ${failure}`);
     return failure;
   }
-}
-
-/** A mutant that makes a test take this long has put it into an endless loop. */
-function timeoutMsOf({ seconds }: Judge): number {
-  return (30 + 4 * seconds) * 1000;
 }

@@ -1,15 +1,31 @@
-import { isCovered, type Plan, sharedDirectory } from '../../plan.ts';
+import { type Plan, sharedDirectory } from '../../plan.ts';
 
 /** Test files that run together to judge a mutant. */
 export interface Judge {
   readonly name: string;
   readonly files: readonly string[];
-  readonly seconds: number;
 }
 
 /** The directories whose tests call the mutated code in their own process. */
 const inProcessDirectories =
   /^test\/(raft|replica|storage|vfs|gateway|sqlite-bridge\/server|cluster\/consensus)\//;
+
+/** The files in those directories that take too long to run once for every mutant. */
+const slowFiles =
+  /^test\/(gateway\/(access|bounded-work|moved-suites|same-responses|stopped-in-step|validation)|storage\/(arriving|quick-start|scrub))\.test/;
+
+/** The tests of real servers that can notice a fault in each module, the likeliest first. */
+const serverTests: Record<string, readonly string[]> = {
+  raft: ['cluster/consensus', 'suites/serializability', 'suites/multi-server', 'suites/mixed'],
+  replica: ['suites/serializability', 'suites/multi-server', 'suites/durability', 'undo'],
+  storage: [
+    'suites/durability',
+    'suites/releases/stored-data',
+    'suites/multi-server',
+    'suites/mixed',
+  ],
+  'sqlite-bridge': ['suites/multi-server/exclusive'],
+};
 
 /** Whether a file's tests give the same result on every run. */
 export function isSimulation(file: string): boolean {
@@ -20,7 +36,7 @@ export function isSimulation(file: string): boolean {
 export function judgesInProcess(plan: Plan): boolean {
   if (!canJudge(plan) || plan.traits.size > 0) return false;
   if (isSimulation(plan.file)) return true;
-  return plan.kind !== 'long' && inProcessDirectories.test(plan.file);
+  return inProcessDirectories.test(plan.file) && !slowFiles.test(plan.file);
 }
 
 /** The files of planted bugs fail whenever a line that they patch has changed in any way. */
@@ -28,14 +44,17 @@ function canJudge({ file, kind }: Plan): boolean {
   return kind !== 'nightly' && !file.endsWith('/planted-bugs.test.ts');
 }
 
-/** Returns the other tests that CI runs when a source file changes, cheapest first. */
+/** Returns the other tests that can notice a fault in a source file, those of its module first. */
 export function judgesOf(file: string, plans: readonly Plan[]): Judge[] {
-  const judges = new Map<string, Judge>();
-  for (const plan of plans) {
-    if (!isCovered(plan, file) || !canJudge(plan) || judgesInProcess(plan)) continue;
-    const name = sharedDirectory(plan) ?? plan.file;
-    const { files = [], seconds = 0 } = judges.get(name) ?? {};
-    judges.set(name, { name, files: [...files, plan.file], seconds: seconds + plan.seconds });
+  const module = file.split('/')[1] ?? '';
+  const judges = new Map<string, string[]>();
+  for (const prefix of [`${module}/`, ...(serverTests[module] ?? [])]) {
+    for (const plan of plans) {
+      if (!plan.file.startsWith(`test/${prefix}`) || !canJudge(plan) || judgesInProcess(plan))
+        continue;
+      const name = sharedDirectory(plan) ?? plan.file;
+      judges.set(name, [...(judges.get(name) ?? []), plan.file]);
+    }
   }
-  return [...judges.values()].sort((a, b) => a.seconds - b.seconds);
+  return [...judges].map(([name, files]) => ({ name, files }));
 }

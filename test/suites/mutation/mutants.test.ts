@@ -1,11 +1,11 @@
-// Plan: long 40s, covers test/plan.ts, downloads
+// Plan: long, downloads
 
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import t from 'tap';
-import { isCovered, plansUnder } from '../../plan.ts';
+import { plansUnder } from '../../plan.ts';
 import { judgesInProcess, judgesOf } from './judges.ts';
 import { instrument, sampleOf } from './mutants.ts';
 import { recordedSurvivors } from './survivors.ts';
@@ -57,9 +57,11 @@ t.test('assertions and log calls have no mutants', async (t) => {
   t.strictSame(faults.slice(1), ['a - 1 -> a + 1']);
 });
 
-t.test('each test that covers a file judges in one of the two stages', async (t) => {
+t.test('each test of a module judges in one of the two stages', async (t) => {
   const file = 'src/storage/log/segments.ts';
-  const plans = plansUnder('test').filter((plan) => isCovered(plan, file));
+  const plans = ['storage', 'suites/sim', 'suites/durability'].flatMap((name) =>
+    plansUnder(`test/${name}`),
+  );
   const first = plans.filter(judgesInProcess).map((plan) => plan.file);
   const second = judgesOf(file, plans).flatMap(({ files }) => files);
   t.ok(first.includes('test/suites/sim/sim.test.ts'));

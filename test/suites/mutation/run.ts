@@ -6,9 +6,9 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
-import { changeIn } from '../../../scripts/runner/changes.ts';
 import { plansUnder } from '../../plan.ts';
 import { BuiltTrials } from './built-trials.ts';
+import { changeIn } from './changes.ts';
 import { InProcessTrials } from './in-process-trials.ts';
 import { type Instrumented, instrument, type Mutant, sampleOf } from './mutants.ts';
 import { entriesFor, recordedSurvivors, survivorsDirectory } from './survivors.ts';
@@ -35,7 +35,10 @@ const program = new Command('npm run mutate --')
   .argument('[paths...]', 'the source files and directories to mutate', defaultPaths)
   .option('--seed <n>', 'the seed of the sample', wholeNumber, 1)
   .option('--count <n>', 'the size of the sample', wholeNumber, 20)
-  .option('--changed [base]', 'mutate only the lines changed since base (default: as in .ci/run)')
+  .option(
+    '--changed [base]',
+    'mutate only the lines changed since base (default: the upstream branch)',
+  )
   .option('--mutant <id...>', 'test these mutants, even if they are recorded, and no sample')
   .option('--budget <seconds>', 'run only in-process tests, and only this long per mutant', seconds)
   .option('--tests <pattern>', 'run only the test files that match this regular expression')

@@ -1,4 +1,4 @@
-// Plan: long 50s, nightly 230s, covers src/cluster/members
+// Plan: long
 
 import { cpSync, rmSync } from 'node:fs';
 import t from 'tap';
@@ -7,7 +7,7 @@ import { readOriginal } from '../../../src/storage/directory/clone-marker.ts';
 import { readCommitNote } from '../../../src/storage/directory/commit-note.ts';
 import { readMilestones } from '../../../src/storage/directory/milestone-file.ts';
 import { program } from '../../support/daemon.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { coveringPairs } from './pairs.ts';
 import { ipOf, needsSite, Site } from './site.ts';
@@ -15,7 +15,7 @@ import { ipOf, needsSite, Site } from './site.ts';
 t.setTimeout(1800_000);
 
 const count = numberSetting('COPY_COMBINATIONS', { short: 1, full: 1, nightly: 99 });
-const seed = numberSetting('COPY_SEED', 0);
+const seed = testSeed - 1;
 const next = (n: number) => (n % 3) + 1;
 const idOf = async (site: Site, n: number) => String((await readIdentity(site.dataDir(n))).id);
 

@@ -1,9 +1,8 @@
-// Plan: long 50s, nightly 4x240s, covers packages/client/src/dialing src/cluster/forming src/cluster/peers
+// Plan: long, parts 4
 
 // Operates a cluster under every pair of network conditions.
-import { randomInt } from 'node:crypto';
 import t from 'tap';
-import { isInThisPart, numberSetting } from '../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed } from '../../support/settings.ts';
 import { coveringPairs } from './pairs.ts';
 import { hostNumbers, ipOf, needsSite, Site } from './site.ts';
 
@@ -23,11 +22,11 @@ const faults = { slow: { delayMs: 3500 }, failing: { fails: true }, silent: { is
 /** These take over a second, after which no earlier answer of DNS counts as fresh. */
 const writesPerStep = 25;
 
-const all = coveringPairs(factors, numberSetting('NETWORK_SEED', 0));
+const all = coveringPairs(factors, testSeed - 1);
 const count = numberSetting('NETWORK_COMBINATIONS', { short: 1, full: 1, nightly: all.length });
 const first = numberSetting(
   'NETWORK_FIRST',
-  count < all.length ? randomInt(all.length - count + 1) : 0,
+  count < all.length ? (testSeed - 1) % (all.length - count + 1) : 0,
 );
 const pausesMs: number[] = [];
 

@@ -1,4 +1,4 @@
-// Plan: long 80s, covers packages/client/src/dialing src/cluster/forming src/admin/listed-servers.ts
+// Plan: long
 
 import t from 'tap';
 import { program } from '../../support/daemon.ts';

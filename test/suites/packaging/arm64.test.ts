@@ -1,4 +1,4 @@
-// Plan: nightly 300s, no-turns, alone, real-clock, downloads
+// Plan: nightly "needs QEMU", alone, real-clock, downloads
 
 /**
  * Builds the arm64 packages on an x64 machine, and runs them under QEMU beside two x64 servers.

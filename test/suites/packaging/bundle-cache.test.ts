@@ -1,4 +1,4 @@
-// Plan: always 1s, downloads
+// Plan: long, downloads
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

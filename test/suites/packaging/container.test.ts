@@ -1,4 +1,4 @@
-// Plan: nightly 600s, downloads
+// Plan: nightly "builds the container image and its base images", downloads
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

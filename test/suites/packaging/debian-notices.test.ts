@@ -1,4 +1,4 @@
-// Plan: long 20s, covers scripts/deb.mjs scripts/packages native-aio
+// Plan: long
 
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: nightly 500s, downloads
+// Plan: nightly "boots a Debian machine", downloads
 
 import { join } from 'node:path';
 import t from 'tap';

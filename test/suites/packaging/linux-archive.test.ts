@@ -1,4 +1,4 @@
-// Plan: nightly 300s, downloads
+// Plan: nightly "builds the addon and its crates with a cross toolchain", downloads
 
 /**
  * Runs the Linux archive in a root file system that has only the oldest supported glibc, BusyBox

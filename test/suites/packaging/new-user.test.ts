@@ -1,4 +1,4 @@
-// Plan: nightly 500s, downloads
+// Plan: nightly "boots Debian machines", downloads
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: nightly 400s, downloads
+// Plan: nightly "builds the addon and its crates for the npm package", downloads
 
 /**
  * Tests every installation method in docs/operations/install.md, with the real npm and outside the checkout.

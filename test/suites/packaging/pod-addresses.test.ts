@@ -1,4 +1,4 @@
-// Plan: long 10s, covers packaging Dockerfile src/security src/runtime/native
+// Plan: long
 
 // Checks, without containers, the addresses and names that the image and the manifest use.
 import { X509Certificate } from 'node:crypto';

@@ -1,4 +1,4 @@
-// Plan: nightly 3x600s, downloads
+// Plan: nightly "boots a Debian machine and builds large applications", parts 3, downloads
 
 // Runs three applications of other projects under `dqlited run`, unchanged, and kills the leader while
 // they write. The machine has no route to anywhere, so they cannot report usage or check for updates.

@@ -1,4 +1,4 @@
-// Plan: long 10s, covers .github .ci scripts/release.ts native-aio, downloads
+// Plan: long, downloads
 
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

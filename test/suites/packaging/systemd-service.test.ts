@@ -1,4 +1,4 @@
-// Plan: nightly 900s, downloads
+// Plan: nightly "boots a Debian machine", downloads
 
 // Two units of a real systemd run one application under `dqlited run --exclusive`.
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';

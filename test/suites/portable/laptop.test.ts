@@ -1,4 +1,4 @@
-// Plan: nightly 100s
+// Plan: long
 
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: long 6s, covers src/runtime native-aio
+// Plan: long
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 50s, nightly 240s, covers src/sql-extensions src/sql src/gateway docs/reference/compatibility.md, downloads
+// Plan: long, downloads
 
 /*
  * Compares every pragma with native SQLite. All paths through the server must agree with each other.

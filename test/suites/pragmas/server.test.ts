@@ -1,4 +1,4 @@
-// Plan: long 8s, covers src/sql src/gateway/execution packages/client
+// Plan: long
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';

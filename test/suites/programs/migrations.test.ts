@@ -1,4 +1,4 @@
-// Plan: long 5s, covers src/gateway src/sql src/frontends
+// Plan: long
 
 /** Migrations that an earlier release got wrong, and the setting `foreign-keys`, on a real server. */
 import t from 'tap';

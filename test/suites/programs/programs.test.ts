@@ -1,16 +1,16 @@
-// Plan: long 25s, nightly 220s, covers src/gateway src/sql src/frontends, downloads
+// Plan: long, downloads
 
 /** Generated programs must do on a server what they do in native SQLite. */
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
-import { numberSetting, textSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed, textSetting } from '../../support/settings.ts';
 import { frontEndOf, frontEnds } from './front-ends.ts';
 import { programOf, shrink, textOf } from './program.ts';
 import { clauses, noReference, Reference } from './reference.ts';
 import { differences, divergesAtViolation, hasFailure } from './result.ts';
 import { forSeeds, Subject } from './subject.ts';
 
-const first = numberSetting('PROGRAM_SEED', 1);
+const first = testSeed;
 const seeds = numberSetting('PROGRAM_SEEDS', { short: 25, full: 100, nightly: 1000 });
 const modes = textSetting('PROGRAM_MODES', 'auto on off').split(' ');
 /** A mode's run stops once this many programs have failed. */
@@ -55,7 +55,7 @@ for (const mode of modes) {
       const small = await shrink(programOf(seed), async (one) => (await compare(one)).length > 0);
       const again = await compare(small);
       t.comment(`seed ${seed}:\n${textOf(small)}${(again.length > 0 ? again : found).join('\n')}`);
-      t.fail(`PROGRAM_SEED=${seed} PROGRAM_SEEDS=1 differs through ${frontEnd.name}`, {
+      t.fail(`TEST_SEED=${seed} PROGRAM_SEEDS=1 differs through ${frontEnd.name}`, {
         at: null,
         stack: '',
       });

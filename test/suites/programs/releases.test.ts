@@ -1,4 +1,4 @@
-// Plan: nightly 500s, downloads
+// Plan: long, downloads
 
 /**
  * Runs the generated programs on the last two releases, and sorts those whose result has changed into
@@ -8,14 +8,14 @@ import t from 'tap';
 import { builtRelease } from '../../support/built-release.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { releases } from '../../support/releases.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { frontEndOf } from './front-ends.ts';
 import { programOf, shrink, textOf } from './program.ts';
 import { noReference, Reference } from './reference.ts';
 import { differences, divergesAtViolation, hasFailure } from './result.ts';
 import { forSeeds, Subject } from './subject.ts';
 
-const first = numberSetting('PROGRAM_SEED', 1);
+const first = testSeed;
 const seeds = numberSetting('PROGRAM_SEEDS', 1000);
 const options = { skip: noReference, timeout: 600_000 + seeds * 500 };
 const broken = 'ran as in SQLite with foreign keys on or off, and now fails';

@@ -1,4 +1,4 @@
-// Plan: long 50s, covers src/frontends/relay src/admin packages/client/src/leader.ts
+// Plan: long
 
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';

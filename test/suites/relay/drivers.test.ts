@@ -1,4 +1,4 @@
-// Plan: long 45s, covers src/frontends/relay src/gateway/requests/relay.ts, downloads
+// Plan: long, downloads
 
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

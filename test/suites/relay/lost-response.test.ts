@@ -1,4 +1,4 @@
-// Plan: long 10s, covers src/frontends/relay, downloads
+// Plan: long, downloads
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

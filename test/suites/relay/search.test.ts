@@ -1,4 +1,4 @@
-// Plan: long 10s, covers packages/client
+// Plan: long
 
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';

@@ -1,10 +1,10 @@
-// Plan: long 45s, nightly 130s, covers src/frontends/relay src/gateway/requests/relay.ts
+// Plan: long
 
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { askControl } from '../../../src/observe/control.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -14,7 +14,7 @@ import { kinds } from '../serializability/kinds.ts';
 import { needsHaproxy, startBalancer } from './load-balancer.ts';
 
 const rounds = numberSetting('RELAY_ROUNDS', { short: 1, full: 1, nightly: 4 });
-const seed = numberSetting('RELAY_SEED', 1);
+const seed = testSeed;
 
 t.setTimeout((rounds + 1) * 300_000);
 
@@ -72,7 +72,7 @@ t.test(
     );
     await clients.stop();
 
-    t.comment(`RELAY_SEED=${seed}: ${successes()} successes`, Object.fromEntries(clients.errors));
+    t.comment(`TEST_SEED=${seed}: ${successes()} successes`, Object.fromEntries(clients.errors));
     t.ok(interrupted > 0, `${interrupted} sessions lost their relay`);
     t.strictSame(clients.wrongReceipts.slice(0, 3), []);
     t.strictSame(violationsOf(clients.history).slice(0, 3), []);

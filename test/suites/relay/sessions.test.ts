@@ -1,4 +1,4 @@
-// Plan: long 40s, covers src/frontends/relay src/frontends/dqlite src/security/access, both-nodes
+// Plan: long, both-nodes
 
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// Plan: long 80s, covers src/storage src/archive src/changes test/fixtures
+// Plan: long
 
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';

@@ -1,10 +1,10 @@
-// Plan: long 30s, nightly 60s, covers src/raft src/replica src/gateway
+// Plan: long
 
 import t from 'tap';
 import { Databases } from '../../../src/admin/databases.ts';
 import { LeaderAccess } from '../../../src/admin/leader-access.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { violationsOf } from './check.ts';
@@ -15,7 +15,7 @@ import { rules } from './rules.ts';
 
 const seconds = numberSetting('SERIALIZABILITY_SECONDS', { short: 8, full: 12, nightly: 25 });
 /** The seed fixes each client's choices, but not how the clients and the faults interleave. */
-const seed = numberSetting('SERIALIZABILITY_SEED', 1);
+const seed = testSeed;
 
 t.setTimeout(seconds * 1000 + 300_000);
 
@@ -45,7 +45,7 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
 ];
 
 t.test('transactions of all kinds have an order, whatever happens to the servers', async (t) => {
-  t.comment(`SERIALIZABILITY_SEED=${seed}`);
+  t.comment(`TEST_SEED=${seed}`);
   const cluster = await TestCluster.of(t, 3);
   const setUp = await SqlConnection.open((await cluster.leader()).process.port, 'app');
   await setUp.exec(

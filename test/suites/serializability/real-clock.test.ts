@@ -1,4 +1,4 @@
-// Plan: long 40s, nightly 120s, covers src/raft src/replica src/gateway, real-clock
+// Plan: long, real-clock
 
 /**
  * Runs three servers with nothing but default settings, in real time. The test clock would hide the
@@ -7,7 +7,7 @@
 import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { violationsOf } from './check.ts';
 import { Clients, connectToLeader } from './clients.ts';
@@ -15,7 +15,7 @@ import { Counter } from './counter.ts';
 import { Switchboard } from './switchboard.ts';
 
 const rounds = numberSetting('REAL_CLOCK_ROUNDS', { short: 1, full: 2, nightly: 6 });
-const seed = numberSetting('REAL_CLOCK_SEED', 1);
+const seed = testSeed;
 t.setTimeout(rounds * 300_000);
 
 const switchboard = new Switchboard();

@@ -1,10 +1,10 @@
-// Plan: long 10s, covers src/replica src/gateway src/vfs
+// Plan: long
 
 import t from 'tap';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 
-const first = numberSetting('CONCURRENT_SEED', 1);
+const first = testSeed;
 const seeds = numberSetting('CONCURRENT_SEEDS', 12);
 
 t.setTimeout(120_000 + seeds * 10_000);

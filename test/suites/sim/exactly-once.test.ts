@@ -1,9 +1,9 @@
-// Plan: long 20s, nightly 55s, covers src/replica src/gateway packages/client
+// Plan: long
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import t from 'tap';
 import type { RequestMessage } from '../../../packages/client/src/index.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 
 /** The number of clusters to simulate. */
@@ -21,7 +21,7 @@ t.test('no write stays in doubt, and none is executed twice, whatever happens', 
   subscribe('dqlited:request', count);
   t.teardown(() => unsubscribe('dqlited:request', count));
   let writes = 0;
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (let seed = testSeed; seed < testSeed + seeds; seed++) {
     const outcome = await runSeed(seed, 0, 'once');
     writes += outcome.summary.acknowledged;
     if (outcome.kind === 'failed') t.fail(`seed ${seed}: ${String(outcome.error)}`);

@@ -1,4 +1,4 @@
-// Plan: long 8s, covers src/raft src/cluster
+// Plan: long
 
 import t from 'tap';
 import { numberSetting } from '../../support/settings.ts';

@@ -1,11 +1,11 @@
-// Plan: long 25s, nightly 120s, covers src/raft src/replica src/storage src/vfs src/cluster
+// Plan: long
 
 import t from 'tap';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { longRunMs, runSeed } from './run-seed.ts';
 
 /** Every tenth seed runs SQL, and only those write checkpoints, so the shortest range has one too. */
-const first = 8;
+const first = 10 * testSeed - 2;
 const seeds = numberSetting('SIM_LONG_SEEDS', { short: 3, full: 3, nightly: 23 });
 
 t.setTimeout(300_000 + seeds * 30_000);

@@ -1,4 +1,4 @@
-// Plan: long 15s, nightly 2x400s, covers src/raft src/replica src/storage src/vfs src/cluster
+// Plan: long, parts 2
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,7 @@
-// Plan: long 25s, nightly 240s, covers src/raft src/replica src/storage src/vfs src/cluster
+// Plan: long
 
 import t from 'tap';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 import { scenarios } from './scenarios.ts';
 
@@ -13,7 +13,7 @@ t.setTimeout(300_000 + seeds * 100_000);
 // planted bugs, and one that failed even without a bug would seem to detect them all.
 for (const [name, scenario] of Object.entries(scenarios)) {
   t.test(`every invariant holds in the scenario "${name}"`, async (t) => {
-    for (let seed = 1; seed <= seeds; seed++) {
+    for (let seed = testSeed; seed < testSeed + seeds; seed++) {
       const outcome = await runSeed(seed, 0, scenario);
       const replay = `npm run sim -- --scenario '${name}' --seeds ${seed}..${seed} --trace 200`;
       if (outcome.kind === 'passed') t.pass(`seed ${seed}`);

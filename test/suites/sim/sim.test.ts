@@ -1,7 +1,7 @@
-// Plan: short 35s, nightly 10x200s, covers src/raft src/replica src/storage src/vfs src/cluster
+// Plan: parts 10, first
 
 import t from 'tap';
-import { isInThisPart, numberSetting } from '../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed } from '../../support/settings.ts';
 import { type Outcome, runSeed } from './run-seed.ts';
 
 /** The number of trace lines to print for a failed seed. */
@@ -21,14 +21,8 @@ t.test('two runs of one seed are equal, with registers and with SQL', async (t) 
   }
 });
 
-const seed = numberSetting('SIM_SEED', 0);
-if (seed > 0) {
-  t.test(`seed ${seed}`, async (t) => report(t, await runSeed(seed, shownLines)));
-} else {
-  const from = numberSetting('SIM_FROM', 1);
-  for (let next = from; next < from + seeds; next++) {
-    if (isInThisPart(next)) t.test(`seed ${next} breaks no rule`, (t) => check(t, next));
-  }
+for (let seed = testSeed; seed < testSeed + seeds; seed++) {
+  if (isInThisPart(seed)) t.test(`seed ${seed} breaks no rule`, (t) => check(t, seed));
 }
 
 async function check(t: Parameters<typeof report>[0], seed: number): Promise<void> {
@@ -50,7 +44,7 @@ function report(
     return;
   }
   t.fail(`seed ${seed}: ${String(outcome.error)}`, {
-    replay: `SIM_SEED=${seed} npm test -- test/suites/sim/sim.test.ts`,
+    replay: `TEST_SEED=${seed} SIM_SEEDS=1 npm test -- test/suites/sim/sim.test.ts`,
     stack: outcome.error instanceof Error ? (outcome.error.stack ?? '') : '',
     trace: outcome.lines,
   });

@@ -1,4 +1,4 @@
-// Plan: long 15s, nightly 3x270s, covers src/storage src/cluster/scrub src/admin src/server
+// Plan: long, parts 3
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { dqlited } from '../../../support/command-line.ts';
 import { daemonCommand, startDaemon } from '../../../support/daemon.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
 import { freePort, lastingPort, launchServer } from '../../../support/server-process.ts';
-import { isInThisPart, numberSetting } from '../../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed } from '../../../support/settings.ts';
 import { SqlConnection } from '../../../support/sql-connection.ts';
 import { copyAtRest, copyFiles, busyFlags as flags, Writer } from './copying.ts';
 import { Tally } from './damages.ts';
@@ -18,7 +18,7 @@ import { LocalDisk } from './local-disk.ts';
 import { LocalServer } from './local-server.ts';
 
 const copies = numberSetting('LIVE_COPIES', { short: 3, full: 5, nightly: 200 });
-const random = seededRandom(numberSetting('LIVE_COPIES_SEED', 1));
+const random = seededRandom(testSeed);
 /** The built program starts on one in this many copies. On the others, its steps run in this process. */
 const programPeriod = numberSetting('LIVE_COPIES_PERIOD', { short: 5, full: 5, nightly: 1 });
 t.setTimeout(4 * 3_600_000);

@@ -1,4 +1,4 @@
-// Plan: long 60s, covers src/storage src/vfs/backing src/gateway/requests src/cluster/members
+// Plan: long
 
 /** A server that has lost every copy of a page stays up, whichever of its parts needs the page. */
 import { existsSync } from 'node:fs';

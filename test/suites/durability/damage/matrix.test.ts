@@ -1,4 +1,4 @@
-// Plan: long 45s, nightly 2x180s, covers src/storage src/cluster/scrub src/admin src/server
+// Plan: long, parts 2
 
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { readFoundingFile, readIdentity } from '../../../../src/storage/director
 import { readLosses } from '../../../../src/storage/directory/losses.ts';
 import { ScriptedServer } from '../../../client/scripted-server.ts';
 import { collect, storeOn } from '../../../storage/store-support.ts';
-import { isInThisPart, numberSetting, textSetting } from '../../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed, textSetting } from '../../../support/settings.ts';
 import {
   applyDamages,
   archivedLog,
@@ -40,7 +40,7 @@ import { type Image, imageOf, type Prepared, prepare, writeImage } from './prepa
  * does the same with real servers, for fewer combinations.
  */
 
-const seed = numberSetting('DAMAGE_SEED', 1);
+const seed = testSeed;
 /** The percentage of the pairs that run. */
 const share = numberSetting('DAMAGE_PAIRS', { short: 1, full: 1, nightly: 20 });
 const only = new RegExp(textSetting('DAMAGE_ONLY', ''));

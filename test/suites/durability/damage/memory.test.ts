@@ -1,4 +1,4 @@
-// Plan: always 2s, covers src/storage src/cluster/scrub src/admin src/server
+// Plan: long
 
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';

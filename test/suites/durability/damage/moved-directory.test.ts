@@ -1,4 +1,4 @@
-// Plan: long 30s, nightly 2x200s, covers src/storage src/admin src/server
+// Plan: long, parts 2
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { dqlited } from '../../../support/command-line.ts';
 import { startDaemon } from '../../../support/daemon.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
 import { lastingPort } from '../../../support/ports.ts';
-import { isInThisPart, numberSetting } from '../../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed } from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import { busyFlags, copyFiles, modifiedAt, Writer } from './copying.ts';
 import { Tally } from './damages.ts';
@@ -23,7 +23,7 @@ import { conditionsOf, named, sql } from './single-server.ts';
 
 const moves = numberSetting('MOVES', { short: 4, full: 4, nightly: 200 });
 const releaseMoves = numberSetting('MOVES_FROM_RELEASE', { short: 1, full: 1, nightly: 20 });
-const seed = numberSetting('MOVES_SEED', 1);
+const seed = testSeed;
 let random = seededRandom(seed);
 /** One run of a server yields several copies, whose first passes are at different times. */
 const copiesPerRun = numberSetting('MOVES_PER_RUN', { short: 2, full: 2, nightly: 10 });

@@ -1,4 +1,4 @@
-// Plan: long 150s, nightly 2x280s, covers src/storage src/cluster/scrub src/admin src/server
+// Plan: long, parts 2
 
 import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { dqlited } from '../../../support/command-line.ts';
 import { daemonCommand } from '../../../support/daemon.ts';
 import { noStrace } from '../../../support/injected-daemon.ts';
 import { lastingPort, launchServer, type ServerProcess } from '../../../support/server-process.ts';
-import { isInThisPart, numberSetting, textSetting } from '../../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed, textSetting } from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import {
   applyDamages,
@@ -30,7 +30,7 @@ import { prepare, writeImage } from './prepared.ts';
 
 /* The combinations of matrix.test.ts on the built program. A run takes seconds, so most are left out. */
 
-const seed = numberSetting('DAMAGE_SEED', 1);
+const seed = testSeed;
 /** The percentage of the single damages that run in each mode, and the number of pairs. */
 const singleShare = numberSetting('DAMAGE_SINGLES', { short: 2, full: 2, nightly: 15 });
 const pairCount = numberSetting('DAMAGE_PROGRAM_PAIRS', 1);

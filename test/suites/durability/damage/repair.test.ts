@@ -1,4 +1,4 @@
-// Plan: long 110s, covers src/storage src/cluster/scrub src/admin src/server
+// Plan: long
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

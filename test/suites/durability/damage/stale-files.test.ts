@@ -1,4 +1,4 @@
-// Plan: long 10s, nightly 100s, covers src/storage src/admin/offline
+// Plan: long
 
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { closedSegments } from '../../../../src/storage/log/segment-names.ts';
 import { inspectDirectory } from '../../../../src/storage/recovery/inspect.ts';
 import { serversIn, short } from '../../../storage/recovery-files.ts';
 import { append, entry, metaAt, persist, storeOn, vote } from '../../../storage/store-support.ts';
-import { numberSetting } from '../../../support/settings.ts';
+import { numberSetting, testSeed } from '../../../support/settings.ts';
 import { scratchDirectory } from './history.ts';
 import { interceptFileSystem, LocalDisk } from './local-disk.ts';
 import { type Image, imageOf, writeImage } from './prepared.ts';
@@ -24,7 +24,7 @@ import { type Image, imageOf, writeImage } from './prepared.ts';
  * power failure has set back must not make a current segment look stale.
  */
 
-const firstSeed = numberSetting('STALE_FILES_SEED', 1);
+const firstSeed = testSeed;
 const seeds = numberSetting('STALE_FILES_SEEDS', { short: 10, full: 14, nightly: 200 });
 const stepsPerSeed = 25;
 const root = scratchDirectory();

@@ -1,4 +1,4 @@
-// Plan: long 25s, nightly 240s, covers src/storage native-aio/src, may-skip "needs root with FUSE and loop devices"
+// Plan: long, may-skip "needs root with FUSE and loop devices"
 
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
@@ -8,14 +8,14 @@ import { seededRandom } from '../../../../src/base/random.ts';
 import { diskBackends } from '../../../../src/storage/disk/open-disk.ts';
 import { daemonCommand } from '../../../support/daemon.ts';
 import { lastingPort, startServer } from '../../../support/server-process.ts';
-import { numberSetting } from '../../../support/settings.ts';
+import { numberSetting, testSeed } from '../../../support/settings.ts';
 import { SqlConnection } from '../../../support/sql-connection.ts';
 import { until } from '../../../support/until.ts';
 import { fileSystems, VolatileDisk, volatileDiskMissing } from './volatile-disk.ts';
 
 /** The number of cuts on each file system. The disk back ends take turns. */
 const cuts = numberSetting('POWER_CUTS', { short: 3, full: 3, nightly: 36 });
-const random = seededRandom(numberSetting('POWER_CUTS_SEED', 1));
+const random = seededRandom(testSeed);
 const timeout = 4 * 3_600_000;
 t.setTimeout(timeout);
 

@@ -1,4 +1,4 @@
-// Plan: long 5s, covers packaging scripts/manifest.ts package.json docs/operations/kubernetes.md, downloads
+// Plan: long, downloads
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Plan: nightly 500s, no-turns, alone, real-clock, downloads
+// Plan: nightly "needs a kubelet", alone, real-clock, downloads
 
 // Follows the manual's page on a real kubelet, with the Dockerfile's image and eight writers.
 import { readFileSync } from 'node:fs';

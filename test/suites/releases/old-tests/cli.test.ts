@@ -1,4 +1,4 @@
-// Plan: nightly 2x300s
+// Plan: long, parts 2
 
 import t from 'tap';
 import { runOldTests } from './run.ts';

@@ -1,4 +1,4 @@
-// Plan: nightly 2x130s, alone
+// Plan: long, parts 2, alone
 
 import t from 'tap';
 import { runOldTests } from './run.ts';

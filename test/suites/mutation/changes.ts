@@ -1,4 +1,4 @@
-/** Finds out from git what "the change" is, for the selection of tests and of mutants. */
+/** Finds out from git what "the change" is, for the selection of mutants. */
 import { spawnSync } from 'node:child_process';
 
 /** The differences between a base commit and the working tree. */

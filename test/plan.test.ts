@@ -1,0 +1,65 @@
+import t from 'tap';
+import { jobsAt, startingPoint } from '../scripts/runner/jobs.ts';
+import { planOf, plansUnder } from './plan.ts';
+
+const plans = plansUnder('test');
+const jobsOf = (path, size) => jobsAt(`${import.meta.dirname}/${path}`, size, ['1', '2']).jobs;
+const namesOf = (path, size) => jobsOf(path, size).map(({ name }) => name);
+const filesOf = (size) => [...new Set(jobsOf('.', size).map(({ plan }) => plan.file))];
+
+t.test('CI runs every file but at most twenty, and the nightly run leaves out none', async (t) => {
+  const inCi = filesOf('full');
+  const omitted = plans.filter(({ file }) => !inCi.includes(file));
+  t.ok(omitted.length <= 20, `${omitted.length} files are left to the nightly run`);
+  for (const { file, nightlyReason } of omitted) t.ok(nightlyReason, `${file} gives a reason`);
+  t.equal(filesOf('nightly').length, plans.length);
+});
+
+t.test('a file becomes one job for each part and each release of Node.js', async (t) => {
+  const sim = 'suites/sim/sim.test.ts';
+  t.strictSame(namesOf(sim, 'full'), [`test/${sim}`]);
+  t.equal(namesOf(sim, 'nightly').length, planOf(`test/${sim}`).parts);
+  t.strictSame(namesOf(`${sim}:2`, 'nightly'), [`test/${sim}:2`]);
+  t.throws(() => namesOf(`${sim}:99`, 'nightly'), /has no part 99/);
+  const tls = 'security/tls/tls.test.ts';
+  t.strictSame(namesOf(tls, 'short'), [`test/${tls}`]);
+  t.strictSame(namesOf(tls, 'full'), [`test/${tls} on Node.js 1`, `test/${tls} on Node.js 2`]);
+});
+
+t.test('a tag is read clause by clause, and a mistake in it is an error', async (t) => {
+  const read = (tag) => planOf('test/raft/a.test.ts', `// Plan: ${tag}\n`);
+  t.strictSame(read('nightly "needs QEMU", parts 3, first, may-skip "no, never", alone'), {
+    file: 'test/raft/a.test.ts',
+    kind: 'nightly',
+    nightlyReason: 'needs QEMU',
+    parts: 3,
+    startsFirst: true,
+    traits: new Set(['alone']),
+    allowedSkips: ['no, never'],
+  });
+  t.equal(read('long').kind, 'long');
+  t.equal(planOf('test/raft/a.test.ts', '').kind, 'short');
+  for (const tag of ['long 5s', 'nightly', 'long, nightly "why"', 'parts 0', 'covers src/raft']) {
+    t.throws(() => read(tag), /is not a valid clause/, tag);
+  }
+});
+
+t.test('which runs continue the last one', async (t) => {
+  const last = { commit: 'a', seed: 77, passed: { one: 'a', two: 'a' }, isComplete: false };
+  const kept = { seed: 77, passed: last.passed };
+  const start = (request, record = last) =>
+    startingPoint(record, { size: 'nightly', commit: 'a', repeated: [], ...request });
+  const isNew = ({ seed, passed }) => seed !== 77 && Object.keys(passed).length === 0;
+
+  t.strictSame(start({}), kept, 'an unfinished nightly run of the same commit');
+  t.ok(isNew(start({}, { ...last, isComplete: true })), 'not a finished one');
+  t.ok(isNew(start({ commit: 'b' })), 'not one of another commit');
+  t.ok(isNew(start({ commit: undefined })), 'not with uncommitted changes');
+  t.strictSame(start({ seed: 5 }), { seed: 5, passed: {} }, 'not with another seed');
+  t.strictSame(start({ size: 'full' }), { seed: 1, passed: {} }, 'not a CI run');
+
+  t.strictSame(start({ size: 'full', commit: 'b', continues: true }), kept, 'any, on request');
+  t.strictSame(start({ continues: true, repeated: [{ name: 'one' }] }).passed, { two: 'a' });
+  t.throws(() => start({ continues: true, seed: 5 }), /had TEST_SEED=77/);
+  t.throws(() => startingPoint(undefined, { size: 'full', continues: true }), /no record/);
+});
