@@ -34,6 +34,7 @@ const imports = {
     'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/sessions',
   gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
   'sql-extensions': 'vfs sql',
+  'undo/recording': 'protocol vfs sql',
   'statistics/normalize': 'sql',
   statistics:
     'protocol sql replica gateway/statements gateway/waiting gateway/sessions client admin runtime/slices statistics/normalize',
@@ -64,7 +65,7 @@ const imports = {
   'admin/offline':
     'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore runtime/process cluster/consensus',
   'runtime/sql-threads':
-    'runtime/native storage vfs sql sql-extensions statistics/normalize gateway/ports runtime/process',
+    'runtime/native storage vfs sql sql-extensions statistics/normalize undo/recording gateway/ports runtime/process',
   'frontends/relay': 'protocol client gateway/ports gateway/sessions runtime/sockets',
   'frontends/dqlite':
     'frontends/relay protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
@@ -73,7 +74,7 @@ const imports = {
   'sqlite-file': 'protocol sql-extensions client admin formats runtime/sql-threads',
   'observe/explain': 'protocol runtime/native sql runtime/sql-threads',
   'sqlite-bridge': 'protocol runtime/native client admin',
-  undo: 'protocol vfs storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',
+  undo: 'undo/recording protocol vfs storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',
   cli: 'undo changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
   'cluster/forming': 'runtime/native protocol storage client admin settings runtime/process',
   'cluster/scrub':
@@ -129,6 +130,7 @@ const pureDirectories = [
   'gateway',
   'sql-extensions',
   'sqlite-bridge/server',
+  'undo/recording',
 ];
 
 const root = join(import.meta.dirname, '..');
@@ -197,6 +199,18 @@ t.test('storage knows the archive only as a reader of the log', (t) => {
   const files = sources.filter((path) => path.startsWith('src/storage/'));
   t.strictSame(
     files.filter((path) => /archiv/i.test(namesIn(path))),
+    [],
+  );
+  t.end();
+});
+
+t.test('the core knows undo only as a recorder of writes', (t) => {
+  // The import rules cannot see a flag or a field that serves undo, so this looks for its vocabulary.
+  const vocabulary =
+    /dqlited[ _](undo|history|same_row)|#undo\)|undo\/|reuse[ -]?(note|recorder)|\.reuse\b|emptyNote|destructive|isWatched|watchedWrite|rowWatcher\b(?!:\n)|sameRowAlias/i;
+  const files = filesUnder('src').filter((path) => core.test(path));
+  t.strictSame(
+    files.filter((path) => vocabulary.test(read(path))),
     [],
   );
   t.end();

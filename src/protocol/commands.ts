@@ -169,7 +169,7 @@ export const commandTable = {
   open: {
     type: 1,
     schemas: [0],
-    doc: 'This command has no effect. A [reuse note](design/archive.md#undo) may follow the name.',
+    doc: 'This command has no effect. A [note](#commands) about the next transaction may follow the name.',
     fields: { name: nameText },
   },
   frames: {
@@ -321,28 +321,28 @@ export function timeAt(command: Buffer): number | undefined {
 
 /** The offset of a uint32 in a command's first word that C servers and older releases ignore. */
 const transactionCountAt = 4;
-/** The highest bit of that uint32. See `isWatchedCommand`. */
-const watchedBit = 2 ** 31;
+/** The highest bit of that uint32. See `isAnnotatedCommand`. */
+const annotatedBit = 2 ** 31;
 
 /** Records how many transactions an encoded `frames` or `delta` command holds, and returns it. */
 export function withTransactionCount(
   command: Buffer,
   count: number | undefined,
-  isWatched = false,
+  isAnnotated = false,
 ): Buffer {
-  command.writeUInt32LE((count ?? 0) + (isWatched ? watchedBit : 0), transactionCountAt);
+  command.writeUInt32LE((count ?? 0) + (isAnnotated ? annotatedBit : 0), transactionCountAt);
   return command;
 }
 
 /** Returns how many transactions an encoded command holds, or undefined if it does not say. */
 export function transactionCountOf(command: Buffer): number | undefined {
   if (command[1] === commandTable.part.type) return 1;
-  return command.readUInt32LE(transactionCountAt) % watchedBit || undefined;
+  return command.readUInt32LE(transactionCountAt) % annotatedBit || undefined;
 }
 
-/** Returns whether a reuse note would precede this encoded command if it had recreated a row. */
-export function isWatchedCommand(command: Buffer): boolean {
-  return command.readUInt32LE(transactionCountAt) >= watchedBit;
+/** Returns whether each transaction in an encoded command has a note, blank unless one precedes it. */
+export function isAnnotatedCommand(command: Buffer): boolean {
+  return command.readUInt32LE(transactionCountAt) >= annotatedBit;
 }
 
 /** Encodes a command. The result is a whole number of words. */

@@ -1,4 +1,5 @@
 import { assert } from '../base/assert.ts';
+import { encodeNote } from '../protocol/annotation.ts';
 import {
   type Allocate,
   encodeFrames,
@@ -6,7 +7,6 @@ import {
   withTransactionCount,
 } from '../protocol/commands.ts';
 import type { DeltaCodec } from '../protocol/page-delta.ts';
-import { emptyNote, encodeReuseNote } from '../protocol/reuse-note.ts';
 import type { UnencodedPart } from '../vfs/checkpoint/unencoded-part.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { maxEntryPages } from '../vfs/page-store.ts';
@@ -22,7 +22,7 @@ export const buffers = 8;
 
 /**
  * The largest transaction that may share a log entry. A larger one gains next to nothing from that,
- * and in an entry of its own, `dqlited undo` can reverse it alone.
+ * and readers of the log can tell it from others only in an entry of its own.
  */
 export const maxSharedPages = 32;
 
@@ -72,10 +72,10 @@ export class Outgoing {
     this.sessions = [by];
     this.#transactions = [transaction];
     const { limits, takesParts } = replica.database.store;
-    const { changedPages, reuseNote = emptyNote } = transaction;
+    const { annotation, changedPages } = transaction;
     this.#changedPages = changedPages;
     this.#encoded = encoded;
-    this.#standsAlone = standsAlone || encoded !== undefined || reuseNote !== emptyNote;
+    this.#standsAlone = standsAlone || encoded !== undefined || annotation?.standsAlone === true;
     const maxPages = takesParts ? limits.entryPages : maxEntryPages;
     const isWhole = encoded !== undefined || changedPages <= maxPages;
     this.parts = isWhole ? 1 : Math.ceil(changedPages / limits.entryPages);
@@ -160,11 +160,13 @@ export class Outgoing {
    * @param codec undefined if the pages must be logged whole
    */
   command(allocate: Allocate, codec: DeltaCodec | undefined): Buffer {
-    const isWatched = this.#transactions.every(({ reuseNote }) => reuseNote !== undefined);
+    const isAnnotated = this.#transactions.every(
+      ({ annotation }) => annotation?.note !== undefined,
+    );
     return withTransactionCount(
       this.#encode(allocate, codec),
       this.#transactions.length,
-      isWatched,
+      isAnnotated,
     );
   }
 
@@ -183,11 +185,12 @@ export class Outgoing {
   }
 
   /** Encodes the command that must come just before the transaction's last entry, if it needs one. */
-  reuseNote(allocate: Allocate): Buffer | undefined {
-    const [{ database, reuseNote }] = this.#transactions;
-    return reuseNote === undefined || (reuseNote === emptyNote && this.parts === 1)
-      ? undefined
-      : encodeReuseNote(database.name, reuseNote, allocate);
+  note(allocate: Allocate): Buffer | undefined {
+    const [{ annotation, database }] = this.#transactions;
+    const note = annotation?.note;
+    // A part has no room for the flag that replaces a blank note.
+    if (note === undefined || (note.isBlank && this.parts === 1)) return undefined;
+    return encodeNote(database.name, note.text, allocate);
   }
 
   /** Returns the next part of a large transaction. */

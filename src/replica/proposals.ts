@@ -63,7 +63,7 @@ export class Proposals {
   readonly #group: GroupCommit;
   /** Shared memory for commands, which the Raft thread reads without copying. */
   readonly #commands = new SharedArena();
-  /** The proposals that Raft has not committed yet, oldest first. A reuse note has no `of`. */
+  /** The proposals that Raft has not committed yet, oldest first. A note has no `of`. */
   #proposed: { readonly ticket: Ticket; readonly of: Outgoing | undefined }[] = [];
   /**
    * The transactions that have not been completely proposed yet, queued per database. The databases
@@ -227,7 +227,7 @@ export class Proposals {
   }
 
   #propose({ of, part }: NextEntry): Ticket {
-    const note = part?.last === false ? undefined : of.reuseNote(this.#allocate);
+    const note = part?.last === false ? undefined : of.note(this.#allocate);
     if (note !== undefined)
       this.#proposed.push({ ticket: this.#deps.propose(note), of: undefined });
     const ticket = this.#deps.propose(part ?? of.command(this.#allocate, this.#deps.deltaCodec()));

@@ -111,8 +111,6 @@ export class ConnectionUses {
   readonly deletesFrom: string[] = [];
   /** The columns that the current statement updates, in any table, decoded as Latin-1. */
   readonly updates: string[] = [];
-  /** See `Connection.takeDestructive`. */
-  wasDestructive = false;
   /** Which databases the current statement writes to, including writes to their schema tables. */
   writesMain = false;
   writesTemporary = false;

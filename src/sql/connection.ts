@@ -41,7 +41,13 @@ import type {
   WriteWatcher,
 } from './engine.ts';
 import { briefAllocations, maxAllocations } from './engines/compile-budget.ts';
-import type { AddedStatement, CoreConnection, FailurePhase, SqliteCore } from './engines/core.ts';
+import type {
+  AddedStatement,
+  ConnectionRecorder,
+  CoreConnection,
+  FailurePhase,
+  SqliteCore,
+} from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { LoadedSchemas } from './engines/loaded-schemas.ts';
 import { enforceForeignKeys, withoutForeignKeys } from './foreign-keys.ts';
@@ -77,6 +83,7 @@ export class SqliteConnection implements CoreConnection {
   readonly schemaLog = new SchemaLog();
   readonly insertedTables = new Set<string>();
   readonly statements = new Set<Statement>();
+  recorder: ConnectionRecorder | undefined;
   shouldStop: StopCheck | undefined;
   deniesSelects = false;
   /** The first pragma that SQLite compiled for the current statement, if the server emulates it. */
@@ -524,12 +531,6 @@ export class SqliteConnection implements CoreConnection {
 
   changes(): bigint {
     return this.core.build.changes(this.pointer);
-  }
-
-  takeDestructive(): boolean {
-    const { wasDestructive } = this.uses;
-    this.uses.wasDestructive = false;
-    return wasDestructive;
   }
 
   takeCaptured(): SpeculativeTransaction | undefined {

@@ -255,8 +255,6 @@ export interface Connection {
    * until it returns undefined, even after an error or an engine failure.
    */
   takeCaptured(): SpeculativeTransaction | undefined;
-  /** Returns whether a statement since the last call may have deleted a row, or updated several. */
-  takeDestructive(): boolean;
   /**
    * Returns the newest version that this connection has read since the last call, or 0. The
    * response to the client must wait until that version is committed.

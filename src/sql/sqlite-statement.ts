@@ -16,7 +16,7 @@ import { outOfMemory } from './connection-errors.ts';
 import { addPlanned } from './connection-history.ts';
 import type { TableRead } from './connection-uses.ts';
 import { type Statement, type StorageClass, storageClass, type Work } from './engine.ts';
-import type { CoreConnection } from './engines/core.ts';
+import type { CoreConnection, Stepper } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
 import type { Fingerprint } from './fingerprint.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
@@ -30,7 +30,6 @@ import {
   refreshSchemaPragmas,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
-import { WatchedWrite } from './watched-write.ts';
 
 const nothing = new Uint8Array(0);
 
@@ -99,7 +98,7 @@ export class SqliteStatement implements Statement {
   /** True while the statement is partway through its rows. */
   #hasBegun = false;
   readonly #changesSchema: boolean;
-  readonly #write: WatchedWrite | undefined;
+  readonly #stepper: Stepper | undefined;
   /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
@@ -160,9 +159,9 @@ export class SqliteStatement implements Statement {
     this.schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
-    this.#write = this.readOnly
+    this.#stepper = this.readOnly
       ? undefined
-      : new WatchedWrite(connection, () => this.#sqlInPlace());
+      : connection.recorder?.stepperFor(() => this.#sqlInPlace());
     connection.statements.add(this);
   }
 
@@ -350,7 +349,7 @@ export class SqliteStatement implements Statement {
     const more = this.#step();
     if (commits) connection.dropReports.push(...schemaLog.history.reports);
     schemaLog.after(control, !autocommit);
-    connection.file.transaction?.reuse?.follow(control);
+    connection.recorder?.follow(control);
     return more;
   }
 
@@ -366,7 +365,7 @@ export class SqliteStatement implements Statement {
     const { core, insertedTables, shouldStop, uses } = this.#connection;
     if (this.#changesSchema) core.compileBudget.beginSchemaChange(shouldStop);
     const known = uses.insertsInto.length;
-    const code = this.#write?.step(this.#live()) ?? core.step(this.#live(), this.#connection);
+    const code = this.#stepper?.step(this.#live()) ?? core.step(this.#live(), this.#connection);
     // If SQLite has recompiled the statement, it may fire a new trigger.
     if (uses.insertsInto.length > known) {
       this.#insertsInto = [...new Set([...this.#insertsInto, ...uses.insertsInto.splice(known)])];

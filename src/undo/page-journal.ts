@@ -4,8 +4,8 @@ import type { ReplayedCommit } from '../archive/restore/replay.ts';
 import { writeAll } from '../archive/restore/write-all.ts';
 import type { Pages, Wait } from '../changes/diff/pages.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { decodeReuseNote, type TableReuse } from '../protocol/reuse-note.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
+import { decodeReuseNote, type TableReuse } from './recording/reuse-note.ts';
 
 /** Two versions of a database. One that does not exist reads as an empty database. */
 export interface Versions {

@@ -7,9 +7,9 @@ import { BtreePage } from '../changes/diff/btree-page.ts';
 import { DatabaseFile, PageBuffer } from '../changes/diff/database-file.ts';
 import type { Recreated } from '../changes/diff/row-changes.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
-import { allIds, type IdRange, idOfKey, type TableReuse } from '../protocol/reuse-note.ts';
 import { bytesOf } from './literals.ts';
 import { resultOf, type Versions } from './page-journal.ts';
+import { allIds, type IdRange, idOfKey, type TableReuse } from './recording/reuse-note.ts';
 
 /** The rows that a commit has deleted and created again, according to its reuse note. */
 export class RecreatedRows {

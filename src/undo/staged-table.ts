@@ -1,7 +1,7 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import { isSameValue, type SqlValue } from '../changes/diff/change.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
-import { sameRowAlias } from '../protocol/reuse-note.ts';
+import { sameRowAlias } from './recording/reuse-note.ts';
 import type { TableReversal } from './reversal.ts';
 import { type NetChange, reasons } from './table-history.ts';
 import type { ForeignKey, TableShape } from './table-shape.ts';

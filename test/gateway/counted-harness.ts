@@ -6,6 +6,7 @@ import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import { extensions } from '../../src/sql-extensions/extensions.ts';
 import { fingerprintOf } from '../../src/statistics/normalize/fingerprint.ts';
+import { undoRecorder as recorder } from '../../src/undo/recording/recorder.ts';
 import { counterAt, countingModule } from '../support/counting-module.ts';
 import { Harness } from './harness.ts';
 
@@ -30,7 +31,13 @@ export function countedHarness() {
   // Each reading also takes a little time, which stands for the functions written in JavaScript.
   let readings = 0;
   const now = () => iterations() / iterationsPerMs + 0.01 * readings++;
-  const engine = new WasmEngine(build, { host, limits: { now }, extensions, fingerprintOf });
+  const engine = new WasmEngine(build, {
+    host,
+    limits: { now },
+    extensions,
+    fingerprintOf,
+    recorder,
+  });
   const harness = new Harness({
     moving: 'long',
     limits: { budgetMs: 3 },

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { maxNotedRanges } from '../../src/protocol/reuse-note.ts';
+import { maxNotedRanges } from '../../src/undo/recording/reuse-note.ts';
 import { dqlited } from '../support/command-line.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { sqlite } from '../support/native-sqlite.ts';

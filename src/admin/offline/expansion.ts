@@ -5,7 +5,7 @@ import type { Index } from '../../base/ids.ts';
 import {
   decodeCommand,
   encodeCommand,
-  isWatchedCommand,
+  isAnnotatedCommand,
   type Page,
   transactionCountOf,
   withTransactionCount,
@@ -88,7 +88,7 @@ function expandEntry(entry: Entry, open: (name: string) => Bases): Entry {
   const pages = expandDelta(groups, (number) => bases.pages.get(number), crc);
   bases.applyRemote(pages);
   const data = encodeCommand({ kind: 'frames', name, time, truncate: 0, commit: true, pages });
-  withTransactionCount(data, transactionCountOf(entry.data), isWatchedCommand(entry.data));
+  withTransactionCount(data, transactionCountOf(entry.data), isAnnotatedCommand(entry.data));
   return { ...entry, data };
 }
 

@@ -5,7 +5,7 @@ import {
   type CommandOf,
   type DeltaGroup,
   decodeCommand,
-  isWatchedCommand,
+  isAnnotatedCommand,
   type Page,
   transactionCountOf,
 } from '../../protocol/commands.ts';
@@ -36,7 +36,7 @@ export interface ReplayedCommit {
   readonly transactionCount: number | undefined;
   /** The `open` command just before the entry. See `decodeReuseNote`. */
   readonly reuseNote: Buffer | undefined;
-  /** See `isWatchedCommand`. */
+  /** See `isAnnotatedCommand`. */
   readonly isWatched: boolean;
 }
 
@@ -165,7 +165,7 @@ export class Replay {
       index,
       timeMs,
       transactionCount: transactionCountOf(data),
-      isWatched: isWatchedCommand(data),
+      isWatched: isAnnotatedCommand(data),
       reuseNote: note?.index === index - 1 && note.term === term ? note.data : undefined,
     };
     if (this.#databases.observe === undefined || (command.kind === 'part' && !command.last))

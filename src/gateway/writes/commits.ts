@@ -49,7 +49,7 @@ export class Commits {
     for (;;) {
       const transaction = connection.takeCaptured();
       if (transaction === undefined) break;
-      this.propose(transaction, undefined, connection.takeDestructive());
+      this.propose(transaction, undefined, false);
     }
     conditions.dependOn(connection.takeDependency());
     const { dropReports } = connection;
@@ -81,16 +81,11 @@ export class Commits {
 
   /**
    * Proposes a transaction that was published in the current event loop turn.
-   * @param mayBeDestructive gives it a log entry of its own, so that `dqlited undo` can reverse it
-   * alone. See `Connection.takeDestructive`
+   * @param standsAlone if false, it may share a log entry, unless its annotation forbids that
    */
-  propose(
-    transaction: SpeculativeTransaction,
-    command?: Uint8Array,
-    mayBeDestructive = true,
-  ): void {
+  propose(transaction: SpeculativeTransaction, command?: Uint8Array, standsAlone = true): void {
     const { conditions, machine, onPublished, tracedAs } = this.#deps;
-    machine.submit(transaction, tracedAs(), command, mayBeDestructive);
+    machine.submit(transaction, tracedAs(), command, standsAlone);
     this.hasProposed = true;
     conditions.dependOnOwn(transaction.version);
     onPublished();

@@ -11,6 +11,7 @@ import { instantiateWaSqlite } from '../../sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../sql/engines/wasm-engine.ts';
 import { extensions } from '../../sql-extensions/extensions.ts';
 import { fingerprintOf } from '../../statistics/normalize/fingerprint.ts';
+import { undoRecorder as recorder } from '../../undo/recording/recorder.ts';
 import { localZone } from '../process/local-zone.ts';
 import { wallClockMs } from '../process/wall-clock.ts';
 
@@ -57,7 +58,8 @@ export function compileEngine(name: EngineName): CompiledEngine {
 
 /**
  * Returns a factory for SQLite engines. Each call creates a new WebAssembly instance, so a failed
- * engine can be replaced. The extensions are attached here, so that all threads accept the same SQL.
+ * engine can be replaced. The extensions and undo's recorder are attached here, so that all threads
+ * accept the same SQL and log the same notes.
  *
  * @param openScratchFile creates a file for temporary data that does not fit in memory. If
  * undefined, all temporary data stays in memory
@@ -75,7 +77,8 @@ export function loadEngine(
     glue === undefined
       ? instantiateSqliteWasm(module, { ...whole, onQuotedString })
       : instantiateWaSqlite(module, glue, whole);
-  return () => new WasmEngine(instantiate(), { host: whole, limits, extensions, fingerprintOf });
+  return () =>
+    new WasmEngine(instantiate(), { host: whole, limits, extensions, fingerprintOf, recorder });
 }
 
 function compile(file: string): WebAssembly.Module {

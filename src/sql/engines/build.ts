@@ -1,4 +1,3 @@
-import type { RowWatcher } from './row-watcher.ts';
 import type { StackGuard } from './stack-guard.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
@@ -108,6 +107,13 @@ export type ExtensionApi = WideExtensionApi &
     >
   >;
 
+/** The functions of SQLite's pre-update hook. */
+export interface PreupdateApi {
+  sqlite3_preupdate_hook(connection: number, hook: number, context: number): number;
+  sqlite3_preupdate_old(connection: number, column: number, result: number): number;
+  sqlite3_preupdate_new(connection: number, column: number, result: number): number;
+}
+
 /**
  * A running WebAssembly instance of SQLite. This interface hides the differences between builds.
  */
@@ -125,7 +131,7 @@ export interface SqliteBuild {
   readonly table: WebAssembly.Table;
   readonly stackGuard: StackGuard;
   /** Absent if the build has no pre-update hook. */
-  readonly rowWatcher?: RowWatcher;
+  readonly preupdate?: PreupdateApi;
   /**
    * True if SQLite was compiled with `SQLITE_ENABLE_BATCH_ATOMIC_WRITE`, which lets the VFS write
    * several pages atomically.

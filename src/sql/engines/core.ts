@@ -1,5 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
+import type { TransactionControl } from '../../base/sql-kinds.ts';
+import type { Annotation } from '../../protocol/annotation.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { RowShape } from '../../protocol/row-writer.ts';
 import { cStringLength } from '../../vfs/files/linear-memory.ts';
@@ -65,6 +67,7 @@ export interface CoreConnection extends Connection {
   readonly attachments: Attachments;
   readonly schemaLog: SchemaLog;
   readonly confinement: Confinement;
+  recorder: ConnectionRecorder | undefined;
   /** The statements that have not been finalized. */
   readonly statements: Set<Statement>;
   readonly shouldStop: StopCheck | undefined;
@@ -122,6 +125,32 @@ export interface SqlExtensions {
   ): AddedStatement | undefined;
   /** Parses a statement that SQLite has rejected. */
   parse(connection: CoreConnection, sql: Uint8Array, offset: number): AddedStatement | undefined;
+}
+
+/**
+ * Observes the writes of an engine, and annotates their transactions in the log. It is called once
+ * per engine, and its result once per connection.
+ */
+export type WriteRecorder = (
+  core: SqliteCore,
+) => (connection: CoreConnection) => ConnectionRecorder;
+
+/** The part of a `WriteRecorder` that belongs to one connection. */
+export interface ConnectionRecorder {
+  /**
+   * Called when a statement that writes has just been compiled, so that `uses` describes it.
+   * @param sql returns the statement's text, which is valid until the next call into SQLite
+   */
+  stepperFor(sql: () => Uint8Array): Stepper | undefined;
+  /** Called when a statement that controls the transaction has succeeded. */
+  follow(control: TransactionControl): void;
+  /** Called from within SQLite when a write transaction commits. */
+  annotate(): Annotation;
+}
+
+/** Steps a statement through `SqliteCore.step`, and returns SQLite's result code. */
+export interface Stepper {
+  step(statement: number): number;
 }
 
 type MakeConnection = (core: SqliteCore, file: MainFile, pointer: number) => CoreConnection;

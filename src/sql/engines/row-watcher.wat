@@ -1,5 +1,5 @@
 ;; A pre-update hook that counts what a statement does to existing rows, and calls JavaScript only
-;; for the changes that can free or reuse a row's id. See row-watcher.ts.
+;; for deletes, for changes of an id, and for the inserts that follow those. See row-watcher.ts.
 (module
   (import "js" "report" (func $report (param i32 i32 i32 i64 i64)))
   (global $weight (mut i32) (i32.const 0))

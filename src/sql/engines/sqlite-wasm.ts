@@ -4,12 +4,12 @@ import {
   apiNames,
   type ExtensionApi,
   extensionNames,
+  type PreupdateApi,
   type SqliteApi,
   type SqliteBuild,
 } from './build.ts';
 import type { EngineHost } from './host.ts';
 import { quotedStringLogger } from './quoted-strings.ts';
-import { type PreupdateApi, rowWatcher } from './row-watcher.ts';
 import { StackGuard } from './stack-guard.ts';
 import { refuse, type SystemImport, systemImports, writeLocalTime } from './system-imports.ts';
 import { WasmMemory } from './wasm-memory.ts';
@@ -79,7 +79,7 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
     memory,
     table,
     stackGuard,
-    rowWatcher: rowWatcher(table, call),
+    preupdate: call,
     batchAtomic: false,
     install(functions) {
       const first = table.grow(Object.keys(functions).length);

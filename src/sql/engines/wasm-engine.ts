@@ -4,7 +4,7 @@ import type { Connection, ConnectionUse, DefaultValue, Engine, KeyField } from '
 import type { Fingerprinter } from '../fingerprint.ts';
 import { defaultsOf, scratchDatabase, storedKeyOf } from '../schema-queries.ts';
 import type { SqliteBuild } from './build.ts';
-import type { CoreConnection, SqlExtensions } from './core.ts';
+import type { CoreConnection, SqlExtensions, WriteRecorder } from './core.ts';
 import { SqliteCore } from './core.ts';
 import type { EngineHost } from './host.ts';
 import { defaultEngineLimits, type EngineLimits } from './limits.ts';
@@ -14,6 +14,7 @@ export interface EngineDependencies {
   readonly host: EngineHost;
   readonly limits?: Partial<EngineLimits>;
   readonly extensions?: SqlExtensions;
+  readonly recorder?: WriteRecorder;
   /** If omitted, every statement is `uncounted`. */
   readonly fingerprintOf?: Fingerprinter;
 }
@@ -28,11 +29,15 @@ export class WasmEngine implements Engine {
   readonly build: string;
   readonly #core: SqliteCore;
   readonly #added: ReturnType<SqlExtensions['functions']>;
+  readonly #recorderFor: ReturnType<WriteRecorder> | undefined;
   readonly #limits: EngineLimits;
   readonly #settings: Readonly<Record<ConnectionUse, string>>;
   #scratch: PagedDatabase | undefined;
 
-  constructor(build: SqliteBuild, { extensions, fingerprintOf, host, limits }: EngineDependencies) {
+  constructor(
+    build: SqliteBuild,
+    { extensions, fingerprintOf, host, limits, recorder }: EngineDependencies,
+  ) {
     this.build = build.name;
     this.#limits = { ...defaultEngineLimits, ...limits };
     this.#core = new SqliteCore(
@@ -45,6 +50,7 @@ export class WasmEngine implements Engine {
     this.#core.extensions = extensions;
     if (fingerprintOf !== undefined) this.#core.fingerprintOf = fingerprintOf;
     this.#added = extensions?.functions(this.#core);
+    this.#recorderFor = recorder?.(this.#core);
     const { cachePages, readerCachePages } = this.#limits;
     const hasLongStatements = host.openScratchFile !== undefined;
     const session = settingsFor(build, cachePages, hasLongStatements);
@@ -109,6 +115,8 @@ export class WasmEngine implements Engine {
     build.configure(pointer, option.doubleQuotedStringsInDml, doubleQuotedStrings);
     build.configure(pointer, option.doubleQuotedStringsInDdl, doubleQuotedStrings);
     this.#added?.addTo(connection);
+    connection.recorder = this.#recorderFor?.(connection);
+    connection.file.annotator = connection.recorder;
     // Some of these pragmas load the schema. Hide the real one, so that a database whose schema
     // cannot be parsed can still be opened, and then repaired, replaced, dropped or read as pages.
     connection.file.whileEmpty(() => {

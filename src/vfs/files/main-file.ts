@@ -1,5 +1,6 @@
 import { assert, assertSession } from '../../base/assert.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
+import type { Annotation } from '../../protocol/annotation.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { LostPageError, PageFault } from '../backing/page-source.ts';
 import { changeCounterAt, presentToSqlite } from '../page-one.ts';
@@ -61,8 +62,8 @@ export class MainFile {
   hasCommitted = false;
   /** Set when a read is interrupted. The caller clears it before each statement. */
   hasInterrupted = false;
-  /** Set by a connection whose statements record the rows that they recreate. */
-  isWatched = false;
+  /** Describes each transaction that commits. See `WriteRecorder`. */
+  annotator: { annotate(): Annotation } | undefined;
   /**
    * If true, requests for the write lock are denied, so that no statement of any kind can modify
    * the database.
@@ -350,17 +351,17 @@ export class MainFile {
     if (this.#transaction === undefined) return resultCode.ok;
     if (this.#isConcurrent) return resultCode.busySnapshot;
     this.#transaction.complete = true;
-    this.#transaction.isWatched = this.isWatched;
-    if (this.#transaction.changedPages === 0) this.#keepReuseNote(this.#transaction);
+    this.#transaction.annotation = this.annotator?.annotate();
+    if (this.#transaction.changedPages === 0) this.#keepNote(this.#transaction);
     return resultCode.ok;
   }
 
   /**
-   * SQLite writes no page to replace a row with an identical one. The reuse note must still reach
+   * SQLite writes no page to replace a row with an identical one. A note must still reach
    * the log, so the transaction rewrites page 1, which outdates SQLite's change counter.
    */
-  #keepReuseNote(transaction: WriteTransaction): void {
-    if (transaction.reuse?.isEmpty !== false || transaction.deletion) return;
+  #keepNote(transaction: WriteTransaction): void {
+    if (transaction.annotation?.note?.isBlank !== false || transaction.deletion) return;
     const pageOne = readablePageOne(this.database, transaction.base);
     if (pageOne && transaction.write(1, Buffer.from(pageOne), 0)) this.#dropsCache = true;
   }

@@ -1,3 +1,4 @@
+import type { Annotation } from '../../protocol/annotation.ts';
 import type { UnencodedPart } from '../checkpoint/unencoded-part.ts';
 import type { PageCapacity, PageStore, PageStoreLimits } from '../page-store.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
@@ -77,7 +78,7 @@ export interface PagedDatabase {
   publish(
     slots: ReadonlyMap<number, number>,
     pageCount: number,
-    reuseNote?: string,
+    annotation?: Annotation,
   ): SpeculativeTransaction;
   /** Publishes an empty database as the newest version. */
   publishDeletion(): SpeculativeTransaction;
@@ -120,8 +121,8 @@ export interface SpeculativeTransaction {
   readonly deletes: boolean;
   /** True if the transaction changed the schema cookie. */
   readonly changesSchema: boolean;
-  /** See reuse-note.ts. Undefined if the transaction's rows were not watched. */
-  readonly reuseNote?: string | undefined;
+  /** Undefined if no `WriteRecorder` has observed the transaction. */
+  readonly annotation?: Annotation | undefined;
   /**
    * The changed pages, each listed once, in no particular order. Use `runsFrom` for large
    * transactions.

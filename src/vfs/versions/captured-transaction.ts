@@ -1,3 +1,4 @@
+import type { Annotation } from '../../protocol/annotation.ts';
 import type {
   CapturedPage,
   PagedDatabase,
@@ -16,7 +17,7 @@ export class CapturedTransaction implements SpeculativeTransaction {
   readonly before: Version;
   readonly pageCount: number;
   readonly shrinks: boolean;
-  readonly reuseNote: string | undefined;
+  readonly annotation: Annotation | undefined;
   /** The numbers of the changed pages. */
   readonly numbers: readonly number[];
   /** The buffer pool slots that hold the changed pages, in the same order as `numbers`. */
@@ -28,9 +29,9 @@ export class CapturedTransaction implements SpeculativeTransaction {
     before: Version,
     version: { readonly number: number; readonly pageCount: number },
     { numbers, slots }: Pick<CapturedTransaction, 'numbers' | 'slots'>,
-    reuseNote?: string,
+    annotation?: Annotation,
   ) {
-    this.reuseNote = reuseNote;
+    this.annotation = annotation;
     this.database = database;
     this.version = version.number;
     this.before = before;

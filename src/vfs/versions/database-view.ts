@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import type { Annotation } from '../../protocol/annotation.ts';
 import { encodeFrames } from '../../protocol/commands.ts';
 import type { Spill } from '../backing/transaction-source.ts';
 import type {
@@ -52,7 +53,7 @@ export interface WrittenTransaction extends WrittenLocations {
    */
   readonly command: Uint8Array | undefined;
   readonly deletion: boolean;
-  readonly reuseNote?: string | undefined;
+  readonly annotation?: Annotation | undefined;
 }
 
 /** A transaction whose pages are still in its thread's memory. */
@@ -163,9 +164,9 @@ export class DatabaseView implements PagedDatabase {
   publish(
     slots: ReadonlyMap<number, number>,
     pageCount: number,
-    reuseNote?: string,
+    annotation?: Annotation,
   ): SpeculativeTransaction {
-    return this.#publish(slots, pageCount, false, reuseNote);
+    return this.#publish(slots, pageCount, false, annotation);
   }
 
   publishDeletion(): SpeculativeTransaction {
@@ -207,7 +208,7 @@ export class DatabaseView implements PagedDatabase {
     slots: ReadonlyMap<number, number>,
     pageCount: number,
     deletion: boolean,
-    reuseNote?: string,
+    annotation?: Annotation,
   ): SpeculativeTransaction {
     const numbers = [...slots.keys()];
     const before = this.head;
@@ -226,7 +227,7 @@ export class DatabaseView implements PagedDatabase {
       // pages.
       command: isWhole ? encodeFrames(this.name, transaction.pages, sharedBytes) : undefined,
       deletion,
-      reuseNote,
+      annotation,
     });
     return transaction;
   }

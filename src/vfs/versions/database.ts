@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
+import type { Annotation } from '../../protocol/annotation.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type {
   CapturedPage,
@@ -183,11 +184,11 @@ export class Database implements PagedDatabase {
   publish(
     slots: ReadonlyMap<number, number>,
     pageCount: number,
-    reuseNote?: string,
+    annotation?: Annotation,
   ): SpeculativeTransaction {
     const draft = this.draft();
     for (const [page, slot] of slots) draft.put(page, slot);
-    return this.publishDraft(draft, pageCount, reuseNote);
+    return this.publishDraft(draft, pageCount, annotation);
   }
 
   /**
@@ -199,14 +200,18 @@ export class Database implements PagedDatabase {
   }
 
   /** Publishes a draft as the newest version. */
-  publishDraft(draft: VersionDraft, pageCount: number, reuseNote?: string): SpeculativeTransaction {
+  publishDraft(
+    draft: VersionDraft,
+    pageCount: number,
+    annotation?: Annotation,
+  ): SpeculativeTransaction {
     assert(!this.#closed, 'a closed database takes no transactions');
     assert(draft.follows(this.#head), 'a version follows the head');
     draft.finish(pageCount);
     const { number, tree } = draft;
     this.#pages += draft.newPages;
     const version = new Version(number, tree, pageCount, this.#counter.next());
-    const transaction = new CapturedTransaction(this, this.#head, version, draft, reuseNote);
+    const transaction = new CapturedTransaction(this, this.#head, version, draft, annotation);
     this.#chain.push({ version, tree, transaction });
     this.#setHead(version);
     return transaction;

@@ -44,7 +44,7 @@ export function* publishWritten(
     const changedPages = transactions.reduce((sum, { pages }) => sum + pages.length, 0);
     checkRoom(database, changedPages);
     for (const transaction of transactions) {
-      const { deletion, pageCount, pages, reuseNote } = transaction;
+      const { deletion, pageCount, pages, annotation } = transaction;
       draft = database.draft();
       for (let at = 0; at < pages.length; at++) {
         // Yield periodically to let other work run, but not once one of the transactions has been
@@ -53,7 +53,7 @@ export function* publishWritten(
         draft.put(pages[at] ?? 0, adoption.take(transaction, at));
       }
       if (deletion) database.schemaEpoch++;
-      published.push(database.publishDraft(draft, pageCount, reuseNote));
+      published.push(database.publishDraft(draft, pageCount, annotation));
       draft = undefined;
     }
   } finally {

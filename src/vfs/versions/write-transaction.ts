@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
+import type { Annotation } from '../../protocol/annotation.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { emptyNote, type ReuseRecorder } from '../../protocol/reuse-note.ts';
 import type {
   PagedDatabase,
   SpeculativeTransaction,
@@ -35,10 +35,8 @@ export class WriteTransaction {
   pageCount: number;
   /** Why the last page write was rejected. */
   refusal: WriteRefusal | undefined;
-  /** Set once the transaction may have removed a row. */
-  reuse: ReuseRecorder | undefined;
-  /** Whether `reuse` has heard of every recreated row. */
-  isWatched = false;
+  /** Set when the transaction commits. */
+  annotation: Annotation | undefined;
   readonly #capacity: PageCapacity;
   readonly #database: PagedDatabase;
   readonly #memory: PageMemory;
@@ -146,8 +144,7 @@ export class WriteTransaction {
     }
     const slots = this.#slots;
     this.#slots = new Map();
-    const note = this.isWatched ? (this.reuse?.text() ?? emptyNote) : undefined;
-    return this.#database.publish(slots, this.pageCount, note);
+    return this.#database.publish(slots, this.pageCount, this.annotation);
   }
 
   #discard(number: number): void {

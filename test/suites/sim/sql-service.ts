@@ -20,6 +20,7 @@ import { PageServer } from '../../../src/sqlite-bridge/server/page-server.ts';
 import { fingerprintOf } from '../../../src/statistics/normalize/fingerprint.ts';
 import { ServerStatistics } from '../../../src/statistics/server-statistics.ts';
 import { deltaCodec } from '../../../src/storage/log/delta-codec.ts';
+import { undoRecorder } from '../../../src/undo/recording/recorder.ts';
 import { PageStore } from '../../../src/vfs/page-store.ts';
 import { inlineSqlThreads } from '../../support/inline-sql-threads.ts';
 import { plainReport } from '../../support/plain-report.ts';
@@ -214,6 +215,7 @@ export class SqlService implements Service {
       limits,
       extensions,
       fingerprintOf,
+      recorder: undoRecorder,
     });
   }
 }

@@ -1,27 +1,27 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { encodeNote } from '../../src/protocol/annotation.ts';
 import {
   decodeCommand,
-  isWatchedCommand,
+  isAnnotatedCommand,
   transactionCountOf,
 } from '../../src/protocol/commands.ts';
 import {
   allIds,
   decodeReuseNote,
   emptyNote,
-  encodeReuseNote,
   idOfKey,
   maxNotedRanges,
   ReuseRecorder,
-} from '../../src/protocol/reuse-note.ts';
+} from '../../src/undo/recording/reuse-note.ts';
 
 const fixture = (name) => readFileSync(join(import.meta.dirname, '../fixtures', name));
 
 t.test('the stored transaction count is still read', async (t) => {
   const [counted, older] = ['undo/three-transactions.bin', 'page-deltas/command.bin'].map(fixture);
   t.strictSame([counted, older].map(transactionCountOf), [3, undefined]);
-  t.strictSame([counted, older].map(isWatchedCommand), [true, false]);
+  t.strictSame([counted, older].map(isAnnotatedCommand), [true, false]);
   t.match(decodeCommand(counted), { kind: 'frames', name: 'app' });
 });
 
@@ -41,7 +41,7 @@ t.test('the stored reuse note is still read', async (t) => {
     { name: 'pairs', isSpanned: true, ranges: [[id, id]] },
   ]);
   t.equal(decodeReuseNote(command.subarray(0, 16)), undefined, 'a C server writes none');
-  t.equal(decodeReuseNote(encodeReuseNote('app', '{"format":2}', Buffer.alloc)), undefined);
+  t.equal(decodeReuseNote(encodeNote('app', '{"format":2}', Buffer.alloc)), undefined);
 });
 
 t.test('a note is written only if an id may be reused, and its size is bounded', async (t) => {

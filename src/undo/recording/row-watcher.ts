@@ -1,4 +1,5 @@
-import { instantiate } from './small-modules.ts';
+import type { PreupdateApi } from '../../sql/engines/build.ts';
+import { instantiate } from '../../sql/engines/small-modules.ts';
 
 /** Receives the arguments of the pre-update hook. `schema` and `table` point to names. */
 export interface RowListener {
@@ -16,16 +17,11 @@ export interface RowWatcher {
    * @param hasRemoved whether to act as if there had been a delete already
    */
   begin(connection: number, listener: RowListener, hasRemoved: boolean): void;
-  /** Returns whether the step since `begin` was destructive: it deleted a row, or updated several. */
-  end(connection: number): boolean;
+  end(connection: number): void;
+  /** Returns whether the changes since the last call have deleted a row, or updated several. */
+  takeDestructive(): boolean;
   /** `sqlite3_preupdate_old` and `sqlite3_preupdate_new`, which only the listener may call. */
   readonly values: Record<'old' | 'new', PreupdateApi['sqlite3_preupdate_old']>;
-}
-
-export interface PreupdateApi {
-  sqlite3_preupdate_hook(connection: number, hook: number, context: number): number;
-  sqlite3_preupdate_old(connection: number, column: number, result: number): number;
-  sqlite3_preupdate_new(connection: number, column: number, result: number): number;
 }
 
 /**
@@ -47,8 +43,8 @@ export function rowWatcher(table: WebAssembly.Table, api: PreupdateApi): RowWatc
     end(connection) {
       current = undefined;
       api.sqlite3_preupdate_hook(connection, 0, 0);
-      return takeWeight() >>> 0 > 1;
     },
+    takeDestructive: () => takeWeight() >>> 0 > 1,
     values: { old: api.sqlite3_preupdate_old, new: api.sqlite3_preupdate_new },
   };
 }

@@ -1,18 +1,13 @@
-import { textOfName } from '../protocol/kinds.ts';
-import {
-  allIds,
-  type IdRange,
-  idOfKey,
-  type KeyValue,
-  ReuseRecorder,
-  sameRowAlias,
-} from '../protocol/reuse-note.ts';
-import { latin1At } from '../vfs/files/linear-memory.ts';
-import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import { storageClass } from './engine.ts';
-import type { CoreConnection } from './engines/core.ts';
-import type { RowListener } from './engines/row-watcher.ts';
-import { quotedName } from './own-sql.ts';
+import { foldCase, leadingTokens } from '../../base/sql-kinds.ts';
+import { textOfName } from '../../protocol/kinds.ts';
+import { storageClass } from '../../sql/engine.ts';
+import type { CoreConnection, Stepper } from '../../sql/engines/core.ts';
+import { quotedName } from '../../sql/own-sql.ts';
+import { latin1At } from '../../vfs/files/linear-memory.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
+import type { ConnectionRecord } from './connection-record.ts';
+import { allIds, type IdRange, idOfKey, type KeyValue, sameRowAlias } from './reuse-note.ts';
+import type { RowListener, RowWatcher } from './row-watcher.ts';
 
 const sqliteDelete = 9;
 const sqliteUpdate = 23;
@@ -35,8 +30,10 @@ interface Key {
  * Steps a statement that writes, and records what `dqlited undo` cannot learn from its pages:
  * whether it is destructive, and which ids it reuses (see reuse-note.ts).
  */
-export class WatchedWrite implements RowListener {
+export class WatchedWrite implements RowListener, Stepper {
   readonly #connection: CoreConnection;
+  readonly #record: ConnectionRecord;
+  readonly #watcher: RowWatcher;
   /** The authorizer reports these tables, because the hook would miss a truncation. */
   readonly #deletesFrom: readonly string[];
   readonly #onlyDeletes: boolean;
@@ -53,31 +50,39 @@ export class WatchedWrite implements RowListener {
   #keys: Map<string, Key | undefined> | undefined;
 
   /** Call this when the statement has just been compiled. */
-  constructor(connection: CoreConnection, sql: () => Uint8Array) {
+  constructor(
+    connection: CoreConnection,
+    record: ConnectionRecord,
+    watcher: RowWatcher,
+    sql: () => Uint8Array,
+  ) {
     const { deletesFrom, insertsInto, updates } = connection.uses;
     this.#connection = connection;
+    this.#record = record;
+    this.#watcher = watcher;
     this.#sql = sql;
     this.#deletesFrom = [...deletesFrom];
     this.#updates = [...updates];
     this.#onlyDeletes = deletesFrom.length > 0 && insertsInto.length + updates.length === 0;
-    connection.file.isWatched = connection.core.build.rowWatcher !== undefined;
   }
 
-  /** Returns SQLite's result code. */
   step(statement: number): number {
-    const { core, file, pointer, uses } = this.#connection;
+    const { core, pointer } = this.#connection;
+    const record = this.#record;
     const deletes = this.#deletesFrom.length > 0;
-    const watcher = this.#onlyDeletes || core.broken ? undefined : core.build.rowWatcher;
+    const watcher = this.#onlyDeletes || core.broken ? undefined : this.#watcher;
     this.#statement = statement;
     this.#tables = undefined;
-    const mark = file.transaction?.reuse?.mark();
+    const mark = record.reuse?.mark();
+    record.isDestructive ||= deletes;
     watcher?.begin(pointer, this, deletes || mark !== undefined);
     const code = core.step(statement, this.#connection);
-    if ((watcher?.end(pointer) ?? true) || deletes) uses.wasDestructive = true;
+    watcher?.end(pointer);
+    if (watcher?.takeDestructive()) record.isDestructive = true;
     if (deletes) this.#recordDeletes();
     const hasFailed = code !== resultCode.done && code !== resultCode.row && !core.broken;
     // A statement that fails is rolled back, unless OR FAIL keeps the changes that it counts.
-    if (hasFailed && core.build.changes(pointer) === 0n) file.transaction?.reuse?.rollBack(mark);
+    if (hasFailed && core.build.changes(pointer) === 0n) record.reuse?.rollBack(mark);
     return code;
   }
 
@@ -86,7 +91,7 @@ export class WatchedWrite implements RowListener {
     const { isMain, name: table } = this.#tableAt(schema, name);
     if (!isMain) return;
     if (op === sqliteDelete) {
-      this.#recorder()?.remove(table, oldRowid === 0n ? allIds : [oldRowid, oldRowid]);
+      this.#record.startReuse()?.remove(table, oldRowid === 0n ? allIds : [oldRowid, oldRowid]);
     } else if (op === sqliteUpdate) this.#recordUpdate(table, oldRowid, newRowid);
     else this.#recordInsert(table, newRowid);
   }
@@ -95,25 +100,19 @@ export class WatchedWrite implements RowListener {
     if (oldRowid === newRowid && this.#keyOf(table)?.isUpdated === false) return;
     const [old, now] = [this.#idsOf(table, oldRowid, 'old'), this.#idsOf(table, newRowid, 'new')];
     if (old[0] === now[0] && now !== allIds) return;
-    this.#recorder()?.insert(table, now);
-    this.#recorder()?.remove(table, old);
+    this.#record.startReuse()?.insert(table, now);
+    this.#record.startReuse()?.remove(table, old);
   }
 
   #recordInsert(table: string, rowid: bigint): void {
-    const recorder = this.#connection.file.transaction?.reuse;
+    const recorder = this.#record.reuse;
     if (!recorder?.hasRemovedFrom(table)) return;
-    this.#keepsRows ??= Buffer.from(this.#sql()).includes(` AS ${sameRowAlias} `);
+    this.#keepsRows ??= insertsSameRows(this.#sql());
     if (!this.#keepsRows) recorder.insert(table, this.#idsOf(table, rowid, 'new'));
   }
 
   #recordDeletes(): void {
-    for (const table of this.#deletesFrom) this.#recorder()?.remove(table, allIds);
-  }
-
-  #recorder(): ReuseRecorder | undefined {
-    const { transaction } = this.#connection.file;
-    if (transaction !== undefined) transaction.reuse ??= new ReuseRecorder();
-    return transaction?.reuse;
+    for (const table of this.#deletesFrom) this.#record.startReuse()?.remove(table, allIds);
   }
 
   #tableAt(schema: number, name: number): Table {
@@ -190,8 +189,8 @@ export class WatchedWrite implements RowListener {
 
   #valueOf(version: 'old' | 'new', column: number, result: number): KeyValue | undefined {
     const { core, pointer } = this.#connection;
-    const { extensions: api, memory, rowWatcher } = core.build;
-    if (!api || rowWatcher?.values[version](pointer, column, result) !== resultCode.ok)
+    const { extensions: api, memory } = core.build;
+    if (!api || this.#watcher.values[version](pointer, column, result) !== resultCode.ok)
       return undefined;
     const value = memory.readUint32(result);
     const type = api.sqlite3_value_type(value);
@@ -201,4 +200,10 @@ export class WatchedWrite implements RowListener {
     const length = api.sqlite3_value_bytes(value);
     return memory.bytes.slice(start, start + length);
   }
+}
+
+/** Recognizes `INSERT OR IGNORE INTO main.name AS` followed by `sameRowAlias`. */
+function insertsSameRows(sql: Uint8Array): boolean {
+  const [keyword, alias] = leadingTokens(sql, 9).slice(7);
+  return keyword === 'AS' && alias === foldCase(sameRowAlias);
 }

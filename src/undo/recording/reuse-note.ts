@@ -11,11 +11,10 @@
  * A row's id is its rowid or, in a WITHOUT ROWID table, the result of `idOfKey`.
  *
  * The absence of a note proves something only if the leader has watched the transaction's rows. The
- * command then says so (see `isWatchedCommand`), or, if it has several parts, gets an empty note.
+ * command then says so (see `isAnnotatedCommand`), or, if it has several parts, gets an empty note.
  */
-import type { TransactionControl } from '../base/sql-kinds.ts';
-import { type Allocate, encodeCommand } from './commands.ts';
-import { padded, wordBytes } from './words.ts';
+import type { TransactionControl } from '../../base/sql-kinds.ts';
+import { noteIn } from '../../protocol/annotation.ts';
 
 export type IdRange = [first: bigint, last: bigint];
 
@@ -43,7 +42,8 @@ export const emptyNote = JSON.stringify({ format, tables: [] });
 
 /**
  * An INSERT that gives its table this alias is left out of the note. An undo uses it for the rows that
- * it deletes and inserts only to update their unique columns.
+ * it deletes and inserts only to update their unique columns. The commands and printed scripts of
+ * other releases use it too, so it cannot change.
  */
 export const sameRowAlias = 'dqlited_same_row';
 
@@ -147,19 +147,11 @@ export class ReuseRecorder {
   }
 }
 
-/** Encodes the command that carries a note about the database `name`. */
-export function encodeReuseNote(name: string, text: string, allocate: Allocate): Buffer {
-  const head = encodeCommand({ kind: 'open', name }, Buffer.allocUnsafe);
-  const command = allocate(head.length + padded(Buffer.byteLength(text) + 1)).fill(0);
-  command.write(text, head.copy(command));
-  return command;
-}
-
 /** Reads the note in an encoded `open` command. Returns undefined if it has none of this format. */
 export function decodeReuseNote(command: Buffer): TableReuse[] | undefined {
-  const start = padded(command.indexOf(0, wordBytes) + 1);
-  if (start >= command.length) return undefined;
-  const note = JSON.parse(command.toString('utf8', start, command.indexOf(0, start)));
+  const text = noteIn(command);
+  if (text === undefined) return undefined;
+  const note = JSON.parse(text);
   if (note.format !== format) return undefined;
   return note.tables.map((table: { ranges: string[][] }) => ({
     ...table,
