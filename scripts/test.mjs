@@ -90,7 +90,7 @@ const { compiledPath, compileTests, withSourcePositions } = await import(
 );
 await compileTests();
 const load = (path) => import(pathToFileURL(compiledPath(path)).href);
-const { leftToNightly, sharedDirectory } = await load('test/plan.ts');
+const { sharedDirectory } = await load('test/plan.ts');
 const { nodeRelease } = await load('test/suites/interop/tools.ts');
 const { jobsAt, newSeed, startingPoint } = await load('scripts/runner/jobs.ts');
 
@@ -327,8 +327,7 @@ function countTests({ name, plan }, code, lines) {
   const hasCrashed = code !== 0 && failed === 0;
   const skips = lines.flatMap(skipIn);
   const isSilent = code === 0 && of('pass') + failed + skips.length === 0;
-  const allowed = [...plan.allowedSkips, ...(isNightly ? [] : [leftToNightly])];
-  const forbidden = isCi ? skips.filter(({ reason }) => !allowed.includes(reason)) : [];
+  const forbidden = isCi ? skips.filter(({ reason }) => !plan.allowedSkips.includes(reason)) : [];
   counts.passed += of('pass');
   counts.failed += (hasCrashed || isSilent ? 1 : failed) + forbidden.length;
   counts.skipped += skips.length - forbidden.length;

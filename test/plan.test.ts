@@ -3,7 +3,8 @@ import { jobsAt, startingPoint } from '../scripts/runner/jobs.ts';
 import { planOf, plansUnder } from './plan.ts';
 
 const plans = plansUnder('test');
-const jobsOf = (path, size) => jobsAt(`${import.meta.dirname}/${path}`, size, ['1', '2']).jobs;
+const ownNode = process.versions.node;
+const jobsOf = (path, size) => jobsAt(`${import.meta.dirname}/${path}`, size, ['1', ownNode]).jobs;
 const namesOf = (path, size) => jobsOf(path, size).map(({ name }) => name);
 const filesOf = (size) => [...new Set(jobsOf('.', size).map(({ plan }) => plan.file))];
 
@@ -23,7 +24,10 @@ t.test('a file becomes one job for each part and each release of Node.js', async
   t.throws(() => namesOf(`${sim}:99`, 'nightly'), /has no part 99/);
   const tls = 'security/tls/tls.test.ts';
   t.strictSame(namesOf(tls, 'short'), [`test/${tls}`]);
-  t.strictSame(namesOf(tls, 'full'), [`test/${tls} on Node.js 1`, `test/${tls} on Node.js 2`]);
+  const versionsOf = (path, size) => jobsOf(path, size).map(({ nodeVersion }) => nodeVersion);
+  t.strictSame(namesOf(tls, 'full'), [`test/${tls} on Node.js 1`]);
+  t.strictSame(versionsOf(tls, 'nightly'), ['1', ownNode]);
+  t.strictSame(versionsOf('security/tls/resumption.test.ts', 'full'), ['1', ownNode], 'if short');
 });
 
 t.test('a tag is read clause by clause, and a mistake in it is an error', async (t) => {

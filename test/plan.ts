@@ -16,7 +16,8 @@
  * | `alone`          | No other file runs in parallel, because this one waits for low-priority    |
  * |                  | work, which other tests would starve inside a cgroup.                      |
  * | `own-process`    | The file changes or measures its process (see `sharedDirectories`).        |
- * | `both-nodes`     | CI runs it on the oldest supported Node.js, and on the one that we ship.   |
+ * | `both-nodes`     | CI runs it on the oldest supported Node.js and on the one that we ship. If |
+ * |                  | the file is long, `.ci/run` omits the release that all other files run on. |
  * | `real-clock`     | The file runs in real time instead of on the test clock.                   |
  * | `downloads`      | It may download packages, and so may need NODE_EXTRA_CA_CERTS.             |
  * | `may-skip "WHY"` | CI allows a skip for this reason. Any other skip fails the run.            |
@@ -61,9 +62,6 @@ const sharedDirectories = [
   'test/base/',
   'test/protocol/',
 ];
-
-/** The skip reason of a test that runs only in `.ci/nightly`. */
-export const leftToNightly = 'runs in .ci/nightly';
 
 /** Returns the plans of the test files under a directory, sorted by path. */
 export function plansUnder(directory: string): Plan[] {

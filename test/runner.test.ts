@@ -113,12 +113,6 @@ t.test('an interrupt ends the files that run', async (t) => {
   await untilWritten('interrupted');
 });
 
-t.test('a test that is left to the nightly run is skipped in CI, and only there', async (t) => {
-  const body = "t.pass('runs'); t.pass('long', { skip: 'runs in .ci/nightly' });";
-  t.match(await run(t, body, '1'), { status: 0, total: /^1 passed, 0 failed, 1 skipped$/ });
-  t.match(await run(t, body, '1', '1'), { status: 1, total: /^1 passed, 1 failed$/ });
-});
-
 t.test('a release needs a commit that has passed both complete runs', async (t) => {
   const cwd = await temporaryDirectory(t);
   const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];

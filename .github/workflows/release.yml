@@ -11,8 +11,20 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: { fetch-depth: 0, persist-credentials: false }
+      # The record lets a job continue the nightly run of an earlier job on the same commit.
+      - uses: actions/cache/restore@v4
+        with:
+          path: .git/passed-runs
+          key: passed-runs-${{ github.sha }}-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: passed-runs-${{ github.sha }}-
       - uses: ./.github/actions/run
+        timeout-minutes: 345
         with: { command: '.ci/release "$GITHUB_REF_NAME"' }
+      - uses: actions/cache/save@v4
+        if: always()
+        with:
+          path: .git/passed-runs
+          key: passed-runs-${{ github.sha }}-${{ github.run_id }}-${{ github.run_attempt }}
       - uses: actions/upload-artifact@v4
         with: { name: release, path: release, if-no-files-found: error }
   # The tests run third-party code, so only this job may write to the repository.

@@ -53,19 +53,30 @@ export function jobsAt(
   const isSplit = size === 'nightly' || part !== undefined;
   const jobs = plans
     .filter(belongs)
-    .flatMap((plan) => jobsOf(plan, isSplit, size === 'short' ? [] : nodeVersions))
+    .flatMap((plan) => jobsOf(plan, isSplit, nodeVersionsOf(plan, size, nodeVersions)))
     .filter((job) => part === undefined || (job.part ?? 1) === Number(part));
   if (part !== undefined && jobs.length === 0) throw new Error(`${path} has no part ${part}`);
   return { jobs, omitted: plans.filter((plan) => !belongs(plan)) };
 }
 
-function jobsOf(plan: Plan, isSplit: boolean, nodeVersions: readonly string[]): Job[] {
+/** Returns the releases of Node.js on which a file must run, where undefined is the runner's own. */
+function nodeVersionsOf(plan: Plan, size: Size, all: readonly string[]): (string | undefined)[] {
+  if (size === 'short' || !plan.traits.has('both-nodes')) return [undefined];
+  if (size === 'nightly' || plan.kind === 'short') return [...all];
+  const majorOf = (version: string) => Number.parseInt(version, 10);
+  return all.filter((version) => majorOf(version) !== majorOf(process.versions.node));
+}
+
+function jobsOf(
+  plan: Plan,
+  isSplit: boolean,
+  nodeVersions: readonly (string | undefined)[],
+): Job[] {
   const numbers = Array.from({ length: plan.parts }, (_, index) => index + 1);
   const parts = isSplit && plan.parts > 1 ? numbers : [undefined];
-  const onBoth = plan.traits.has('both-nodes') && nodeVersions.length > 0;
   return parts.flatMap((part) => {
     const argument = part === undefined ? plan.file : `${plan.file}:${part}`;
-    return (onBoth ? nodeVersions : [undefined]).map((nodeVersion) => {
+    return nodeVersions.map((nodeVersion) => {
       const name = nodeVersion === undefined ? argument : `${argument} on Node.js ${nodeVersion}`;
       return { name, argument, plan, part, nodeVersion };
     });

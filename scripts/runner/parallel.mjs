@@ -8,10 +8,10 @@ const minTasks = 2;
  * Cluster tests spend much of their time waiting for timeouts, so there can be more tasks than
  * CPUs.
  */
-const maxTasks = 5;
+const maxTasks = 6;
 /** Start another task if at least this fraction of a CPU was idle during the last sample. */
 const idleCpusNeeded = 0.35;
-const sampleMs = 1000;
+const sampleMs = 500;
 
 /**
  * Calls `run` for each task, in order. Runs additional tasks only while the machine has idle CPUs.

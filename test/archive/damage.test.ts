@@ -7,7 +7,7 @@ import { openLocation } from '../../src/archive/format/archive-location.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { isNightly, numberSetting, testSeed } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { damaged, pickObject } from './random-damage.ts';
@@ -137,19 +137,21 @@ async function damageRepeatedly(t, location) {
   }
 }
 
-t.test('a directory heals while writes and takeovers continue', async (t) => {
-  await damageRepeatedly(t, directoryPlace(await temporaryDirectory(t)));
-});
-
-t.test(
-  'a bucket heals while writes and takeovers continue',
-  { skip: versitygw.missing ?? false },
-  async (t) => {
+const places = {
+  directory: async (t) => directoryPlace(await temporaryDirectory(t)),
+  async bucket(t) {
     const { location } = await S3Server.start(t);
     const store = await openLocation({ ...location, to: 's3://bucket/sizes' });
     await store.put('a/b', Buffer.alloc(3));
     await store.put('a/c/d', Buffer.alloc(40));
     t.equal(await store.sizeOf('a'), 43);
-    await damageRepeatedly(t, location);
+    return location;
   },
-);
+};
+
+for (const kind of isNightly ? ['directory', 'bucket'] : ['directory']) {
+  const skip = kind === 'bucket' && (versitygw.missing ?? false);
+  t.test(`a ${kind} heals while writes and takeovers continue`, { skip }, async (t) =>
+    damageRepeatedly(t, await places[kind](t)),
+  );
+}

@@ -3,7 +3,7 @@
 import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { testSeed } from '../support/settings.ts';
+import { sampleOf, testSeed } from '../support/settings.ts';
 import type { Step } from './simulated-bucket.ts';
 import { SimulatedWorld } from './simulated-world.ts';
 
@@ -21,20 +21,21 @@ t.test('a server may die at each step of its work for the archive', async (t) =>
     t.ok(kinds.includes(kind), kind);
   }
   const random = seededRandom(first);
-  for (const kind of kinds) {
+  const deaths = kinds.flatMap((kind) => {
     const count = steps.filter((step) => step === kind).length;
     // A read changes nothing, so dying after it is the same as dying before it.
-    for (const when of /^(get|list)/.test(kind) ? ['before'] : ['before', 'after']) {
-      const chosen = random.int(1, count);
-      let at = 0;
-      const deathAt = (step: Step) => (step === kind && ++at === chosen ? when : undefined);
-      try {
-        await new SimulatedWorld(first, { deathAt }).run();
-      } catch (error) {
-        const location = `death ${when} request ${chosen} of "${kind}"`;
-        t.fail(`${location}: ${(error as Error).message}`);
-        return;
-      }
+    const moments = /^(get|list)/.test(kind) ? ['before'] : ['before', 'after'];
+    return moments.map((when) => ({ kind, when, chosen: random.int(1, count) }));
+  });
+  // Writes come last in the alphabet, and first in the sample.
+  for (const { chosen, kind, when } of sampleOf('ARCHIVE_DEATHS', deaths.toReversed(), 6)) {
+    let at = 0;
+    const deathAt = (step: Step) => (step === kind && ++at === chosen ? when : undefined);
+    try {
+      await new SimulatedWorld(first, { deathAt }).run();
+    } catch (error) {
+      t.fail(`death ${when} request ${chosen} of "${kind}": ${(error as Error).message}`);
+      return;
     }
   }
 });

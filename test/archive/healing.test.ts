@@ -103,7 +103,7 @@ t.test('a corrupt object is found at startup, and kept out of the listed ranges'
 
 t.test('after each verification, the newest state and all listed ranges restore', async (t) => {
   const first = testSeed;
-  const seeds = numberSetting('HEALING_SEEDS', { short: 1, full: 3, nightly: 100 });
+  const seeds = numberSetting('HEALING_SEEDS', { short: 1, full: 1, nightly: 100 });
   for (let seed = first; seed < first + seeds; seed++) {
     const keepMs = seed % 2 === 0 ? 2 * minute : day;
     const site = new SimulatedSite(
@@ -143,7 +143,7 @@ t.test('after each verification, the newest state and all listed ranges restore'
 t.test(
   'at one write a week, a lifecycle rule of twice `keep` finds nothing to delete',
   async (t) => {
-    const days = numberSetting('ARCHIVE_DAYS', { short: 15, full: 20, nightly: 365 });
+    const days = numberSetting('ARCHIVE_DAYS', { short: 15, full: 15, nightly: 365 });
     for (const keepMs of [4 * day, 30 * day]) {
       const site = new SimulatedSite({ keepMs });
       const { bucket, log } = site;

@@ -15,7 +15,7 @@ import { directoryPlace, hashOfFile, restoredFiles, sqlite3 } from './restored.t
 t.setTimeout(240_000);
 
 const seed = testSeed;
-const moments = numberSetting('MOMENTS', { short: 15, full: 40, nightly: 100 });
+const moments = numberSetting('MOMENTS', { short: 15, full: 15, nightly: 100 });
 const writes = 80;
 
 /**

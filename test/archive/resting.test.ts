@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, downloads
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,13 +8,14 @@ import { ArchiveHeartbeats } from '../../src/server/archive-heartbeats.ts';
 import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { sqlite3 } from './restored.ts';
 
-// The first nightly run builds an old release.
+// The first run builds an old release.
 t.setTimeout(900_000);
+// The tests mostly wait for leases, so they wait together.
+t.jobs = 3;
 
 async function site(t, count) {
   const to = await temporaryDirectory(t);
@@ -98,7 +99,7 @@ t.test('a member that still follows the leader does not count as down', async (t
   t.same(await new ArchiveHeartbeats(dial, async () => ['3']).send(members, ''), ['3']);
 });
 
-t.test('the writer does not rest beside a member of 0.3.0', nightlyOnly, async (t) => {
+t.test('the writer does not rest beside a member of 0.3.0', async (t) => {
   const { cluster, lease, restore, sql, untilLease, values } = await site(t, 1);
   await cluster.add();
   await untilLease(({ restMs }) => restMs > 0, 'the writer rests');

@@ -6,13 +6,16 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
-import { publishedGoProgram } from '../suites/interop/tools.ts';
+import { publishedGoProgram, type Tool } from '../suites/interop/tools.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
+import { isNightly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
-/** An S3 server that stores objects in a directory. */
-export const versitygw = publishedGoProgram('github.com/versity/versitygw/cmd/versitygw@v1.8.0');
+/** An S3 server that stores objects in a directory. Its build takes minutes. */
+export const versitygw: Tool = isNightly
+  ? publishedGoProgram('github.com/versity/versitygw/cmd/versitygw@v1.8.0')
+  : { missing: 'only .ci/nightly builds versitygw' };
 
 /** The server's current behaviour. `full` rejects writes, and `refusing` rejects all requests. */
 export type Mood = 'works' | 'gone' | 'slow' | 'refusing' | 'full';

@@ -8,7 +8,7 @@ import { SimulatedWorld } from './simulated-world.ts';
 t.setTimeout(600_000);
 
 const first = testSeed;
-const seeds = numberSetting('ARCHIVE_SEEDS', { short: 2, full: 4, nightly: 12 });
+const seeds = numberSetting('ARCHIVE_SEEDS', { short: 2, full: 2, nightly: 12 });
 
 for (const rests of [false, true]) {
   const mode = rests ? 'with heartbeats and rests' : 'while the members poll';

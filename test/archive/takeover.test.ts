@@ -15,7 +15,7 @@ import { S3Server, versitygw } from './s3-server.ts';
 
 t.setTimeout(1_200_000);
 
-const takeovers = numberSetting('TAKEOVERS', { short: 1, full: 3 });
+const takeovers = numberSetting('TAKEOVERS', { short: 1, full: 1, nightly: 4 });
 
 /** Waits until a server other than `last` is reported as the archive's writer, and returns it. */
 async function writerAfter(cluster: TestCluster, last?: Node): Promise<Node> {

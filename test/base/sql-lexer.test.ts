@@ -6,7 +6,7 @@ import { parameterNamesIn } from '../../packages/client/src/parameters.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { firstKeyword, mainKeyword } from '../../src/base/sql-kinds.ts';
 import { isBlankFrom, StatementSplitter, statementSpans } from '../../src/base/sql-statements.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 
 t.setTimeout(600_000);
 const seeds = numberSetting('LEXER_SEEDS', { short: 500, full: 5000 });
@@ -26,7 +26,7 @@ function native(question, texts) {
 }
 
 function chooser(seed) {
-  const random = seededRandom(seed);
+  const random = seededRandom(testSeed - 1 + seed);
   const one = (choices) => choices[random.int(0, choices.length - 1)];
   const some = (max, make) => Array.from({ length: random.int(1, max) }, make);
   return { random, one, some };

@@ -347,7 +347,7 @@ t.test('no damaged file shows a bug', async (t) => {
     '[{"a":1,"b":{"c":["\\u00e9"]}},\n{"a":2.5e3}]',
     '{"a":"x"}\n{"b":null}\n',
   ];
-  for (let i = numberSetting('FILES', { short: 60, full: 120, nightly: 400 }); i > 0; i--) {
+  for (let i = numberSetting('FILES', { short: 60, full: 60, nightly: 400 }); i > 0; i--) {
     const content = mutated(random, Buffer.from(samples[i % samples.length]));
     const { code, err } = await dqlited([
       'import',

@@ -8,7 +8,7 @@ import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { opener, promises } from './promises.ts';
 
-const rounds = numberSetting('KILLED_LEADERS', { short: 3, full: 5, nightly: 10 });
+const rounds = numberSetting('KILLED_LEADERS', { short: 3, full: 3, nightly: 10 });
 /**
  * The number of steps that each workload must complete after one server kill and before the next,
  * to show that it still works.

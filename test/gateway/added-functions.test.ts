@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { addedFunctionNames } from '../../src/sql-extensions/functions/added-functions.ts';
+import { testSeed } from '../support/settings.ts';
 import { Harness } from './harness.ts';
 
 const long = 'SELECT count(*) FROM generate_series(1, 100000)';
@@ -103,7 +104,7 @@ for (const moving of ['none', 'all']) {
 
   t.test(`vector_top_k finds the nearest rows exactly: ${moving}`, async (t) => {
     const client = await new Harness({ moving }).open();
-    const random = seededRandom(1);
+    const random = seededRandom(testSeed);
     const vector = () => Array.from({ length: 7 }, () => random.int(-1000, 1000));
     const vectors = Array.from({ length: 200 }, vector);
     await client.exec(`CREATE TABLE t (v F32_BLOB(7), odd); CREATE INDEX cosine ON t (libsql_vector_idx(v));

@@ -11,6 +11,7 @@ import {
 } from '../../src/protocol/commands.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../src/protocol/configuration.ts';
 import type { Configuration } from '../../src/protocol/log.ts';
+import { testSeed } from '../support/settings.ts';
 
 function page(number: number, fill: number): { number: number; content: Buffer } {
   return { number, content: Buffer.alloc(pageBytes, fill) };
@@ -62,7 +63,7 @@ t.test('commands that only older servers write can be decoded', (t) => {
 });
 
 t.test('a decoded command can be encoded to the same bytes, in memory of exactly its size', (t) => {
-  const random = seededRandom(5);
+  const random = seededRandom(testSeed + 4);
   let wrong = 0;
   for (let i = 0; i < 50; i++) {
     for (const kind of ['open', 'frames', 'undo', 'checkpoint'] as const) {
@@ -175,7 +176,7 @@ t.test('bytes that are not a configuration are a WireError', (t) => {
 });
 
 t.test('an entry with random changes can be decoded or is a WireError', (t) => {
-  const random = seededRandom(6);
+  const random = seededRandom(testSeed + 5);
   const samples = [encodeFrames('test', [page(1, 1)]), encodeConfiguration(members)];
   let refused = 0;
   for (let i = 0; i < 2000; i++) {

@@ -9,6 +9,7 @@ import { Framer } from '../../src/protocol/framer.ts';
 import { decodeRequest, requests } from '../../src/protocol/requests.ts';
 import { Writer } from '../../src/protocol/words.ts';
 import { drain } from '../support/drain.ts';
+import { testSeed } from '../support/settings.ts';
 
 function hex(...words: string[]): Buffer {
   return Buffer.from(words.join(''), 'hex');
@@ -18,7 +19,7 @@ const leader = '0100000000000000' + '0000000000000000';
 const interrupt = '010000000a000000' + '0000000000000000';
 
 t.test('the messages are the same, no matter in which pieces the bytes arrive', (t) => {
-  const random = seededRandom(1);
+  const random = seededRandom(testSeed);
   const to = new Writer();
   for (let i = 0; i < 50; i++) {
     requests.write(to, requests.sample(i % 2 === 0 ? 'querySql' : 'open', random));
@@ -103,7 +104,7 @@ t.test('the bytes after CONNECT are returned unchanged', (t) => {
 });
 
 t.test('a byte queue returns all bytes in order, for random sizes of chunks and reads', (t) => {
-  const random = seededRandom(7);
+  const random = seededRandom(testSeed + 6);
   const queue = new ByteQueue();
   let pushed = 0;
   let taken = 0;

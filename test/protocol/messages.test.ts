@@ -19,6 +19,7 @@ import {
 } from '../../src/protocol/roles.ts';
 import type { Codec } from '../../src/protocol/table.ts';
 import { Writer } from '../../src/protocol/words.ts';
+import { testSeed } from '../support/settings.ts';
 
 interface Message {
   readonly kind: string;
@@ -74,7 +75,7 @@ t.test('every message can be decoded and encoded to the same bytes', (t) => {
       const again = codec.decode(type, schema, body);
       if (again === undefined || !encoded(codec, again).equals(body)) wrong.push(message);
     },
-    seededRandom(1),
+    seededRandom(testSeed),
     100,
   );
   t.strictSame(wrong, []);
@@ -112,7 +113,7 @@ t.test('an incomplete body is a WireError, unless only an optional field is miss
         }
       }
     },
-    seededRandom(2),
+    seededRandom(testSeed + 1),
     20,
   );
   t.strictSame(
@@ -134,7 +135,7 @@ t.test('words after the last field are ignored', (t) => {
 t.test(
   'a body with random changes is decoded, a WireError, or a text with a NUL character',
   (t) => {
-    const random = seededRandom(3);
+    const random = seededRandom(testSeed + 2);
     let refused = 0;
     let accepted = 0;
     each(

@@ -14,6 +14,7 @@ import { encodePeerMessage } from '../../src/protocol/peer-codec.ts';
 import { PeerFramer, type PeerItem } from '../../src/protocol/peer-framer.ts';
 import type { AppendEntries, WirePeerMessage } from '../../src/protocol/peer-messages.ts';
 import { drain } from '../support/drain.ts';
+import { testSeed } from '../support/settings.ts';
 
 function hex(...words: string[]): Buffer {
   return Buffer.from(words.join(''), 'hex');
@@ -321,7 +322,7 @@ t.test('bytes that are not a message between servers are a WireError', (t) => {
 });
 
 t.test('a recorded connection with random changes can be decoded or is a WireError', (t) => {
-  const random = seededRandom(11);
+  const random = seededRandom(testSeed + 10);
   const streams = recordings()
     .map(({ bytes }) => peerBytes(bytes))
     .filter(({ length }) => length < 40_000);

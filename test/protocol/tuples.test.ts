@@ -21,6 +21,7 @@ import {
 import { rowBatch } from '../../src/protocol/rows.ts';
 import type { Value } from '../../src/protocol/values.ts';
 import { Reader, Writer } from '../../src/protocol/words.ts';
+import { testSeed } from '../support/settings.ts';
 
 type Cell = null | bigint | number | string | Buffer;
 
@@ -393,7 +394,7 @@ t.test('rows without columns, unknown types and missing markers are a WireError'
 });
 
 t.test('random rows can be decoded and encoded to the same bytes', (t) => {
-  const random = seededRandom(4);
+  const random = seededRandom(testSeed + 3);
   let wrong = 0;
   for (let i = 0; i < 200; i++) {
     const to = new Writer(256);

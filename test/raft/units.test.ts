@@ -7,6 +7,7 @@ import { maxBurst, Progress } from '../../src/raft/progress.ts';
 import { majority, reachedByMajority } from '../../src/raft/quorum.ts';
 import { capacity, Rounds } from '../../src/raft/rounds.ts';
 import type { Entry, Role, SnapshotMeta } from '../../src/raft/types.ts';
+import { testSeed } from '../support/settings.ts';
 import { id, index, instant, members, term } from './cluster.ts';
 
 const unlimited = Number.POSITIVE_INFINITY;
@@ -27,7 +28,7 @@ t.test('reachedByMajority gives the highest number that a majority has reached',
 });
 
 t.test('reachedByMajority gives the same result as counting, for random numbers', (t) => {
-  const random = seededRandom(5);
+  const random = seededRandom(testSeed + 4);
   let wrong = 0;
   for (let round = 0; round < 2000; round++) {
     const values = Array.from({ length: random.int(1, 7) }, () => random.int(0, 6));

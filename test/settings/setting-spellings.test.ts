@@ -179,7 +179,7 @@ t.test('a damaged file or value is read or refused, and no message shows a passw
   ];
   const wrong = [];
   let refused = 0;
-  const rounds = numberSetting('FUZZ_ROUNDS', { short: 500, full: 5000 });
+  const rounds = numberSetting('FUZZ_ROUNDS', { short: 500, full: 500, nightly: 5000 });
   for (let round = 0; round < rounds; round++) {
     for (const read of readers) {
       try {

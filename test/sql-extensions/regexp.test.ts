@@ -5,6 +5,7 @@ import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { costOfPattern } from '../../src/sql-extensions/functions/regexp-cost.ts';
 import { Harness } from '../gateway/harness.ts';
+import { testSeed } from '../support/settings.ts';
 
 const parts =
   String.raw`a b é 😀 . ^ $ \b \B \A \z \w \D \pL \p{Greek} \x41 \x{e9} \101 \Q \E \[ \( ( ( ) ) (?: (?i) (?s) (?m)
@@ -14,7 +15,7 @@ const parts =
 
 /** Yields random patterns that re2js accepts, each with its compiled form. */
 function* patterns(count) {
-  const random = seededRandom(1);
+  const random = seededRandom(testSeed);
   const pick = (items) => items[random.int(0, items.length - 1)];
   const several = (items, max) =>
     Array.from({ length: random.int(0, max) }, () => pick(items)).join('');
@@ -60,7 +61,7 @@ t.test(
     for (const prefix of ['', 'a', 'aa', 'aaa']) {
       t.equal(await client.query("SELECT ? REGEXP '^a*😀+$'", prefix + '😀'.repeat(3000)), '1');
     }
-    const random = seededRandom(2);
+    const random = seededRandom(testSeed + 1);
     const noise = Array.from({ length: 6000 }, () => random.int(0, 1)).join('');
     const match = "SELECT ? REGEXP '1[01]{500}x'";
     t.equal(await client.query(match, `${noise}1${noise.slice(0, 500)}x`), '1');

@@ -3,12 +3,13 @@ import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { Harness } from '../gateway/harness.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { testSeed } from '../support/settings.ts';
 
 const skip = spawnSync('sqlite3', ['-version']).status === 0 ? false : 'needs sqlite3';
 
 t.test('functions agree with native SQLite beyond ASCII', { skip }, async (t) => {
   const client = await new Harness().open();
-  const random = seededRandom(1);
+  const random = seededRandom(testSeed);
   const byte = () => (random.int(0, 1) ? random.int(65, 122) : random.int(0, 255));
   const blobs = Array.from({ length: 500 }, () => Buffer.from(Array.from({ length: 6 }, byte)));
   const rows = blobs.map((blob) => `(CAST(x'${blob.toString('hex')}' AS TEXT))`);
@@ -43,7 +44,7 @@ t.test('a condition on its value bounds generate_series', async (t) => {
 
 t.test('a bounded series has the rows that SQLite filters from the whole one', async (t) => {
   const client = await new Harness().open();
-  const random = seededRandom(1);
+  const random = seededRandom(testSeed);
   const pick = (list) => list[random.int(0, list.length - 1)];
   const odd = ['NULL', "'3'", "x'33'", 'CAST(3 AS TEXT)', '9e999', '-9e999', '1 << 63'];
   const value = () => (random.int(0, 5) ? random.int(-20, 20) / 2 : pick(odd));

@@ -9,7 +9,7 @@ import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
-import { ciOnly, nightlyOnly } from '../support/settings.ts';
+import { ciOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { Application, drivers } from './application.ts';
@@ -129,7 +129,7 @@ t.test(
   },
 );
 
-t.test('a change of leader does not restart the program', nightlyOnly, async (t) => {
+t.test('a change of leader does not restart the program', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const holder = await Application.start(t, cluster.addresses, { flags });
   await holder.run('CREATE TABLE t (v)');
@@ -142,7 +142,7 @@ t.test('a change of leader does not restart the program', nightlyOnly, async (t)
   t.equal(await standby.value('SELECT v FROM t'), 1);
 });
 
-t.test('a holder does not continue in a recovered cluster', nightlyOnly, async (t) => {
+t.test('a holder does not continue in a recovered cluster', async (t) => {
   const cluster = await TestCluster.of(t, 1);
   const [node] = cluster.nodes;
   const holder = await Application.start(t, cluster.addresses, { flags });
@@ -155,7 +155,7 @@ t.test('a holder does not continue in a recovered cluster', nightlyOnly, async (
   await holder.run('INSERT INTO t VALUES (1)');
 });
 
-t.test('leases and members that run 0.3.0 exclude each other', nightlyOnly, async (t) => {
+t.test('leases and members that run 0.3.0 exclude each other', async (t) => {
   const old = builtRelease('46f3c92a');
   const run = async ({ addresses }: TestCluster) => {
     const map = `${await temporaryDirectory(t)}/app.db=app`;

@@ -12,7 +12,7 @@ import { root } from '../suites/docs/page.ts';
 import { failuresIn, planted, runPlanted } from '../suites/sim/plant.ts';
 import type { Plantable } from '../suites/sim/planted-bug.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 
 t.setTimeout(3600_000);
 
@@ -108,15 +108,19 @@ t.test('the source still holds the text that each bug replaces', async (t) => {
   for (const bug of [...serverBugs, ...clientBugs]) t.doesNotThrow(() => planted(bug), bug.why);
 });
 
-for (const bug of serverBugs) {
-  t.test(bug.why, nightlyOnly, async (t) => {
+for (const bug of sampleOf('PLANTED_BUGS', serverBugs, 1)) {
+  t.test(bug.why, async (t) => {
     const { out } = await runPlanted(bug, 'test/sqlite-bridge/server/page-access.test.ts');
     t.ok(failuresIn(out).includes(bug.caughtBy), bug.caughtBy);
   });
 }
 
-for (const bug of clientBugs) {
-  t.test(bug.why, nightlyOnly, async (t) => {
+// A bug in the extension needs a build of its crates, so CI plants one in TypeScript.
+const cheapestFirst = clientBugs.toSorted(
+  (a, b) => +(a.file === extension) - +(b.file === extension),
+);
+for (const bug of sampleOf('PLANTED_BUGS', cheapestFirst, 1)) {
+  t.test(bug.why, async (t) => {
     const variable = `TEST_PROGRAM=${await programWith(t, bug)}`;
     const test = [process.execPath, '--import=tsx', 'test/sqlite-bridge/commit-point.test.ts'];
     const { stdout } = await execute(root, 'env', variable, ...test).catch((failure) => failure);

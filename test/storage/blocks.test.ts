@@ -1,6 +1,7 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { Blocks } from '../../src/storage/checkpoint/blocks.ts';
+import { testSeed } from '../support/settings.ts';
 
 /** A simulated file whose pages change in small groups, like a checkpoint's. */
 class PlayedFile {
@@ -35,7 +36,7 @@ class PlayedFile {
 const pageCount = 20_000;
 
 t.test('no block is taken twice, and the file stays little longer than its content', (t) => {
-  const random = seededRandom(1);
+  const random = seededRandom(testSeed);
   const file = new PlayedFile(pageCount);
   for (let round = 0; round < 200; round++) {
     const changed = new Set<number>();
@@ -49,7 +50,7 @@ t.test('no block is taken twice, and the file stays little longer than its conte
 });
 
 t.test('pages that change again and again are written in long rows', (t) => {
-  const random = seededRandom(2);
+  const random = seededRandom(testSeed + 1);
   const file = new PlayedFile(pageCount);
   const hot = Array.from({ length: 200 }, () => random.int(0, pageCount - 1));
   const pages = [...new Set(hot)];
@@ -62,7 +63,7 @@ t.test('pages that change again and again are written in long rows', (t) => {
 t.test(
   'large checkpoints do not make the file more than a quarter longer than its content',
   (t) => {
-    const random = seededRandom(3);
+    const random = seededRandom(testSeed + 2);
     const file = new PlayedFile(pageCount);
     for (let round = 0; round < 20; round++) {
       file.change([...file.locations.keys()].filter(() => random.int(0, 3) === 0));
@@ -83,7 +84,7 @@ t.test('a slow reader holds only the blocks of its own checkpoint', (t) => {
 });
 
 t.test('no block is reused while it is being read, and none is lost', (t) => {
-  const random = seededRandom(4);
+  const random = seededRandom(testSeed + 3);
   const file = new PlayedFile(300);
   const readers: { generation: number; blocks: readonly number[] }[] = [];
   const end = (at: number): void => {

@@ -3,6 +3,7 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { checkpointBlockBytes } from '../../src/storage/checkpoint/format.ts';
 import { readWhole } from '../../src/storage/disk/disk.ts';
 import { LostPageError } from '../../src/vfs/backing/page-source.ts';
+import { testSeed } from '../support/settings.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Server, text, withCheckpoint } from './quick-server.ts';
 
@@ -27,7 +28,7 @@ t.test('a wrong bit in any block of the checkpoint changes nothing', async (t) =
   const { disk, content } = await withCheckpoint();
   const { length } = await readWhole(disk, checkpoint);
   let quick = 0;
-  for (const copy of damagedCopies(disk, length, seededRandom(1))) {
+  for (const copy of damagedCopies(disk, length, seededRandom(testSeed))) {
     const server = new Server(copy);
     await server.start();
     if (text(server.content()) !== content) t.fail('wrong content after a wrong bit');
@@ -48,7 +49,7 @@ t.test(
     // background load does.
     for (const isEarly of [true, false]) {
       let found = 0;
-      for (const copy of damagedCopies(disk, length, seededRandom(2))) {
+      for (const copy of damagedCopies(disk, length, seededRandom(testSeed + 1))) {
         const server = new Server(copy, isEarly ? 1000 : 0);
         await server.start();
         try {

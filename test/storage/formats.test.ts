@@ -25,6 +25,7 @@ import { scanSegment } from '../../src/storage/log/segment-reader.ts';
 import { SnapshotReader } from '../../src/storage/snapshot/snapshot-reader.ts';
 import { writeSnapshotData } from '../../src/storage/snapshot/snapshot-writer.ts';
 import { realDirectory } from '../suites/conformance/disk.ts';
+import { testSeed } from '../support/settings.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { collect, content, entry, pages } from './store-support.ts';
 
@@ -43,7 +44,7 @@ function slowCrc(bytes: Uint8Array): number {
 t.test('the checksum equals its definition', (t) => {
   t.equal(crc(Buffer.from('123456789')), 0x89a1897f);
   t.equal(crc(Buffer.alloc(100)), 0, 'zeros have checksum 0');
-  const random = seededRandom(1);
+  const random = seededRandom(testSeed);
   const bytes = pages(random, 300);
   const wrong: number[] = [];
   for (let length = 0; length <= bytes.length; length++) {
@@ -246,7 +247,7 @@ t.test('segments', async (t) => {
 });
 
 t.test('snapshot data', async (t) => {
-  const random = seededRandom(5);
+  const random = seededRandom(testSeed + 4);
   const directory = await realDirectory(t);
   const bytes = pages(random, 1_000_003);
 

@@ -12,6 +12,7 @@ import {
 } from '../../src/vfs/checkpoint/part-in-log.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
+import { testSeed } from '../support/settings.ts';
 import { logOn } from './log-on.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, entry, storeOn, vote } from './store-support.ts';
@@ -105,7 +106,7 @@ t.test('pages are read from the log, in any order', async (t) => {
     if (part === undefined) throw new Error(`entry ${index} has no part`);
     t.equal(pages.add(part.rest, 5), maxPagesInLog * (index - 1));
   }
-  const random = seededRandom(1);
+  const random = seededRandom(testSeed);
   for (let i = 0; i < 200; i++) {
     const run = random.int(0, 29);
     const first = random.int(0, 4);

@@ -7,6 +7,7 @@ import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { scanSegment } from '../../src/storage/log/segment-reader.ts';
 import { batchBytesLimit } from '../../src/storage/log/segment-writer.ts';
 import { realDirectory } from '../suites/conformance/disk.ts';
+import { testSeed } from '../support/settings.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import {
   append,
@@ -45,7 +46,7 @@ t.test('a vote and entries on a real disk are loaded again', async (t) => {
   const options = { segmentBytes: 8 * 1024 * 1024 };
   const store = storeOn(node, real, options);
   await store.load();
-  const random = seededRandom(3);
+  const random = seededRandom(testSeed + 2);
   const entries = Array.from({ length: 300 }, (_, at) =>
     entry(at + 1, 1, pages(random, 8 * random.int(1, 9000))),
   );
@@ -142,7 +143,7 @@ t.test('entries may be larger than a segment, or fill it exactly', async (t) => 
   const store = storeOn(disk, directory, { segmentBytes });
   await store.load();
   await store.persist(vote(1));
-  const random = seededRandom(9);
+  const random = seededRandom(testSeed + 8);
   // Entry sizes that fill a segment exactly, fall a few words short, or slightly exceed it.
   const around = [-32, -24, -16, -8, 0, 8, 16].map((off) => segmentBytes - 8 - 32 + off);
   const sizes = [...around, 3 * 1024 * 1024, 8, ...around, 1024 * 1024, 5_000_000, 16];
@@ -186,7 +187,7 @@ t.test('the entries of one large write are divided into batches', async (t) => {
 });
 
 t.test('snapshots', async (t) => {
-  const random = seededRandom(4);
+  const random = seededRandom(testSeed + 3);
 
   t.test('are written while appends continue, and old segments are removed', async (t) => {
     const disk = memory();

@@ -1,6 +1,7 @@
 import t from 'tap';
 import type { Index } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
+import { testSeed } from '../support/settings.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, entry, metaAt, storeOn, truncateFrom, vote } from './store-support.ts';
 
@@ -9,7 +10,7 @@ const directory = '/data';
 t.test('entries are read again, also from the segment that is being written', async (t) => {
   const store = storeOn(new MemoryDisk([directory]), directory);
   await store.load();
-  const random = seededRandom(5);
+  const random = seededRandom(testSeed + 4);
   const entries = Array.from({ length: 200 }, (_, at) => entry(at + 1, 1, 8 * random.int(1, 900)));
   for (let at = 0; at < entries.length; at += 5)
     await store.persist(append(...entries.slice(at, at + 5)));

@@ -64,15 +64,6 @@ export function launchServer(description: ServerCommand): {
   return { server, ready: server.untilReady(description.ready) };
 }
 
-/** Starts a server and kills it after `afterMs`, even if it is not ready yet. */
-export async function startAndKill(description: ServerCommand, afterMs: number): Promise<void> {
-  const starting = startServer(description).catch(() => undefined);
-  const child = [...running].at(-1);
-  await new Promise((resolve) => setTimeout(resolve, afterMs));
-  child?.kill('SIGKILL');
-  await starting;
-}
-
 /**
  * The servers that this test process started. They are killed when it exits, for whatever reason.
  */

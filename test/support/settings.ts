@@ -4,7 +4,6 @@
  * most 45 minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. A file's tag decides
  * which of these runs include it (see test/plan.ts).
  */
-import { leftToNightly } from '../plan.ts';
 
 /** Reads an environment variable. Tests must read the environment only through this function. */
 function setting(name: string): string | undefined {
@@ -13,7 +12,9 @@ function setting(name: string): string | undefined {
 }
 
 const runsInFull = Boolean(setting('CI'));
-const isNightly = runsInFull && Boolean(setting('NIGHTLY'));
+
+/** Whether this is `.ci/nightly`, which has time to build large third-party programs. */
+export const isNightly = runsInFull && Boolean(setting('NIGHTLY'));
 
 /**
  * The seed of every generator: 1, unless TEST_SEED is set, as it is to a new value in each nightly
@@ -23,9 +24,6 @@ export const testSeed = Number(setting('TEST_SEED') || 1);
 
 /** Options for a test that runs only if CI is set. */
 export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
-
-/** Options for a test that only `.ci/nightly` runs. */
-export const nightlyOnly = { skip: isNightly ? false : leftToNightly };
 
 const [part = 1, partCount = 1] = setting('TEST_PART')?.split('/').map(Number) ?? [];
 
@@ -64,6 +62,17 @@ export function numberSetting(name: string, otherwise: number | Amount): number 
   const value = Number(reportedSetting(name) ?? defaultOf(name, otherwise));
   if (!Number.isFinite(value)) throw new Error(`${name} must be a number`);
   return value;
+}
+
+/**
+ * Returns `count` of the variants of a test, or all of them in the nightly run. The seed chooses
+ * the first, and the setting `name` overrides their number.
+ */
+export function sampleOf<T>(name: string, variants: readonly T[], count: number): T[] {
+  const wanted = numberSetting(name, { short: count, full: count, nightly: variants.length });
+  if (wanted >= variants.length) return [...variants];
+  const first = (testSeed - 1) % variants.length;
+  return [...variants, ...variants].slice(first, first + wanted);
 }
 
 /**

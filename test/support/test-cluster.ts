@@ -1,11 +1,17 @@
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Test } from 'tap';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { askControl } from '../../src/observe/control.ts';
 import type { Status } from '../../src/observe/status.ts';
-import { startDaemon, temporaryDirectory } from './daemon.ts';
-import { lastingPort, type ServerProcess } from './server-process.ts';
+import { type DaemonOptions, daemonCommand, temporaryDirectory } from './daemon.ts';
+import {
+  lastingPort,
+  launchServer,
+  type ServerCommand,
+  type ServerProcess,
+} from './server-process.ts';
 import { until } from './until.ts';
 
 /**
@@ -14,6 +20,12 @@ import { until } from './until.ts';
  */
 export const noDiskHandover = ['--slow-disk-handover', '0'] as const;
 const deadlineMs = 60_000;
+
+/** What cleans up after a cluster: a test, or a program's stand-in for one. */
+export type Owner = Pick<Test, 'teardown'>;
+
+/** Where a server runs. */
+export type Place = Pick<DaemonOptions, 'directory' | 'id' | 'preload'> & { readonly port: number };
 
 /** One server of a cluster. `process` changes when the server restarts. */
 export interface Node {
@@ -36,14 +48,17 @@ export class TestCluster {
   dial: Dial | undefined;
   /** The `dqlited` executable for servers started from now on. Defaults to this checkout's. */
   command: string | undefined;
-  readonly #base: string;
+  /** Builds each server's command line. A test of C dqlite replaces it. */
+  commandLine: (options: DaemonOptions & Place) => ServerCommand = daemonCommand;
+  /** The directory that holds the servers' data directories. */
+  readonly base: string;
   #lastId = 0;
-  readonly #t: Test;
+  readonly #owner: Owner;
   readonly #flags: readonly string[];
 
-  private constructor(t: Test, base: string, flags: readonly string[]) {
-    this.#t = t;
-    this.#base = base;
+  private constructor(owner: Owner, base: string, flags: readonly string[]) {
+    this.#owner = owner;
+    this.base = base;
     this.#flags = [...noDiskHandover, ...flags];
   }
 
@@ -52,6 +67,14 @@ export class TestCluster {
    */
   static async empty(t: Test, flags: readonly string[] = []): Promise<TestCluster> {
     return new TestCluster(t, await temporaryDirectory(t), flags);
+  }
+
+  /**
+   * Creates a cluster with no servers for a program that has no test runner, such as a benchmark.
+   * The servers run until `stop`, or until the program exits, and their files stay in `base`.
+   */
+  static in(base: string, flags: readonly string[] = []): TestCluster {
+    return new TestCluster({ teardown: () => {} }, base, flags);
   }
 
   /**
@@ -82,6 +105,11 @@ export class TestCluster {
     return this.nodes.map(({ address }) => address);
   }
 
+  /** The servers that have been neither stopped nor killed. */
+  get running(): Node[] {
+    return this.nodes.filter(({ process }) => process.running);
+  }
+
   /** A client that lists and changes the members. */
   get members(): Cluster {
     return new Cluster(this.addresses, this.dial);
@@ -91,28 +119,57 @@ export class TestCluster {
   async add(
     id = ++this.#lastId,
     more: readonly string[] = [],
-    directory = join(this.#base, String(id)),
+    directory = join(this.base, String(id)),
   ): Promise<Node> {
     const joining = this.nodes.length === 0 ? [] : ['--join', this.addresses.join(',')];
-    const flags = [...this.#flags, ...joining, ...more];
-    const port = await lastingPort();
-    const process = await startDaemon({ directory, id, flags, port, ...this.#program });
-    const node = { id, address: process.address, directory, process };
+    const place = { directory, id, port: await lastingPort() };
+    const { server, ready } = this.#spawn(place, [...joining, ...more]);
+    await ready;
+    const node = { id, address: server.address, directory, process: server };
     this.nodes.push(node);
-    this.#t.teardown(() => node.process.kill());
+    this.#owner.teardown(() => node.process.kill());
     return node;
   }
 
   /** Restarts a stopped server with its existing directory. */
   async start(node: Node, more: readonly string[] = []): Promise<void> {
-    const { directory, id, process } = node;
-    const flags = [...this.#flags, ...more];
-    const { port } = process;
-    node.process = await startDaemon({ directory, id, flags, port, ...this.#program });
+    const { server, ready } = this.#spawn(placeOf(node), more);
+    await ready;
+    node.process = server;
   }
 
-  get #program(): { command?: string } {
-    return this.command === undefined ? {} : { command: this.command };
+  /**
+   * Starts a process with the cluster's flags, without waiting for it or listing it in `nodes`.
+   * `ready` rejects if the process exits first.
+   */
+  launch(place: Place, more: readonly string[] = []): ReturnType<typeof launchServer> {
+    const launched = this.#spawn(place, more);
+    this.#owner.teardown(() => launched.server.kill());
+    return launched;
+  }
+
+  #spawn(place: Place, more: readonly string[] = []): ReturnType<typeof launchServer> {
+    const program = this.command === undefined ? {} : { command: this.command };
+    const flags = [...this.#flags, ...more];
+    return launchServer(this.commandLine({ ...place, ...program, flags }));
+  }
+
+  /** Starts a stopped server, and kills it after `afterMs`, even if it is not ready yet. */
+  async startAndKill(node: Node, afterMs: number): Promise<void> {
+    const { server, ready } = this.#spawn(placeOf(node));
+    ready.catch(() => {});
+    await pause(afterMs);
+    await server.kill();
+  }
+
+  /** Kills servers simultaneously. */
+  async kill(nodes: readonly Node[] = this.nodes): Promise<void> {
+    await Promise.all(nodes.map(({ process }) => process.kill()));
+  }
+
+  /** Stops all servers gracefully. */
+  async stop(): Promise<void> {
+    await Promise.all(this.nodes.map(({ process }) => process.stop()));
   }
 
   /** Stops a server that was removed from the cluster, and starts a new one. */
@@ -163,4 +220,8 @@ export class TestCluster {
       () => 'every server has applied the newest entry',
     );
   }
+}
+
+function placeOf({ directory, id, process }: Node): Place {
+  return { directory, id, port: process.port };
 }

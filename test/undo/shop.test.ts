@@ -24,7 +24,7 @@ import { numberSetting } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
-const orders = numberSetting('UNDO_ORDERS', 100_000);
+const orders = numberSetting('UNDO_ORDERS', { short: 10_000, full: 10_000, nightly: 100_000 });
 const deleted = numberSetting('UNDO_DELETED', orders / 10);
 /** Each client's pause between two writes. */
 const pauseMs = numberSetting('UNDO_PAUSE_MS', 20);

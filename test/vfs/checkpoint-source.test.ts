@@ -11,6 +11,7 @@ import { PageStore } from '../../src/vfs/page-store.ts';
 import { BufferPool } from '../../src/vfs/pool/buffer-pool.ts';
 import type { PageChanges } from '../../src/vfs/pool/shared-pages.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
+import { testSeed } from '../support/settings.ts';
 import type { ReaderData } from './shared-pages-worker.ts';
 
 interface Filed {
@@ -134,7 +135,7 @@ t.test('a damaged page is given to nobody', async (t) => {
 });
 
 t.test('pages leave a full memory, but only those that are in the file', (t) => {
-  const random = seededRandom(3);
+  const random = seededRandom(testSeed + 2);
   const { first, memory } = filedPages(30_000);
   memory.maxFrames = 1024;
   const own: number[] = [];
@@ -233,7 +234,7 @@ t.test('other threads read while pages leave the memory and come back', async (t
     },
   );
   await new Promise((resolve) => worker.once('message', resolve));
-  const random = seededRandom(5);
+  const random = seededRandom(testSeed + 4);
   // Run for at least 300 turns, and until the other thread has made enough reads. How many of them
   // find their page in memory depends on how the two threads are scheduled.
   const hasReadEnough = () => Atomics.load(stop, 1) > 1000 && Atomics.load(stop, 2) > 100;

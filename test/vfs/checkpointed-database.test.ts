@@ -11,6 +11,7 @@ import { Database } from '../../src/vfs/versions/database.ts';
 import { slotOf } from '../../src/vfs/versions/page-map.ts';
 import { publishCheckpointed } from '../../src/vfs/versions/publish-steps.ts';
 import type { Version } from '../../src/vfs/versions/version.ts';
+import { testSeed } from '../support/settings.ts';
 
 /**
  * This size covers all three cases for the groups in which page slots are allocated: full groups, a
@@ -99,7 +100,7 @@ function same(t: Test, found: unknown, wanted: unknown, message = 'the lists are
   t.ok(isDeepStrictEqual(found, wanted), message);
 }
 
-const random = seededRandom(1);
+const random = seededRandom(testSeed);
 const edges = [1, 2, 3, 4].flatMap((group) => [-1, 0, 1].map((by) => group * slotsPerGroup + by));
 const some = Array.from({ length: 3000 }, () => random.int(2, pageCount));
 const sample = [...new Set([...holes, ...edges, ...some, pageCount])].sort((a, b) => a - b);

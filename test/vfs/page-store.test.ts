@@ -15,6 +15,7 @@ import { PageStore } from '../../src/vfs/page-store.ts';
 import { BufferPool } from '../../src/vfs/pool/buffer-pool.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import type { Version } from '../../src/vfs/versions/version.ts';
+import { testSeed } from '../support/settings.ts';
 
 t.test(
   'a freelist with a cycle and a wrong length is followed no further than the file',
@@ -80,7 +81,7 @@ t.test(
 );
 
 t.test('random transactions, pins, drops and commits show every version its own pages', (t) => {
-  const random = seededRandom(7);
+  const random = seededRandom(testSeed + 6);
   const store = new PageStore();
   const database = new Database(store, 'db');
   const pins: { version: Version; expected: Map<number, number> }[] = [];
@@ -216,7 +217,7 @@ t.test(
     const space = new TemporarySpace(4 * 65_536);
     const file = new TemporaryFile(space);
     const model = Buffer.alloc(200_000);
-    const random = seededRandom(3);
+    const random = seededRandom(testSeed + 2);
     let size = 0;
     const memory = Buffer.alloc(20_000);
     for (let i = 0; i < 500; i++) {

@@ -5,7 +5,6 @@ import { writeFileSync } from 'node:fs';
 import t from 'tap';
 import { builtRelease } from '../../support/built-release.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { importerFor } from './importer.ts';
 
 t.setTimeout(600_000);
@@ -46,7 +45,7 @@ t.test('files that 0.2.0 loads correctly give the same rows', async (t) => {
   }
 });
 
-t.test('0.2.0 itself stores the expected rows', nightlyOnly, async (t) => {
+t.test('0.2.0 itself stores the expected rows', async (t) => {
   const program = builtRelease('e44ef18a');
   for (const [file, rows, columns, flags = []] of files) {
     await prepare(file, columns);

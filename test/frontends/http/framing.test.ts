@@ -12,7 +12,7 @@ import { numberSetting, testSeed } from '../../support/settings.ts';
 import { EchoServer, maxBodyBytes, post, type Transport } from './echo-server.ts';
 
 const firstSeed = testSeed;
-const seedCount = numberSetting('FRAMING_SEEDS', { short: 30, full: 100, nightly: 1000 });
+const seedCount = numberSetting('FRAMING_SEEDS', { short: 30, full: 30, nightly: 1000 });
 
 t.setTimeout(300_000 + seedCount * 1000);
 

@@ -18,7 +18,7 @@ import { mutated } from '../../support/mutations.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 
 const seed = testSeed;
-const rounds = numberSetting('FUZZ_ROUNDS', { short: 2000, full: 10_000, nightly: 30_000 });
+const rounds = numberSetting('FUZZ_ROUNDS', { short: 2000, full: 2000, nightly: 30_000 });
 const memory = { take: () => {} };
 const parsed = (bytes) => inSlices(new JsonParser(bytes, () => {}).parse());
 

@@ -15,6 +15,7 @@ import { TlsAcceptor } from '../../../src/security/tls/tls-acceptor.ts';
 import { noise, pair, until } from '../../runtime/sockets/socket-pair.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
+import { testSeed } from '../../support/settings.ts';
 
 t.setTimeout(300_000);
 
@@ -197,7 +198,7 @@ t.test('reading with the addon', { skip: addon === undefined && reason }, async 
 /** The tests that every socket reading implementation must pass. */
 async function suite(t: Test, startReading: StartReading): Promise<void> {
   await t.test('each of eight connections gets its own bytes, with pauses at random', async (t) => {
-    const random = seededRandom(5);
+    const random = seededRandom(testSeed + 4);
     const sent = noise(400_000);
     const all = Array.from({ length: 8 }, async (_, i) => {
       const { accepted, client } = await tlsPair(t);
@@ -346,7 +347,7 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     const { client, network, reading } = await readPair(t, startReading);
     let drained = 0;
     const writer = writerFor(reading, () => drained++);
-    const random = seededRandom(9);
+    const random = seededRandom(testSeed + 8);
     const source = noise(200_000);
     const [sent, got] = [createHash('sha256'), createHash('sha256')];
     let missingBytes = 0;

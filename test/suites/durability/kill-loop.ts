@@ -1,11 +1,6 @@
 import type { Random } from '../../../src/base/random.ts';
-import {
-  type ServerCommand,
-  type ServerProcess,
-  startAndKill,
-  startServer,
-} from '../../support/server-process.ts';
 import { NoResponse, SqlConnection, WireFailure } from '../../support/sql-connection.ts';
+import type { Node, TestCluster } from '../../support/test-cluster.ts';
 
 const database = 'durable';
 const connections = 6;
@@ -18,6 +13,10 @@ const maximumDelayMs = 30;
 const maximumStartMs = 600;
 const rowsOfTransaction = 5;
 const maximumDataBytes = 12_000;
+
+/** The rounds take these in turn, so that four rounds include every kind. */
+const victimKinds = ['follower', 'leader', 'all but one', 'all'] as const;
+type VictimKind = (typeof victimKinds)[number];
 
 /**
  * The result of a kill loop. In its counts, one write is either a single row or a whole multi-row
@@ -40,14 +39,14 @@ export interface KillReport {
 /**
  * Kills servers under load, and verifies the data after each restart. Each round starts all
  * servers, writes over several connections, and kills servers at a random moment. In a cluster, it
- * kills one server, the leader, two servers or all of them, and keeps writing if a quorum remains.
+ * kills a follower, the leader, two servers or all of them, and keeps writing if a quorum remains.
  *
  * Each write (a *unit*) is a single row or a multi-row transaction. An acknowledged write must be
  * stored exactly once. An unanswered write must be stored either exactly once in full, or not at
  * all.
  */
 export async function killLoop(
-  commands: readonly ServerCommand[],
+  servers: TestCluster,
   rounds: number,
   random: Random,
 ): Promise<KillReport> {
@@ -60,9 +59,9 @@ export async function killLoop(
     broken,
   };
   const ledger = new Ledger();
-  const servers = new Servers(commands);
+  const firstKind = random.int(0, victimKinds.length - 1);
   for (let round = 0; round < rounds && broken.length === 0; round++) {
-    await servers.start();
+    await startKilled(servers);
     await createTable(servers);
     await check(servers, ledger, report, round);
     const running = { over: false };
@@ -71,15 +70,21 @@ export async function killLoop(
     );
     await ledger.untilAcknowledged(random.int(0, maximumAcknowledged));
     await new Promise((resolve) => setTimeout(resolve, random.int(0, maximumDelayMs)));
-    report.kills += await servers.kill(random);
-    if (servers.hasMajority) await ledger.untilAcknowledged(random.int(0, maximumAcknowledged / 5));
+    const kind = victimKinds[(firstKind + round) % victimKinds.length] as VictimKind;
+    const victims = await victimsOf(servers, kind, random);
+    await servers.kill(victims);
+    report.kills += victims.length;
+    const hasMajority = 2 * servers.running.length > servers.nodes.length;
+    if (hasMajority) await ledger.untilAcknowledged(random.int(0, maximumAcknowledged / 5));
     running.over = true;
     for (const failure of await Promise.all(loading)) {
       if (failure !== undefined) broken.push(`round ${round}: ${failure}`);
     }
-    if (random.int(0, 2) === 0) await servers.startAndKillOne(random.int(0, maximumStartMs));
+    if (random.int(0, 2) === 0) {
+      await servers.startAndKill(victims[0] as Node, random.int(0, maximumStartMs));
+    }
   }
-  await servers.start();
+  await startKilled(servers);
   await check(servers, ledger, report, rounds);
   await servers.stop();
   report.acknowledged = ledger.count('acknowledged');
@@ -87,74 +92,34 @@ export async function killLoop(
   return report;
 }
 
-/** The servers of one cluster, each either running or killed. */
-class Servers {
-  readonly #commands: readonly ServerCommand[];
-  readonly #running = new Map<ServerCommand, ServerProcess>();
+async function startKilled(servers: TestCluster): Promise<void> {
+  for (const node of servers.nodes) if (!node.process.running) await servers.start(node);
+}
 
-  constructor(commands: readonly ServerCommand[]) {
-    this.#commands = commands;
-  }
-
-  get ports(): number[] {
-    return [...this.#running.keys()].map(({ port }) => port);
-  }
-
-  get hasMajority(): boolean {
-    return this.#running.size * 2 > this.#commands.length;
-  }
-
-  async start(): Promise<void> {
-    for (const command of this.#commands) {
-      if (!this.#running.has(command)) this.#running.set(command, await startServer(command));
-    }
-  }
-
-  async stop(): Promise<void> {
-    for (const server of this.#running.values()) await server.stop();
-  }
-
-  /** Kills one or more servers simultaneously, and returns how many. */
-  async kill(random: Random): Promise<number> {
-    const victims = await this.#victims(random);
-    await Promise.all(victims.map((command) => this.#running.get(command)?.kill()));
-    for (const command of victims) this.#running.delete(command);
-    return victims.length;
-  }
-
-  /** Starts a stopped server and kills it after `afterMs`, possibly before it is ready. */
-  async startAndKillOne(afterMs: number): Promise<void> {
-    const command = this.#commands.find((one) => !this.#running.has(one));
-    if (command !== undefined) await startAndKill(command, afterMs);
-  }
-
-  async #victims(random: Random): Promise<ServerCommand[]> {
-    const all = [...this.#running.keys()];
-    const shuffled = all
-      .map((command) => ({ command, order: random.int(0, 1_000_000) }))
-      .sort((a, b) => a.order - b.order)
-      .map(({ command }) => command);
-    const choice = random.int(0, 9);
-    if (all.length === 1 || choice === 9) return all;
-    if (choice >= 7) return shuffled.slice(0, 2);
-    if (choice < 4) return shuffled.slice(0, 1);
-    const leader = await findLeader(this);
-    leader.connection.close();
-    return all.filter(({ port }) => port === leader.port);
-  }
+async function victimsOf(servers: TestCluster, kind: VictimKind, random: Random): Promise<Node[]> {
+  const { nodes } = servers;
+  if (nodes.length === 1 || kind === 'all') return nodes;
+  const { connection, port } = await findLeader(servers);
+  connection.close();
+  const [leader, followers] = [true, false].map((leads) =>
+    nodes.filter(({ process }) => (process.port === port) === leads),
+  ) as [Node[], Node[]];
+  if (kind === 'leader') return leader;
+  if (kind === 'follower') return followers.splice(random.int(0, followers.length - 1), 1);
+  return nodes.toSpliced(random.int(0, nodes.length - 1), 1);
 }
 
 /** Connects to the leader, waiting for one as long as `goOn` returns true. */
-async function connectToLeader(servers: Servers, goOn = () => true): Promise<SqlConnection> {
+async function connectToLeader(servers: TestCluster, goOn = () => true): Promise<SqlConnection> {
   return (await findLeader(servers, goOn)).connection;
 }
 
 async function findLeader(
-  servers: Servers,
+  servers: TestCluster,
   goOn = () => true,
 ): Promise<{ connection: SqlConnection; port: number }> {
   while (goOn()) {
-    for (const port of servers.ports) {
+    for (const { port } of servers.running.map(({ process }) => process)) {
       let connection: SqlConnection | undefined;
       try {
         connection = await SqlConnection.open(port, database);
@@ -213,7 +178,7 @@ class Ledger {
   }
 }
 
-async function createTable(servers: Servers): Promise<void> {
+async function createTable(servers: TestCluster): Promise<void> {
   for (;;) {
     const connection = await connectToLeader(servers);
     try {
@@ -232,7 +197,7 @@ async function createTable(servers: Servers): Promise<void> {
  * message of any other error.
  */
 async function load(
-  servers: Servers,
+  servers: TestCluster,
   ledger: Ledger,
   random: Random,
   running: { readonly over: boolean },
@@ -273,7 +238,7 @@ function isNetworkError(error: unknown): boolean {
 }
 
 async function check(
-  servers: Servers,
+  servers: TestCluster,
   ledger: Ledger,
   report: KillReport,
   round: number,
@@ -295,7 +260,7 @@ async function check(
 }
 
 /** Runs a query on the leader, retrying if the leader changes. */
-async function query(servers: Servers, sql: string): ReturnType<SqlConnection['query']> {
+async function query(servers: TestCluster, sql: string): ReturnType<SqlConnection['query']> {
   for (;;) {
     const connection = await connectToLeader(servers);
     try {

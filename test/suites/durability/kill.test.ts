@@ -1,22 +1,16 @@
 // Plan: long
 
-import t, { type Test } from 'tap';
+import { mkdirSync } from 'node:fs';
+import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
-import { askControl } from '../../../src/observe/control.ts';
-import { daemonCommand, daemonFor, temporaryDirectory } from '../../support/daemon.ts';
-import {
-  freePort,
-  lastingPort,
-  type ServerCommand,
-  type ServerProcess,
-  startServer,
-} from '../../support/server-process.ts';
+import { daemonFor } from '../../support/daemon.ts';
 import { ciOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
 import { killLoop } from './kill-loop.ts';
 
-const rounds = numberSetting('KILL_ROUNDS', { short: 1, full: 2, nightly: 4 });
+const rounds = numberSetting('KILL_ROUNDS', { short: 4, full: 4, nightly: 12 });
 const seed = testSeed;
 
 const timeoutMs = 120_000 + rounds * 30_000;
@@ -29,9 +23,7 @@ t.test(
   'every acknowledged write is stored once after kill -9',
   { timeout: timeoutMs },
   async (t) => {
-    const directory = await temporaryDirectory(t);
-    const command = daemonCommand({ directory, port: await freePort(), flags });
-    const report = await killLoop([command], rounds, seededRandom(seed));
+    const report = await killLoop(await TestCluster.of(t, 1, flags), rounds, seededRandom(seed));
     t.comment(`TEST_SEED=${seed} KILL_ROUNDS=${rounds}: ${JSON.stringify(report)}`);
     t.same(report.broken, []);
     t.ok(report.acknowledged > 0);
@@ -42,43 +34,22 @@ t.test(
   'every acknowledged write is stored once after kill -9 of one, two or all of three servers',
   { timeout: timeoutMs },
   async (t) => {
-    const commands = await threeServers(t);
-    const report = await killLoop(commands, rounds, seededRandom(seed));
+    const report = await killLoop(await TestCluster.of(t, 3, flags), rounds, seededRandom(seed));
     t.comment(`three, TEST_SEED=${seed} KILL_ROUNDS=${rounds}: ${JSON.stringify(report)}`);
     t.same(report.broken, []);
     t.ok(report.acknowledged > 0);
   },
 );
 
-/** Creates a cluster of three voters and stops it. Short election timeouts keep the rounds fast. */
-async function threeServers(t: Test): Promise<ServerCommand[]> {
-  const commands: ServerCommand[] = [];
-  const running: ServerProcess[] = [];
-  const directories: string[] = [];
-  for (let id = 1; id <= 3; id++) {
-    const [directory, port] = [await temporaryDirectory(t), await lastingPort()];
-    const joining = id === 1 ? [] : ['--join', `127.0.0.1:${commands[0]?.port}`];
-    const all = [...flags, ...joining];
-    const command = daemonCommand({ directory, id, port, flags: all });
-    running.push(await startServer(command));
-    commands.push(command);
-    directories.push(directory);
-  }
-  for (let voters = 0; voters < 3; ) {
-    const { servers } = await askControl(directories[0] ?? '', 'status', 10_000);
-    voters = servers.filter(({ role }) => role === 'voter').length;
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-  for (const server of running) await server.stop();
-  return commands;
-}
-
 // This validates the kill loop itself against another server implementation.
 t.test('a C server passes the kill loop', { skip: cNodeMissing() ?? ciOnly.skip }, async (t) => {
-  const directory = await temporaryDirectory(t);
-  const options = ['threshold=64', 'trailing=64'];
-  const command = cNodeCommand({ directory, port: await freePort(), options });
-  const report = await killLoop([command], 2, seededRandom(seed));
+  const cluster = await TestCluster.empty(t);
+  cluster.commandLine = ({ directory, port }) => {
+    mkdirSync(directory, { recursive: true });
+    return cNodeCommand({ directory, port, options: ['threshold=64', 'trailing=64'] });
+  };
+  await cluster.add();
+  const report = await killLoop(cluster, 2, seededRandom(seed));
   t.same(report.broken, []);
   t.ok(report.acknowledged > 0);
 });

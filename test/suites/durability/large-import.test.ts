@@ -8,13 +8,13 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 
 t.setTimeout(180_000);
 
-/** For a longer run: npx tap --test-arg=50 test/suites/durability/large-import.test.ts */
-const kills = Number(process.argv[2] ?? 4);
-const seed = Number(process.argv[3] ?? 1);
+const kills = numberSetting('IMPORT_KILLS', { short: 1, full: 1, nightly: 4 });
+const seed = testSeed;
 
 const rows = 16_000;
 /**

@@ -3,12 +3,12 @@
 import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 
 t.setTimeout(120_000);
 
-/** For a longer run: npx tap --test-arg=50 test/suites/durability/larger-than-memory.test.ts */
-const rounds = Number(process.argv[2] ?? 3);
+const rounds = numberSetting('LARGER_ROUNDS', { short: 1, full: 1, nightly: 3 });
 
 const rows = 6000;
 /**

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -7,7 +7,7 @@ import { connect } from '../../../packages/client/src/index.ts';
 import { Cluster } from '../../../src/admin/cluster.ts';
 import { program } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { KilledServers } from './killed-servers.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
 import { databaseName, rowBytes } from './whole-statements.ts';
 import { makeFile } from './whole-tables.ts';
 
@@ -37,11 +37,13 @@ export async function runUnderMemoryLimit(options: MemoryLimitOptions): Promise<
   mkdirSync(directory, { recursive: true });
   makeFile(file, rowCount);
   const flags = ['--memory-limit', limit, '--statement-timeout', '0'];
-  const servers = await KilledServers.start(3, directory, flags);
+  const servers = TestCluster.in(directory, flags);
+  await servers.populate(3);
   const step = async (name: string, run: () => Promise<unknown>): Promise<void> => {
     const begin = performance.now();
     await run();
-    onStep(name, (performance.now() - begin) / 1000, servers.processes.map(takePeakBytes));
+    const peakBytes = servers.nodes.map(({ process }) => takePeakBytes(process));
+    onStep(name, (performance.now() - begin) / 1000, peakBytes);
   };
   const { addresses } = servers;
   const cluster = new Cluster(addresses);
@@ -64,7 +66,10 @@ export async function runUnderMemoryLimit(options: MemoryLimitOptions): Promise<
     await step('catch-up by snapshot', async () => {
       const leader = await cluster.leader(AbortSignal.timeout(patienceMs));
       const follower = addresses.findLastIndex((address) => address !== leader);
-      await servers.replace(follower);
+      const emptied = servers.at(addresses[follower] ?? '');
+      await emptied.process.stop();
+      rmSync(emptied.directory, { recursive: true });
+      await servers.start(emptied, ['--join', addresses.toSpliced(follower, 1).join()]);
       await until(
         'a snapshot',
         async () => (await metric(addresses[follower], 'dqlited_snapshots_received_total')) > 0,

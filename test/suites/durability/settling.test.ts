@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { spaceOf } from './space-of-servers.ts';
@@ -52,7 +52,7 @@ t.test('a member that was down, and one that is killed before it settles, do so 
   for (const node of cluster.nodes) await expectSettled(t, node, dataBytes);
 });
 
-for (const [files, size, flags] of shapes) {
+for (const [files, size, flags] of sampleOf('SETTLING_SHAPES', shapes, 1)) {
   t.test(
     `after large UPDATEs, a directory with ${files} returns to 3.5 times its data`,
     async (t) => {

@@ -6,7 +6,7 @@ import { watchMemory } from '../../../bench/machine/processes.ts';
 import { connect, type Database } from '../../../packages/client/src/index.ts';
 import { type Random, seededRandom } from '../../../src/base/random.ts';
 import { program } from '../../support/daemon.ts';
-import { KilledServers } from './killed-servers.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
 import { SmallRequests } from './small-requests.ts';
 import { watchSpace } from './space-of-servers.ts';
 import {
@@ -64,8 +64,9 @@ export async function changeWholeTables(options: WholeTablesOptions): Promise<St
   makeFile(emptyFile, 0);
   progress(`the file has ${(statSync(file).size / 1e6).toFixed(0)} MB`);
   const flags = ['--memory', options.memory, '--statement-timeout', '0'];
-  const servers = await KilledServers.start(options.servers, directory, flags);
+  const servers = TestCluster.in(directory, flags);
   try {
+    await servers.populate(options.servers);
     const run = await Run.start(options, servers, rowCount);
     const figures = await run.all(file, emptyFile);
     await run.end();
@@ -78,7 +79,7 @@ export async function changeWholeTables(options: WholeTablesOptions): Promise<St
 
 class Run {
   readonly #options: WholeTablesOptions;
-  readonly #servers: KilledServers;
+  readonly #servers: TestCluster;
   readonly #database: Database;
   readonly #table: WholeTable;
   readonly #small: SmallRequests;
@@ -86,7 +87,7 @@ class Run {
 
   private constructor(
     options: WholeTablesOptions,
-    servers: KilledServers,
+    servers: TestCluster,
     database: Database,
     small: SmallRequests,
     rowCount: number,
@@ -101,7 +102,7 @@ class Run {
 
   static async start(
     options: WholeTablesOptions,
-    servers: KilledServers,
+    servers: TestCluster,
     rowCount: number,
   ): Promise<Run> {
     const { addresses } = servers;
@@ -148,7 +149,8 @@ class Run {
   /** Measures an undisturbed run of a statement. */
   async #measure(name: string, statement: WholeStatement): Promise<StatementFigures> {
     await statement.prepare();
-    const { processes, directories } = this.#servers;
+    const processes = this.#servers.nodes.map(({ process }) => process);
+    const directories = this.#servers.nodes.map(({ directory }) => directory);
     const memory = watchMemory(processes.map((process) => () => process.residentBytes()));
     const space = watchSpace(
       processes.map(({ processId }, i) => [processId, directories[i] ?? '']),
@@ -171,7 +173,7 @@ class Run {
     const afterMs = this.#random.int(0, figures.seconds * 1200);
     await pause(afterMs);
     const seconds = await secondsOf(async () => {
-      await this.#servers.killSome(this.#random);
+      await restartSome(this.#servers, this.#random);
       await this.#small.next();
     });
     figures.startMs.push(Math.round(seconds * 1000));
@@ -213,7 +215,7 @@ export function makeFile(path: string, rowCount: number): void {
  * @throws Error if a server's rows differ from the file's, or if native SQLite finds its database
  * corrupt
  */
-function compareWithFile(servers: KilledServers, file: string, dump: string, round: number): void {
+function compareWithFile(servers: TestCluster, file: string, dump: string, round: number): void {
   const query = `ATTACH '${file}' AS source; PRAGMA main.integrity_check;
     SELECT count(*) = (SELECT count(*) FROM t) FROM t AS a JOIN source.t AS b USING (id)
       WHERE a.round = ${round} AND a.key = b.key AND a.filler = b.filler`;
@@ -223,4 +225,12 @@ function compareWithFile(servers: KilledServers, file: string, dump: string, rou
     const found = execFileSync('sqlite3', [dump, query]).toString();
     if (found !== 'ok\n1\n') throw new Error(`the database of ${address} is wrong: ${found}`);
   }
+}
+
+/** Kills and restarts either one server or all of them. */
+async function restartSome(cluster: TestCluster, random: Random): Promise<void> {
+  const chosen = random.int(0, cluster.nodes.length);
+  const killed = cluster.nodes.filter((_, at) => at === chosen || chosen === cluster.nodes.length);
+  await cluster.kill(killed);
+  await Promise.all(killed.map((node) => cluster.start(node)));
 }

@@ -3,10 +3,9 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { LibsqlStream } from '../../support/libsql.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { allWell } from '../multi-server/acknowledgements.ts';
-import { nodePackages, prismaPackages, type Tool } from './tools.ts';
+import { nodePackages, prismaPackages } from './tools.ts';
 import { Workload } from './workload.ts';
 
 // The first run installs the packages.
@@ -36,8 +35,7 @@ const clients = {
 };
 
 const packages = nodePackages(join(import.meta.dirname, 'http'));
-const prisma: Tool =
-  nightlyOnly.skip === false ? prismaPackages() : { missing: String(nightlyOnly.skip) };
+const prisma = prismaPackages();
 
 t.test(
   'clients of libSQL work with a cluster, and lose nothing when its leader dies',

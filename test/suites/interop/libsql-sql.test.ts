@@ -1,4 +1,4 @@
-// Plan: long, downloads
+// Plan: nightly "installs Mastra and its many packages", downloads
 
 import { execFile, spawn } from 'node:child_process';
 import { cpSync, symlinkSync, writeFileSync } from 'node:fs';

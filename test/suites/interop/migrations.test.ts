@@ -1,4 +1,4 @@
-// Plan: long, downloads
+// Plan: nightly "installs and builds Payload", downloads
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// Plan: long, downloads
+// Plan: nightly "builds GORM and goose with their drivers", downloads
 
 /**
  * Real migration tools alter a table that has children, and the result must equal what the same tool

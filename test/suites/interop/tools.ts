@@ -11,7 +11,6 @@ import {
 } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
-import { nightlyOnly } from '../../support/settings.ts';
 import { toolCache } from '../../support/tool-cache.ts';
 
 /**
@@ -54,14 +53,13 @@ export function goProgram(source: string, directory = toolCache): Tool {
 
 /**
  * Installs a Go program that is published as a module, such as `example.org/cmd/program@v1.2.3`.
- * The build can take minutes, so it runs only once, and only in `.ci/nightly`.
+ * The build can take minutes, so it runs only once, and only nightly files may need it.
  */
 export function publishedGoProgram(module: string): Tool {
   const [path = '', version = ''] = module.split('@');
   const directory = join(toolCache, `${basename(path)}-${version}`);
   const tool = { command: join(directory, basename(path)), args: [] };
   if (existsSync(tool.command)) return tool;
-  if (nightlyOnly.skip !== false) return { missing: String(nightlyOnly.skip) };
   // Install to a temporary directory and rename it afterwards, so that a concurrent test never
   // finds a half-copied program.
   const unfinished = `${directory}-${process.pid}`;

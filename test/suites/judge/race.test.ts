@@ -8,7 +8,7 @@ import { Race } from './race.ts';
 import { Servers } from './servers.ts';
 
 const first = testSeed;
-const seeds = numberSetting('RACE_SEEDS', 20);
+const seeds = numberSetting('RACE_SEEDS', { short: 20, full: 20, nightly: 200 });
 const lanes = 4;
 const maxFailures = 3;
 

@@ -14,7 +14,7 @@ import type { Fault } from './program.ts';
  */
 const aftermathMs = 1000;
 
-/** A three-server cluster with fault injection. */
+/** Injects faults into a `TestCluster` of three servers, and tells when clients may have noticed. */
 export class Servers {
   readonly cluster: TestCluster;
   readonly faults = { transfer: 0, kill: 0 };

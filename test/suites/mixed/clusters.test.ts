@@ -4,7 +4,7 @@ import { readdir } from 'node:fs/promises';
 import t, { type Test } from 'tap';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
 import { errorLines } from '../../support/daemon.ts';
-import { nightlyOnly } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { Data } from './data.ts';
@@ -34,8 +34,8 @@ const portsPerLayout = 10;
  */
 const burst = 100;
 
-for (const [i, layout] of layouts.entries()) {
-  const skip = cNodeMissing() ?? (i < 2 ? false : nightlyOnly.skip);
+for (const [i, layout] of sampleOf('MIXED_LAYOUTS', [...layouts.entries()], 1)) {
+  const skip = cNodeMissing() ?? false;
   t.test(`${layout.join(', ')}`, { skip, timeout: 300_000 }, async (t) => {
     const cluster = await MixedCluster.create(t, {
       firstPort: firstPort + i * portsPerLayout,

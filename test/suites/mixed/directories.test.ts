@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { isJoining } from '../../../src/storage/directory/app-files.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { ciOnly } from '../../support/settings.ts';
+import { ciOnly, sampleOf } from '../../support/settings.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { shellProgram } from '../interop/tools.ts';
 import { Data } from './data.ts';
@@ -36,7 +36,7 @@ const ends = [
   ['stop', 'kill'],
   ['kill', 'stop'],
 ] as const;
-for (const [i, [first, next]] of ends.entries()) {
+for (const [i, [first, next]] of sampleOf('PROGRAM_CHANGES', [...ends.entries()], 1)) {
   t.test(
     `three servers change their program at the same time (${first}, then ${next}), and back`,
     { skip: cNodeMissing() ?? ciOnly.skip, timeout: 60_000 },

@@ -10,7 +10,7 @@ import { Cluster } from '../../../src/admin/cluster.ts';
 import { readCluster, readIdentity } from '../../../src/storage/directory/app-files.ts';
 import { errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { ciOnly } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { untilAcknowledged } from '../../support/unknown-outcome.ts';
 import { disagreements } from './images.ts';
 import { startOn } from './start-on.ts';
@@ -108,8 +108,8 @@ const samples: readonly Sample[] = [
   },
 ];
 
-for (const [i, sample] of samples.entries()) {
-  const options = { skip: i < 2 ? false : ciOnly.skip, timeout: 60_000 };
+for (const sample of sampleOf('C_SAMPLES', samples, 3)) {
+  const options = { timeout: 60_000 };
   t.test(`the daemon serves the rows of ${sample.archive}`, options, async (t) => {
     const daemons = await startSample(t, sample);
     const servers = sample.servers.map(([, port]) => `127.0.0.1:${port}`);

@@ -13,9 +13,9 @@ import { Load } from './load.ts';
 // Higher values, such as FAILOVER_ROUNDS=10 and CATCH_UP_ROWS=100000, give more reliable
 // measurements.
 /** The number of times that the leader is killed. */
-const failoverRounds = numberSetting('FAILOVER_ROUNDS', { short: 1, full: 2 });
+const failoverRounds = numberSetting('FAILOVER_ROUNDS', { short: 1, full: 1, nightly: 4 });
 /** How many writes a server misses before it catches up. */
-const catchUpRows = numberSetting('CATCH_UP_ROWS', 2000);
+const catchUpRows = numberSetting('CATCH_UP_ROWS', { short: 500, full: 500, nightly: 2000 });
 
 // Allow extra time, because this test takes twice as long on a busy machine.
 t.setTimeout(240_000);

@@ -10,7 +10,6 @@ import { PageClient } from '../../../src/sqlite-bridge/page-client.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { steadyCluster } from '../../support/steady-clock.ts';
 import { until } from '../../support/until.ts';
 
@@ -82,7 +81,7 @@ const damaged = {
 };
 
 for (const [name, bytes] of Object.entries(damaged)) {
-  t.test(name, ['typo', 'header', 'endless'].includes(name) ? {} : nightlyOnly, async (t) => {
+  t.test(name, async (t) => {
     const isSame = (copy) => Buffer.from(copy).subarray(100).equals(bytes.subarray(100));
     const download = async (of) => (await http(`v1/namespaces/${of}/file`)).arrayBuffer();
     await run('import', name, good, '--skip-check');

@@ -4,7 +4,6 @@ import t from 'tap';
 import { databaseSettingTable } from '../../../src/protocol/database-settings.ts';
 import { builtRelease } from '../../support/built-release.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { Subscriber } from '../../support/subscriber.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -87,7 +86,7 @@ t.test('defaults apply to every database without a value of its own', async (t) 
   });
 });
 
-t.test('0.4.0 blocks new defaults, and preserves the stored ones', nightlyOnly, async (t) => {
+t.test('0.4.0 blocks new defaults, and preserves the stored ones', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const { get, run } = commandsFor(cluster);
   const setDefault = () => run('database', 'set', '--default', 'ids', 'reserved');

@@ -2,17 +2,17 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { Cluster } from '../../../src/admin/cluster.ts';
-import { daemonCommand, temporaryDirectory } from '../../support/daemon.ts';
-import { lastingPort, launchServer, type ServerProcess } from '../../support/server-process.ts';
-import { noDiskHandover } from '../../support/test-cluster.ts';
+import { lastingPort, type ServerProcess } from '../../support/server-process.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
-/** Servers that share one `--cluster` list, and differ only in their addresses. */
+/**
+ * Servers that share one `--cluster` list, and differ only in their addresses. They choose their own
+ * ids and may wait for each other, so tests refer to them by position instead of as `Node`s.
+ */
 export class Listed {
-  readonly #t: Test;
-  readonly #base: string;
+  readonly #cluster: TestCluster;
   readonly #ports: number[];
-  readonly #flags: readonly string[];
   readonly processes: (ServerProcess | undefined)[] = [];
   /** A module to preload into servers that start from now on. */
   preload: string | undefined;
@@ -22,13 +22,11 @@ export class Listed {
   static async of(t: Test, count: number, flags: readonly string[] = []): Promise<Listed> {
     const ports = [];
     for (let at = 0; at < count; at++) ports.push(await lastingPort());
-    return new Listed(t, await temporaryDirectory(t), ports, flags);
+    return new Listed(await TestCluster.empty(t, ['--role-interval', '200', ...flags]), ports);
   }
 
-  private constructor(t: Test, base: string, ports: number[], flags: readonly string[]) {
-    this.#flags = [...noDiskHandover, ...flags];
-    this.#t = t;
-    this.#base = base;
+  private constructor(cluster: TestCluster, ports: number[]) {
+    this.#cluster = cluster;
     this.#ports = ports;
   }
 
@@ -51,16 +49,15 @@ export class Listed {
    * server is killed first.
    */
   launch(at: number): Promise<void> {
-    const cluster = ['--cluster', this.addresses.join(','), '--role-interval', '200'];
-    const flags = [...cluster, ...this.#flags, ...(this.ownFlags.get(at) ?? [])];
+    const flags = ['--cluster', this.addresses.join(','), ...(this.ownFlags.get(at) ?? [])];
     const port = this.#ports[at] ?? 0;
     const directory = this.directory(at);
     const { preload } = this;
-    const { server, ready } = launchServer(
-      daemonCommand({ id: 'generated', directory, port, flags, ...(preload && { preload }) }),
+    const { server, ready } = this.#cluster.launch(
+      { id: 'generated', directory, port, ...(preload && { preload }) },
+      flags,
     );
     this.processes[at] = server;
-    this.#t.teardown(() => server.kill());
     return ready;
   }
 
@@ -92,7 +89,7 @@ export class Listed {
   }
 
   directory(at: number): string {
-    return join(this.#base, String(at));
+    return join(this.#cluster.base, String(at));
   }
 }
 

@@ -12,7 +12,7 @@ import { askControl } from '../../../src/observe/control.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort, startServer } from '../../support/server-process.ts';
-import { ciOnly } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
@@ -155,9 +155,9 @@ const forks: Record<string, Fork> = {
   },
 };
 
-for (const [at, [name, fork]] of Object.entries(forks).entries()) {
+for (const [name, fork] of sampleOf('FORKS', Object.entries(forks), 1)) {
   const title = `a server that meets ${name} sets its files aside, and gets the data anew`;
-  t.test(title, at === 0 ? {} : ciOnly, async (t) => {
+  t.test(title, async (t) => {
     const { a, b, servers } = await forked(t, fork);
     const statusOn = async (server: number): Promise<string> =>
       (await run(program, ['status', '--data-dir', servers.directory(server)])).stdout;

@@ -9,7 +9,6 @@ import { NodeDisk } from '../../../src/storage/disk/node-disk.ts';
 import { isDelta } from '../../../src/vfs/checkpoint/sql-state-format.ts';
 import { collect, content, storeOn } from '../../storage/store-support.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { dumpHash } from './dump-hash.ts';
@@ -86,11 +85,8 @@ async function corrupt({ directory }: Node): Promise<void> {
   await store.close();
 }
 
-for (const [culprit, options] of [
-  ['a follower', {}],
-  ['the leader', nightlyOnly],
-] as const) {
-  t.test(`a wrong base on ${culprit} is repaired, and no write is lost`, options, async (t) => {
+for (const culprit of ['a follower', 'the leader']) {
+  t.test(`a wrong base on ${culprit} is repaired, and no write is lost`, async (t) => {
     const cluster = await TestCluster.of(t, 3, flags);
     const database = await open(t, cluster);
     // LZ4 never takes the last bytes of a page from the base, so another row goes there.

@@ -18,7 +18,7 @@ t.setTimeout(400_000);
 
 const run = promisify(execFile);
 const witnessIndex = 2;
-const rounds = numberSetting('WITNESS_ROUNDS', { short: 1, full: 2 });
+const rounds = numberSetting('WITNESS_ROUNDS', { short: 1, full: 1, nightly: 4 });
 
 async function started(t: Test) {
   const servers = await Listed.of(t, 3);

@@ -16,7 +16,7 @@ import { differences, divergesAtViolation, hasFailure } from './result.ts';
 import { forSeeds, Subject } from './subject.ts';
 
 const first = testSeed;
-const seeds = numberSetting('PROGRAM_SEEDS', 1000);
+const seeds = numberSetting('PROGRAM_SEEDS', { short: 25, full: 25, nightly: 1000 });
 const options = { skip: noReference, timeout: 600_000 + seeds * 500 };
 const broken = 'ran as in SQLite with foreign keys on or off, and now fails';
 const changed = 'ran correctly, and now has another result';

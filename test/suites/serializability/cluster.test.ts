@@ -7,17 +7,21 @@ import { connectTo } from '../../../src/runtime/native/endpoints.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
 import { violationsOf } from './check.ts';
 import { Clients } from './clients.ts';
 import { kinds } from './kinds.ts';
 import { RuleClients } from './rule-clients.ts';
 import { rules } from './rules.ts';
 
-const seconds = numberSetting('SERIALIZABILITY_SECONDS', { short: 8, full: 12, nightly: 25 });
+/** Each round injects every kind of fault once. */
+const rounds = numberSetting('SERIALIZABILITY_ROUNDS', { short: 1, full: 1, nightly: 4 });
+/** How many transactions commit before the first fault, and after each. */
+const commitsPerFault = 30;
 /** The seed fixes each client's choices, but not how the clients and the faults interleave. */
 const seed = testSeed;
 
-t.setTimeout(seconds * 1000 + 300_000);
+t.setTimeout((rounds + 1) * 200_000);
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -60,13 +64,29 @@ t.test('transactions of all kinds have an order, whatever happens to the servers
   const ports = () => cluster.nodes.map(({ process }) => process.port);
   const clients = new Clients(8, ports, seed);
   const ruleClients = new RuleClients(ports);
-  const end = performance.now() + seconds * 1000;
-  const allKinds = Object.keys(kinds).length + Object.keys(rules).length;
-  const succeededKinds = () => clients.succeeded.size + ruleClients.kept.size;
-  for (let i = 0; performance.now() < end || succeededKinds() < allKinds; i++) {
-    await pause(3000);
-    await faults[i % faults.length]?.(cluster, await cluster.leader());
+  const untilProgress = () => {
+    const { length } = clients.history;
+    const committed = () =>
+      clients.history.slice(length).filter(({ outcome }) => outcome === 'committed');
+    return until(
+      () => committed().length >= commitsPerFault,
+      () => 'transactions commit',
+      3,
+    );
+  };
+  for (let round = 0; round < rounds; round++) {
+    for (const fault of faults) {
+      await untilProgress();
+      await fault(cluster, await cluster.leader());
+    }
   }
+  await untilProgress();
+  const allKinds = Object.keys(kinds).length + Object.keys(rules).length;
+  await until(
+    () => clients.succeeded.size + ruleClients.kept.size >= allKinds,
+    () => 'every kind of transaction succeeds',
+    3,
+  );
   await Promise.all([clients.stop(), ruleClients.stop()]);
   const { errors, history, succeeded } = clients;
   t.comment(

@@ -14,7 +14,7 @@ import { Clients, connectToLeader } from './clients.ts';
 import { Counter } from './counter.ts';
 import { Switchboard } from './switchboard.ts';
 
-const rounds = numberSetting('REAL_CLOCK_ROUNDS', { short: 1, full: 2, nightly: 6 });
+const rounds = numberSetting('REAL_CLOCK_ROUNDS', { short: 1, full: 1, nightly: 6 });
 const seed = testSeed;
 t.setTimeout(rounds * 300_000);
 

@@ -1,4 +1,5 @@
 import { seededRandom } from '../../../src/base/random.ts';
+import { testSeed } from '../../support/settings.ts';
 import { NoResponse, type SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { connectToLeader } from './clients.ts';
 import { BrokenRule, rules, type Sql, tryRule } from './rules.ts';
@@ -17,7 +18,7 @@ export class RuleClients {
   constructor(ports: () => readonly number[]) {
     this.#ports = ports;
     const names = Object.keys(rules);
-    this.#work = [...names, ...names].map((name, at) => this.#client(name, at + 1));
+    this.#work = [...names, ...names].map((name, at) => this.#client(name, testSeed + at));
   }
 
   async stop(): Promise<void> {

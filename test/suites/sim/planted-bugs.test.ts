@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
-import { ciOnly, isInThisPart, nightlyOnly, numberSetting } from '../../support/settings.ts';
+import t from 'tap';
+import { ciOnly, isInThisPart, isNightly, numberSetting } from '../../support/settings.ts';
 import { invariantOf } from './invariants.ts';
 import { planted } from './plant.ts';
 import type { PlantedBug } from './planted-bug.ts';
@@ -48,18 +48,10 @@ t.test('a crash of the planted code violates no invariant', (t) => {
   t.end();
 });
 
-t.test('the simulator finds a sample of the bugs that a few seeds expose', ciOnly, (t) =>
-  checkSearches(t, (bug, index) => !bug.isRare && index % 10 === 0),
-);
-
-t.test('the simulator finds every planted bug', nightlyOnly, (t) =>
-  checkSearches(t, (_, index) => isInThisPart(index)),
-);
-
-async function checkSearches(
-  t: Test,
-  isWanted: (bug: PlantedBug, index: number) => boolean,
-): Promise<void> {
+t.test('the simulator finds the planted bugs', ciOnly, async (t) => {
+  // CI tries a sample of the bugs that a few seeds expose.
+  const isWanted = (bug: PlantedBug, index: number): boolean =>
+    isNightly ? isInThisPart(index) : !bug.isRare && index % 10 === 0;
   const names = Object.entries(plantedBugs).flatMap(([name, bug], i) =>
     isWanted(bug, i) ? name : [],
   );
@@ -67,4 +59,4 @@ async function checkSearches(
     const how = found ? `seed ${found.seed} violates "${found.invariant}"` : 'not found';
     t.ok(found, `${name} (${how})`, { violates: plantedBugs[name]?.violates, otherFailures });
   });
-}
+});

@@ -32,7 +32,7 @@ import { prepare, writeImage } from './prepared.ts';
 
 const seed = testSeed;
 /** The percentage of the single damages that run in each mode, and the number of pairs. */
-const singleShare = numberSetting('DAMAGE_SINGLES', { short: 2, full: 2, nightly: 15 });
+const singleShare = numberSetting('DAMAGE_SINGLES', { short: 0, full: 0, nightly: 15 });
 const pairCount = numberSetting('DAMAGE_PROGRAM_PAIRS', 1);
 const only = new RegExp(textSetting('DAMAGE_ONLY', ''));
 t.setTimeout(4 * 3_600_000);

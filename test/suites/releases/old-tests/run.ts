@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { outside } from '../../../support/outside.ts';
-import { isInThisPart, textSetting } from '../../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed, textSetting } from '../../../support/settings.ts';
 import { checkOutTests, testedReleases } from './checkout.ts';
 import { supersededFiles } from './repairs.ts';
 
@@ -27,10 +27,18 @@ const testsOfTheBuild = /^cli\/(setup|packages|programs|upgrade-in-place)\./;
 /** Restricts a run to the files whose version and path match, as in `OLD_TESTS='0.2.0 cli/dump'`. */
 const selection = new RegExp(textSetting('OLD_TESTS', ''));
 
+const releaseCount = numberSetting('OLD_RELEASES', {
+  short: 1,
+  full: 1,
+  nightly: testedReleases.length,
+});
+/** The number of files to run of each area and release, unless `OLD_TESTS` selects them. */
+const fileCount = numberSetting('OLD_FILES', { short: 1, full: 1, nightly: 1000 });
+
 /** Runs one area's black-box tests of the last two releases against today's build. */
 export function runOldTests(t, area) {
   t.setTimeout(1_800_000);
-  for (const [index, release] of testedReleases.entries()) {
+  for (const [index, release] of testedReleases.slice(-releaseCount).entries()) {
     if (!isInThisPart(index)) continue;
     t.test(`the ${area} tests of ${release.version}`, { timeout: 1_800_000 }, async (t) => {
       const { directory, files, compile } = checkOutTests(t, release);
@@ -42,8 +50,10 @@ export function runOldTests(t, area) {
           !supersededFiles[release.version]?.includes(name),
       );
       t.ok(chosen.length > 0, `the release has ${chosen.length} such files`);
-      for (const { name } of chosen) {
-        if (!selection.test(`${release.version} ${name}`)) continue;
+      const selected = chosen.filter(({ name }) => selection.test(`${release.version} ${name}`));
+      const count = selected.length < chosen.length ? selected.length : fileCount;
+      for (let at = 0; at < Math.min(count, selected.length); at++) {
+        const { name } = selected[(testSeed - 1 + at) % selected.length];
         await runFile(t, name, await compile(name), directory);
       }
     });
@@ -52,7 +62,7 @@ export function runOldTests(t, area) {
 
 async function runFile(t, name, script, cwd) {
   // Without CI, randomized tests run their smallest number of rounds.
-  const command = ['CI=', process.execPath, '--enable-source-maps', script];
+  const command = ['CI=', 'TEST_SEED=', process.execPath, '--enable-source-maps', script];
   const child = spawn(...outside('env', command), { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
   const [[code], out, err] = await Promise.all([
     once(child, 'exit'),

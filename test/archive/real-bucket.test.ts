@@ -1,15 +1,45 @@
-// Plan: long, alone
+// Plan: nightly "builds the S3 server versitygw", alone
 
 import t from 'tap';
+import { openLocation } from '../../src/archive/format/archive-location.ts';
 import type { ArchiveStatus } from '../../src/observe/status.ts';
 import { Load } from '../suites/multi-server/load.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import type { Node } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
+import { checkStore, namesOf } from './check-store.ts';
 import { missingAt } from './missing.ts';
 import { S3Server, versitygw } from './s3-server.ts';
 
 t.setTimeout(1_200_000);
+
+t.test('a bucket keeps objects', { skip: versitygw.missing ?? false }, async (t) => {
+  const server = await S3Server.start(t);
+  await checkStore(t, await openLocation(server.location));
+  const store = await openLocation({ ...server.location, to: 's3://bucket' });
+  const many = Array.from({ length: 1100 }, (_, at) => String(at + 10_000));
+  for (let at = 0; at < many.length; at += 20) {
+    await Promise.all(
+      many.slice(at, at + 20).map((name) => store.put(`many/${name}`, Buffer.alloc(1))),
+    );
+  }
+  t.strictSame(await namesOf(store, 'many'), many, 'a list has several pages');
+
+  server.mood = 'refusing';
+  await t.rejects(store.get('a'), /the bucket bucket rejected a request: 403 AccessDenied/);
+  server.mood = 'gone';
+  await t.rejects(store.get('a'), /cannot be reached/);
+  server.mood = 'full';
+  await t.rejects(store.put('a', Buffer.alloc(1)), /507 StorageFull/);
+  server.mood = 'works';
+  const elsewhere = await openLocation({ ...server.location, to: 's3://none' });
+  await t.rejects(elsewhere.get('a'), /there is no bucket none/);
+  const stranger = await openLocation({
+    ...server.location,
+    environment: { ...server.location.environment, AWS_SECRET_ACCESS_KEY: 'wrong' },
+  });
+  await t.rejects(stranger.put('a', Buffer.alloc(1)), /403/);
+});
 
 t.test('writes continue when the bucket fails', { skip: versitygw.missing ?? false }, async (t) => {
   const server = await S3Server.start(t);
