@@ -74,6 +74,15 @@ t.test('vector_top_k returns rowids when a column has the name _rowid_', async (
   t.equal(await client.query("SELECT id FROM vector_top_k('i', '[1]', 1)"), '1');
 });
 
+t.test('the rowid of vector_top_k is that of the row that it has found', async (t) => {
+  const client = await new Harness().open();
+  await client.exec(`CREATE TABLE t (name, v F32_BLOB(2)); CREATE INDEX i ON t (libsql_vector_idx(v));
+    INSERT INTO t VALUES ('west', '[-1,0]'), ('south', '[0,-1]'), ('northeast', '[1,1]'), ('east', '[1,0]')`);
+  const search =
+    "SELECT name FROM vector_top_k('i', '[1,0]', 2) AS top JOIN t ON t.rowid = top.rowid";
+  t.equal(await client.query(search), 'east northeast');
+});
+
 t.test('the upgrade steps repair what the soundex of 0.2.0 has stored', async (t) => {
   const client = await new Harness().open();
   // Recreate a database from release 0.2.0, whose `soundex` computed M460 for 'Müller'. First store

@@ -35,6 +35,8 @@ interface Scan {
   readonly hidden: readonly (SqlValue | undefined)[];
   /** The number of rows before the range. They count toward the rowid. */
   readonly skipped?: bigint;
+  /** True if the values are integers that also serve as the rowids. */
+  readonly hasRowids?: boolean;
 }
 
 // The layouts of the structures in https://www.sqlite.org/vtab.html, with 4-byte pointers.
@@ -136,8 +138,9 @@ export class TableFunctions {
         return resultCode.ok;
       },
       xRowid: (cursor, target) => {
-        const { rowNumber, scan } = found(this.#cursors, cursor);
-        memory.view.setBigInt64(target, BigInt(rowNumber) + (scan.skipped ?? 0n), true);
+        const { row, rowNumber, scan } = found(this.#cursors, cursor);
+        const rowid = scan.hasRowids ? row.value : BigInt(rowNumber) + (scan.skipped ?? 0n);
+        memory.view.setBigInt64(target, rowid, true);
         return resultCode.ok;
       },
     };

@@ -50,7 +50,8 @@ export const vectorTopK: TableFunction = {
       call.memory.add(bytesPerKey + 2 * lengthOf(key));
       keys.push(key);
     });
-    return { rows: keys.values(), hidden: args };
+    const hasRowids = keys.every((key) => typeof key === 'bigint');
+    return { rows: keys.values(), hidden: args, hasRowids };
   },
 };
 
