@@ -13,6 +13,8 @@ export interface TableRead {
   readonly table: string;
   /** The view, trigger or CTE that reads the table, or '' if the statement itself does. */
   readonly through: string;
+  /** False if the statement only visits the table's rows, as `count(*)` does. */
+  readonly hasColumn: boolean;
 }
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html
@@ -203,7 +205,7 @@ export class ConnectionUses {
     if (code === action.read || code === action.update) this.#noteNames(memory, first, second);
     switch (code) {
       case action.read:
-        this.#noteRead(memory, first, through);
+        this.#noteRead(memory, first, second, through);
         if (!isOwnTable(memory, first)) break;
         this.introspects = true;
         this.bound = true;
@@ -249,15 +251,16 @@ export class ConnectionUses {
     }
   }
 
-  #noteRead({ bytes }: WasmMemory, pointer: number, through: number): void {
+  #noteRead({ bytes }: WasmMemory, pointer: number, column: number, through: number): void {
     // SQLite reports each column, and those of a table usually follow each other.
     const isRepeated = pointer === this.#lastTable && through === this.#lastThrough;
     if (isRepeated || this.#reads.length >= maxNames) return;
-    this.#lastTable = pointer;
+    const hasColumn = bytes[column] !== 0;
+    this.#lastTable = hasColumn ? pointer : 0;
     this.#lastThrough = through;
     const table = latin1At(bytes, pointer);
     this.table ??= table;
-    this.#reads.push({ table, through: through === 0 ? '' : latin1At(bytes, through) });
+    this.#reads.push({ table, through: through === 0 ? '' : latin1At(bytes, through), hasColumn });
   }
 
   #noteWrite(

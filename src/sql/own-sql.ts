@@ -77,11 +77,11 @@ export function findTable(
   return runOwn(connection, query, name)[0]?.[0]?.toString();
 }
 
-/** Returns true if a table, index, view or trigger has exactly this name. */
-export function isInSchema(connection: CoreConnection, name: string): boolean {
+/** Returns true if a table, index, view or trigger has exactly this name, and the given type if any. */
+export function isInSchema(connection: CoreConnection, name: string, type?: 'view'): boolean {
   return (connection.hasTemporary ? ['main', 'temp'] : ['main']).some((schema) => {
-    const query = `SELECT 1 FROM ${schema}.sqlite_master WHERE name = ?`;
-    return runOwn(connection, query, name).length > 0;
+    const query = `SELECT type FROM ${schema}.sqlite_master WHERE name = ?`;
+    return runOwn(connection, query, name).some(([found]) => type === undefined || found === type);
   });
 }
 

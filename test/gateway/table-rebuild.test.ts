@@ -68,6 +68,15 @@ const forbidding = `${older}; CREATE TABLE likes (user REFERENCES users); INSERT
 const migrations = {
   'an older copy': [`${fillAndDrop}; ${rename}`, 2, older],
   'an older copy, where a key forbids the drop': [`${fillAndDrop}; ${rename}`, 2, forbidding],
+  'a copy of only the rowids': [`${copy('x', 'rowid, 0 FROM users')}; ${swap('x')}`, 2],
+  'a copy with a count': [
+    `${copy('x', 'id, (SELECT count(*) FROM users) FROM users')}; ${swap('x')}`,
+    2,
+  ],
+  'children that are counted, and added to': [
+    `CREATE TABLE log AS SELECT count(*) FROM posts; ${copy('x')}; ${swap('x')}; INSERT INTO posts VALUES (3, 1)`,
+    3,
+  ],
   'an older archive': [`${fillAndDrop}; ${copy('users', "1, 'Cy'")}`, 0, older],
   'an older archive, where a key forbids the drop': [
     `${fillAndDrop}; ${copy('users', "1, 'Cy'")}`,
@@ -264,7 +273,7 @@ for (const [moving, otherEngine] of [['none'], ['some'], ['all'], ['all', true]]
   t.test(
     `a rebuild keeps the child rows, and other drops cascade: ${moving} ${otherEngine ?? ''}`,
     async (t) => {
-      const harness = new Harness({ moving, otherEngine });
+      const harness = new Harness({ moving, otherEngine, machineLimits: { maxDatabases: 200 } });
       for (const [name, [sql, outcome, before = '']] of Object.entries(migrations)) {
         const fails = outcome instanceof RegExp;
         for (const [i, script] of [
@@ -392,4 +401,31 @@ t.test('a cached statement fills a copy through a trigger that is newer than it'
   await client.exec(fire);
   t.match(await client.exec('DROP TABLE parent'), /^result/);
   t.equal(await client.query('SELECT count(*) FROM child'), '1');
+});
+
+t.test('a statement that reads no column of a table does not copy it', async (t) => {
+  const harness = new Harness();
+  const views = `CREATE VIEW everyone AS SELECT * FROM users;
+    CREATE VIEW total AS SELECT count(*) AS n FROM users`;
+  for (const [query, posts] of Object.entries({
+    'SELECT count(*) FROM users': '0',
+    'SELECT 1 FROM main.USERS LIMIT 1': '0',
+    'SELECT count(*) FROM everyone': '0',
+    'SELECT n FROM total': '0',
+    'SELECT id, (SELECT count(*) FROM users) FROM posts': '0',
+    'SELECT name FROM everyone': '2',
+    'SELECT id FROM users': '2',
+  })) {
+    for (const [before, within] of [
+      [older, ''],
+      ['', older],
+    ]) {
+      const client = await harness.open(`${query} ${before.length}`);
+      await client.exec(`${blog}; ${views}; ${before}; BEGIN`);
+      await client.query(query);
+      const replace = `INSERT INTO x VALUES (1, 'Cy'), (2, 'Di'); DROP VIEW everyone; DROP VIEW total; ${swap('x')}`;
+      t.match(await client.exec(`${within}; ${replace}; COMMIT`), /^result/);
+      t.equal(await client.query('SELECT count(*) FROM posts'), posts, `${query} ${within}`);
+    }
+  }
 });

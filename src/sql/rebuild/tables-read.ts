@@ -11,7 +11,8 @@ import { isInSchema } from '../own-sql.ts';
  *
  * The authorizer also reports the reads of foreign key checks, triggers, UPDATE and DELETE. Those
  * save no rows, so a read counts only if its table or view is named after FROM. The first such name
- * always counts, because SQLite reports no read for a plain copy of a whole table.
+ * counts even without a report, because SQLite makes none for a plain copy of a whole table. A table
+ * or view of which the statement reads no column, as with `count(*)`, never counts.
  */
 export function tablesRead(
   connection: CoreConnection,
@@ -28,11 +29,24 @@ export function tablesRead(
   }
   if (!savesRows || tokens.length === 0) return [];
   const named = new Set(tokens);
-  const tables = new Set([tokens[tokens[1] === '.' ? 2 : 0] ?? '']);
+  const first = tokens[tokens[1] === '.' ? 2 : 0] ?? '';
+  const isReported = reads.some(({ table, through }) =>
+    [table, through].map(nameOf).includes(first),
+  );
+  const tables = new Set(isReported ? [] : [first]);
+  const columnReads = reads.filter(({ hasColumn }) => hasColumn);
+  const withColumns = new Set(columnReads.map(({ table }) => nameOf(table)));
   // SQLite reports the innermost view first.
-  for (const read of reads.toReversed()) {
-    const table = foldCase(textOfName(read.table));
+  for (const read of columnReads.toReversed()) {
+    const table = nameOf(read.table);
     const through = textOfName(read.through);
+    // SQLite reports the columns in a view's definition, even if the statement uses none of them.
+    if (
+      through !== '' &&
+      !withColumns.has(foldCase(through)) &&
+      isInSchema(connection, through, 'view')
+    )
+      continue;
     const isNamed = named.has(foldCase(through) || table);
     // A name that is not in the schema belongs to a common table expression within a view.
     if (!isNamed && (through === '' || isInSchema(connection, through))) continue;
@@ -40,4 +54,8 @@ export function tablesRead(
     tables.add(table);
   }
   return [...tables];
+}
+
+function nameOf(reported: string): string {
+  return foldCase(textOfName(reported));
 }

@@ -176,6 +176,8 @@ class Model(Native):
 
     def note(self, sql):
         read = set(re.findall(r"SELECT .* FROM (\w+)", sql))
+        if sql.startswith("SELECT count(*)") and self.without != "counts":
+            read = set()
         if "shown" in read:
             read = {self.rows("SELECT sql FROM sqlite_schema WHERE name = 'shown'")[0][0].split()[-1].strip('"')}
         self.read = self.read | read

@@ -74,6 +74,9 @@ for (const { commit, version } of releases().slice(-2)) {
         const before = await subject.run(program, frontEnd);
         const name = classOf(before, now.result, inSqlite.result);
         if (name === undefined) return name;
+        const counting = await reference.run(program, frontEnd, 'auto', 'counts');
+        if (!isSame(now.result, counting.result))
+          return 'took a count for a copy, and now does not';
         const uncorrected = await reference.run(program, frontEnd, 'auto', 'corrections');
         const isCorrected = !isSame(now.result, uncorrected.result);
         if (!isCorrected && version !== '0.4.0')
