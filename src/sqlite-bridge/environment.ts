@@ -66,16 +66,18 @@ function hookVariables(environment: Environment, directory: RunDirectory): Envir
   const site = dirname(directory.copy(source('sitecustomize.py')));
   const additions = [
     ['napi_create_function', 'NODE_OPTIONS', ' ', `--require=${hook('dqlited-node.cjs')}`],
-    ['napi_create_function', 'BUN_OPTIONS', ' ', `--preload=${hook('dqlited-bun.cjs')}`],
+    ['napi_create_function', 'BUN_OPTIONS', ' ', `--preload=${hook('dqlited-bun.mjs')}`],
+    // `bun run` reads bunfig.toml after its flags, and lets that file's preloads replace theirs. With
+    // an empty --config, Bun reads the same file first, and keeps both. A later --config still counts.
+    ['napi_create_function', 'BUN_OPTIONS', ' ', '--config='],
     ['ruby_init', 'RUBYOPT', ' ', `-r${hook('dqlited-ruby.rb')}`],
     ['Py_IsInitialized', 'PYTHONPATH', ':', site],
   ] as const;
-  const variables = additions.map(([, name, separator, ours]) => [
-    name,
-    [ours, environment[name]].filter(Boolean).join(separator),
-  ]);
+  const variables: Record<string, string> = {};
+  for (const [, name, separator, ours] of additions)
+    variables[name] = [ours, variables[name] ?? environment[name]].filter(Boolean).join(separator);
   return {
-    ...Object.fromEntries(variables),
+    ...variables,
     DQLITED_HOOKS: additions.map((fields) => fields.join('\t')).join('\n'),
   };
 }

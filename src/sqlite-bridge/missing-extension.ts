@@ -24,6 +24,9 @@ export function whyExtensionIsMissing(path: string, options: Options): string {
   const extension = basename(options.extension);
   if (!environment.some((entry) => entry.startsWith('LD_PRELOAD=') && entry.includes(extension)))
     return `${name} was started with another LD_PRELOAD: write ${keepPreload}`;
+  if (/^bun(\.exe)? /.test(name)) {
+    return `${name} runs the preloads of bunfig.toml before it loads the extension: start the first of them with new Database(':memory:').loadExtension(process.env.DQLITED_EXTENSION). Otherwise, ${load}`;
+  }
   return maps.includes('/libsqlite3.so')
     ? `${name} has asked for a specific VFS, or has its own copy of SQLite: remove vfs= from its URI. Otherwise, ${load}`
     : `${name} has its own copy of SQLite: link it with libsqlite3 (in Go, -tags libsqlite3). Otherwise, ${load}`;
