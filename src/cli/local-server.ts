@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { openSocket } from '../../packages/client/src/internal.ts';
 import { cloneNotice } from '../admin/offline/clone-notice.ts';
+import { isUsedByServer } from '../admin/offline/used-directory.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { askControl, NotRunningError } from '../observe/control.ts';
 import type { OperationName, OperationResult, Operations } from '../observe/operations.ts';
@@ -65,7 +66,12 @@ export async function askLocalServer<Q extends OperationName>(
 /** Returns whether this machine has, or is configured to have, a server. It need not be running. */
 export function hasLocalServer(environment: Environment): boolean {
   if (namingSettings.some((name) => environment[variableOf(name)])) return true;
-  return [packagedService.config, ...dataDirectories(environment)].some((path) => existsSync(path));
+  // Many applications have a directory of their own under the default name.
+  const isOurs = (path: string): boolean =>
+    path !== settings.dataDir.fallback || isUsedByServer(path);
+  return [packagedService.config, ...dataDirectories(environment)].some(
+    (path) => existsSync(path) && isOurs(path),
+  );
 }
 
 /**

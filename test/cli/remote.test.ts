@@ -96,8 +96,13 @@ t.test('commands for a running server work through --servers', async (t) => {
         cwd,
         encoding: 'utf8',
       });
-    const base = t.testdir({ server: { data: {} } });
-    t.match(statusIn(base, leader.address).stdout, leader.address);
+    const base = t.testdir({
+      server: { data: { 'dqlite-lock': '' } },
+      application: { data: { 'seed.csv': '' } },
+      file: { data: '' },
+    });
+    for (const cwd of [base, `${base}/application`, `${base}/file`])
+      t.match(statusIn(cwd, leader.address).stdout, leader.address, cwd);
     t.match(statusIn(base, 'a:b:c').stderr, /DQLITED_SERVERS must be/);
     t.match(statusIn(`${base}/server`, leader.address).stderr, /no server is running on/);
   });

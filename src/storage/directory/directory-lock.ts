@@ -10,7 +10,7 @@ import { isLockedBySocket, lockBySocket } from './socket-lock.ts';
  * The lock file in the data directory. C dqlite locks the same file, so the two cannot use one
  * directory at the same time.
  */
-const lockFileName = 'dqlite-lock';
+export const lockFileName = 'dqlite-lock';
 
 /** This process's exclusive lock on a data directory. */
 export interface DirectoryLock {
