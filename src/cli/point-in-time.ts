@@ -1,5 +1,6 @@
 import { InvalidArgumentError } from 'commander';
 import { parseTime } from '../base/quantities.ts';
+import { localOffsetMs } from '../runtime/process/local-zone.ts';
 
 const minuteMs = 60_000;
 const dayMs = 24 * 60 * minuteMs;
@@ -94,7 +95,7 @@ function fixedOffsetMs(zone: string): number | undefined {
  * empty name selects the local zone.
  */
 function offsetsOf(zone: string): (timeMs: number) => number {
-  if (zone === '') return (timeMs) => 0 - new Date(timeMs).getTimezoneOffset() * minuteMs;
+  if (zone === '') return localOffsetMs;
   try {
     // Accept only zone names of the form Area/City here. Abbreviations such as CST and IST are
     // ambiguous.

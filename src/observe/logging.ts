@@ -1,6 +1,7 @@
 import { pino } from 'pino';
 import { isExpected, stackVariable } from '../base/errors.ts';
 import { escapedLines } from '../base/terminal-text.ts';
+import { localTimeOfDay } from '../runtime/process/local-zone.ts';
 import { standardError } from '../runtime/process/standard-streams.ts';
 import type { Settings } from '../settings/options.ts';
 import { ServerLog } from './server-log.ts';
@@ -36,8 +37,15 @@ async function readable(
   target: pino.DestinationStream,
   colorize: boolean,
 ): Promise<pino.DestinationStream> {
-  const { prettyFactory } = await import('pino-pretty');
-  const pretty = prettyFactory({ colorize, translateTime: 'HH:MM:ss.l', singleLine: true });
+  // In the bundle, a CommonJS package that is imported on demand has only a default export.
+  const { prettyFactory } = (await import('pino-pretty')).default;
+  const time = (iso: unknown): string => `[${localTimeOfDay(Date.parse(String(iso)))}]`;
+  const pretty = prettyFactory({
+    colorize,
+    translateTime: false,
+    singleLine: true,
+    customPrettifiers: { time },
+  });
   return { write: (line) => target.write(pretty(withSafeTexts(line))) };
 }
 

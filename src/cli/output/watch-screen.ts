@@ -7,6 +7,7 @@ import type {
 import { escaped } from '../../base/terminal-text.ts';
 import { counted } from '../../base/trace.ts';
 import { TablePrinter } from '../../formats/table-printer.ts';
+import { localTimeOfDay } from '../../runtime/process/local-zone.ts';
 import { dim, rowsTo, type Terminal } from './terminal.ts';
 
 /** Longer values in the feed are truncated. */
@@ -19,7 +20,7 @@ const otherLines = 5;
  * changed.
  */
 export function changeLines({ changes, time }: FeedLine, terminal: Terminal): string {
-  const at = dim(terminal, clockOf(new Date(time)));
+  const at = dim(terminal, clockOf(Date.parse(time)));
   const lineOf = (change: JsonChange) =>
     `${at}  ${change.op.padEnd(6)}  ${escaped(textOf(change))}\n`;
   return changes.map(lineOf).join('');
@@ -56,8 +57,8 @@ function valueText(value: FeedValue): string {
   return JSON.stringify(value.length > valueLength ? `${value.slice(0, valueLength)}…` : value);
 }
 
-function clockOf(date: Date): string {
-  return date.toTimeString().slice(0, 8);
+function clockOf(timeMs: number): string {
+  return localTimeOfDay(timeMs).slice(0, 8);
 }
 
 /**
@@ -88,7 +89,7 @@ export class ResultScreen {
     await printer.end();
     this.#table = text.split('\n');
     const part = shown.length < rows.length ? `${shown.length} of ` : '';
-    this.#summary = `${part}${counted(rows.length, 'row')} since ${clockOf(new Date())}`;
+    this.#summary = `${part}${counted(rows.length, 'row')} since ${clockOf(Date.now())}`;
     this.#draw();
   }
 

@@ -26,6 +26,19 @@ export function localZone(): ZoneRules {
   return rulesOf(source);
 }
 
+/** Formats a time as `12:34:56.789` in the local zone. */
+export function localTimeOfDay(timeMs: number): string {
+  return new Date(timeMs + localOffsetMs(timeMs)).toISOString().slice(11, 23);
+}
+
+let localRules: ZoneRules | undefined;
+
+/** Returns how far local time is ahead of UTC at a time. */
+export function localOffsetMs(timeMs: number): number {
+  localRules ??= localZone();
+  return 1000 * localRules(Math.floor(timeMs / 1000));
+}
+
 /** Reads the zone that an environment selects. */
 export function findZone({ TZ = '/etc/localtime', TZDIR }: NodeJS.ProcessEnv): ZoneSource {
   const name = TZ.replace(/^:/, '');
