@@ -11,7 +11,6 @@ import { type Result, resultOf } from './result.ts';
 export const clauses = {
   keeps: 'the drop of a copied table keeps the child rows',
   reads: 'a copy reads the table',
-  counts: 'a statement that reads no column copies nothing',
   fills: 'a copy fills a table',
   created: 'the transaction has created the table that it fills',
   renames: 'an older table is a copy too, if it is renamed into place',
