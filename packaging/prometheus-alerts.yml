@@ -164,6 +164,31 @@ groups:
           summary: The backup archive of cluster {{ $labels.job }} holds unencrypted objects
           description: Run `dqlited status` to see the cause and the next step.
 
+      - alert: DqlitedArchivePlaintext
+        expr: max by (job) (dqlited_condition{name="archive_plaintext"}) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: Cluster {{ $labels.job }} is writing its backup archive without encryption
+          description: Run `dqlited status` to see the cause and the next step.
+
+      - alert: DqlitedArchiveKeyMissing
+        expr: max by (job) (dqlited_condition{name="archive_key_missing"}) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: A key file of cluster {{ $labels.job }} does not open its backup archive
+          description: Run `dqlited status` to see the cause and the next step.
+
+      - alert: DqlitedArchiveKeysDiffer
+        expr: max by (job) (dqlited_condition{name="archive_keys_differ"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The members of cluster {{ $labels.job }} have different backup keys
+          description: Run `dqlited status` to see the cause and the next step.
+
       - alert: DqlitedCertificateExpiring
         expr: dqlited_condition{name="certificate_expiring"} == 1
         labels:

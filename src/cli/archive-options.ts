@@ -98,7 +98,17 @@ export function archiveLocationOf(options: ArchiveOptions, terminal: Terminal): 
       say(terminal, `${problem}; retrying for up to ${retryTimeoutMs / 60_000} minutes`);
     lastReported = problem;
   };
+  let hasWarned = false;
+  const onPlaintext = (): void => {
+    if (!hasWarned)
+      say(
+        terminal,
+        'warning: a key was given, but the archive holds objects that are not encrypted',
+      );
+    hasWarned = true;
+  };
   return {
+    onPlaintext,
     to: options.from,
     keyFile: options.backupKeyFile,
     endpoint: options.backupEndpoint,

@@ -331,8 +331,8 @@ export interface ServerSettings {
    */
   readonly backupVerifyRate?: number | string;
   /**
-   * File that contains the encryption key of the archive, as 64 hexadecimal digits.
-   * Generate a key with `openssl rand -hex 32`. Keep a copy elsewhere, because you cannot restore without it.
+   * File with the encryption keys of the archive, one per line, each as 64 hexadecimal digits.
+   * Generate a key with `openssl rand -hex 32`. Keep a copy elsewhere, because you cannot restore without it. The first key encrypts, and all decrypt, which lets you [change the key](../operations/backup.md#change-the-key).
    * Default: none; the archive is not encrypted
    */
   readonly backupKeyFile?: string;

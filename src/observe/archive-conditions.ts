@@ -1,5 +1,6 @@
+import { noKey, unknownKey } from '../protocol/backup.ts';
 import { type Condition, condition } from './condition-table.ts';
-import type { ArchiveStatus } from './status.ts';
+import type { ArchiveEncryption, ArchiveStatus } from './status.ts';
 
 const acknowledge = '`dqlited backup snapshot --acknowledge`';
 
@@ -11,6 +12,7 @@ export function archiveConditions(
   if (archive === undefined) return [];
   return [
     ...lossConditions(address, archive),
+    ...keyConditions(address, archive),
     ...writingConditions(address, archive),
     ...(archive.writer === address ? verificationConditions(address, archive) : []),
   ];
@@ -33,6 +35,67 @@ export function lossConditions(
     found.push(condition('archive_predecessor', { address, cause, next }));
   }
   return found;
+}
+
+/** Returns the conditions that say that the key file does not open the archive, or does not protect it. */
+export function keyConditions(address: string, { encryption }: ArchiveStatus): Condition[] {
+  if (encryption === undefined) return [];
+  return [
+    ...missingKeyConditions(address, encryption),
+    ...plaintextConditions(address, encryption),
+  ];
+}
+
+function missingKeyConditions(
+  address: string,
+  { key = noKey, keyFile, keyFileProblem, missingKeys, ownKeys }: ArchiveEncryption,
+): Condition[] {
+  if (missingKeys.length === 0) return [];
+  const isCurrent = missingKeys.includes(key);
+  const keys = (isCurrent ? [key] : missingKeys)
+    .map((one) => (one === unknownKey ? 'another key' : `key ${one}`))
+    .join(' and ');
+  const lack = keyFile === undefined ? 'it has no --backup-key-file' : `${keyFile} lacks that key`;
+  const what = isCurrent ? 'the archive is' : 'earlier restore points are';
+  const cause = `${what} encrypted with ${keys}, but ${keyFileProblem ?? lack}`;
+  const restart = missingKeys.every((one) => ownKeys.includes(one))
+    ? ''
+    : ', and restart the server';
+  const otherwise = isCurrent
+    ? 'if the key is lost, so is the archive: give all servers a new key and an empty --backup-to'
+    : 'or wait until those restore points expire (--backup-keep)';
+  const next = `put the key back into the key file of ${address}${restart}; ${otherwise}`;
+  return [condition('archive_key_missing', { address, cause, next })];
+}
+
+function plaintextConditions(
+  address: string,
+  { isExpected, key, obstacle, ownKeys }: ArchiveEncryption,
+): Condition[] {
+  if (ownKeys.length === 0 && isExpected && key === noKey) {
+    const cause = 'the data comes from an encrypted archive, but is now archived as plaintext';
+    const next = `restart all servers with --backup-key-file; if plaintext is intended, run ${acknowledge}`;
+    return [condition('archive_plaintext', { address, cause, next })];
+  }
+  if (key !== noKey || obstacle === undefined) return [];
+  const cause = `it has a key, but still archives plaintext, because ${obstacle}`;
+  const next = 'encryption begins once all members are running with the same first key';
+  return [condition('archive_plaintext', { address, cause, next })];
+}
+
+/** Compares the members' first keys. A member without any key is a case of `settings_differ`. */
+export function differingKeys(
+  members: readonly { readonly address: string; readonly key: string | undefined }[],
+): Condition[] {
+  const keys = new Set(members.flatMap(({ key }) => key ?? []));
+  if (keys.size < 2) return [];
+  const places = [...keys].map((key) => {
+    const having = members.filter((member) => member.key === key);
+    return `${key} on ${having.map(({ address }) => address).join(', ')}`;
+  });
+  const cause = `the first key in --backup-key-file is ${places.join('; ')}`;
+  const next = 'give all servers the same key file, and restart them one at a time';
+  return [condition('archive_keys_differ', { cause, next })];
 }
 
 /** @param writers the addresses of the members that each consider themselves the only writer */

@@ -3,7 +3,7 @@ import type { ContactFailure, Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';
 import { majority } from '../raft/quorum.ts';
 import { adviceFor } from './advice.ts';
-import { differingArchives } from './archive-conditions.ts';
+import { differingArchives, differingKeys } from './archive-conditions.ts';
 import { bottlenecksOf } from './bottlenecks.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 import { byUrgency, type Condition, condition } from './condition-table.ts';
@@ -60,6 +60,12 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
     ...unjoinedConditions(deps),
     ...differingArchives(
       servers.flatMap(({ address, id }) => (reports.get(id)?.member?.writesArchive ? address : [])),
+    ),
+    ...differingKeys(
+      servers.map(({ address, id }) => ({
+        address,
+        key: reports.get(id)?.member?.archiving?.keys[0],
+      })),
     ),
   ];
   const isFull = ({ address }: MemberOverview): boolean =>

@@ -151,6 +151,26 @@ export type ArchiveStatus = {
   readonly predecessor?: string | undefined;
   /** Whether this server is certain that it is the only writer of the archive that it sees. */
   readonly isSoleWriter?: boolean;
+  /** Releases up to 0.6.0 omit this. */
+  readonly encryption?: ArchiveEncryption;
+};
+
+/** How the archive is encrypted. Keys appear as their fingerprints. */
+export type ArchiveEncryption = {
+  /** The key of the newest timeline, or `none`, or `unknown`. Undefined if not yet known. */
+  readonly key: string | undefined;
+  /** The keys that this server was started with. New timelines get the first. */
+  readonly ownKeys: readonly string[];
+  /** The value of --backup-key-file. */
+  readonly keyFile: string | undefined;
+  /** Why that file cannot be used now. */
+  readonly keyFileProblem: string | undefined;
+  /** The keys that some timeline needs, but that the file does not hold now. */
+  readonly missingKeys: readonly string[];
+  /** On the writer, why it does not change to its first key yet. */
+  readonly obstacle: string | undefined;
+  /** Whether the data has been in an encrypted archive, and no operator has accepted plaintext since. */
+  readonly isExpected: boolean;
 };
 
 /** The contents of the cluster's archive. */

@@ -22,3 +22,14 @@ export type SnapshotProgress = {
   /** Whether the snapshot went to a substitute for a vanished archive, or to one of several. */
   readonly isMisplaced?: boolean;
 };
+
+/** Stands in for a key's fingerprint where an archive is not encrypted. */
+export const noKey = 'none';
+/** Stands in for the fingerprint of a key that is not at hand. */
+export const unknownKey = 'unknown';
+
+/** Says how an archive is encrypted, given a key's fingerprint, `noKey` or `unknownKey`. */
+export function encryptionText(key: string): string {
+  if (key === noKey) return 'not encrypted';
+  return `encrypted with ${key === unknownKey ? 'an unknown key' : `key ${key}`}`;
+}

@@ -128,6 +128,11 @@ export interface MemberReport {
   readonly conditions?: readonly ReportedCondition[] | undefined;
   /** Whether the member is certain that it is the only writer of the archive that it sees. */
   readonly writesArchive?: boolean | undefined;
+  /**
+   * Whether the member has a --backup-to, and the fingerprints of its keys. Releases up to 0.6.0 omit
+   * this, as does a member that has not opened its archive yet.
+   */
+  readonly archiving?: { readonly isOn: boolean; readonly keys: readonly string[] } | undefined;
   /** The settings that should match on all members, keyed by flag. */
   readonly settings?: { readonly [flag: string]: string } | undefined;
   /** Releases before 0.4.0 omit this. */
@@ -235,7 +240,7 @@ export function readReport(text: string): Report {
 function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
-  const { appendMs, contended, deltas, failures, refusedMove, silent } = objectOf(value);
+  const { appendMs, archiving, contended, deltas, failures, refusedMove, silent } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
@@ -244,6 +249,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
     ...(writesArchive === true && { writesArchive }),
+    ...(archiving !== undefined && { archiving: archivingOf(archiving) }),
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),
     ...(hasSetAside === true && { hasSetAside }),
     ...(objectOf(value).awaitsAdmission === true && { awaitsAdmission: true }),
@@ -282,6 +288,11 @@ function failuresOf(value: unknown): MemberReport['failures'] {
     return [address, { step: textOf(step), reason: textOf(reason) }];
   });
   return Object.fromEntries(entries);
+}
+
+function archivingOf(value: unknown): MemberReport['archiving'] {
+  const { isOn, keys } = objectOf(value);
+  return { isOn: isOn !== false, keys: arrayOf(keys).map(textOf) };
 }
 
 function contendedOf(value: unknown): ContendedDatabase {

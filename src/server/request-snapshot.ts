@@ -1,7 +1,7 @@
 import type { Dial } from '../../packages/client/src/internal.ts';
 import { pollSnapshot } from '../admin/backup.ts';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
-import { lossConditions } from '../observe/archive-conditions.ts';
+import { keyConditions, lossConditions } from '../observe/archive-conditions.ts';
 import type { Condition } from '../observe/condition-table.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import type { Server } from '../protocol/log.ts';
@@ -43,7 +43,8 @@ async function askWriter(
   try {
     const progress = await archive.snapshot(request);
     if (progress?.state === 'done') {
-      const [loss] = lossConditions(address, archive.status);
+      const { status } = archive;
+      const [loss] = [...lossConditions(address, status), ...keyConditions(address, status)];
       const isMisplaced = loss?.name === 'archive_vanished';
       return { ...progress, isMisplaced, problem: loss && `${loss.cause}: ${loss.next}` };
     }

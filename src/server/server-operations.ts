@@ -118,7 +118,9 @@ export class ServerOperations implements Operations {
     if (report.member === undefined) return report;
     const conditions = this.#ownConditions(report.member.hasSetAside === true);
     const settings = sharedSettings(this.#deps.config);
-    const writesArchive = this.#modules.archive()?.status.isSoleWriter;
+    const { encryption, isSoleWriter: writesArchive } = this.#modules.archive()?.status ?? {};
+    const isOn = this.#deps.config.backupTo !== undefined;
+    const archiving = isOn ? encryption && { isOn, keys: encryption.ownKeys } : { isOn, keys: [] };
     const contended = contendedDatabases(this.#modules.gateway.shared);
     const failure = this.#probe.failureOf(report.leader);
     // Keep a reported failure current, since readiness may not be asked for again.
@@ -127,7 +129,7 @@ export class ServerOperations implements Operations {
     if (report.leader && failure) failures[report.leader.address] = failure;
     const links = { failures, unreachable: Object.keys(failures) };
     const member = { ...report.member, ...links, conditions, settings, writesArchive, contended };
-    return { ...report, member };
+    return { ...report, member: { ...member, archiving } };
   }
 
   #ownConditions(hasSetAside: boolean): Condition[] {

@@ -2,9 +2,16 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/internal.ts';
 import { reportOf } from '../admin/cluster.ts';
 import { isVacant } from '../admin/listening.ts';
+import { reportIfSupported } from '../admin/member-reports.ts';
 import type { Archive } from '../archive/format/archive.ts';
-import { type ArchiveLocation, openLocation, readKey } from '../archive/format/archive-location.ts';
-import { readKnownArchive, writeKnownArchive } from '../archive/format/known-archive.ts';
+import { type ArchiveLocation, openLocation } from '../archive/format/archive-location.ts';
+import { readKeyring } from '../archive/format/keyring.ts';
+import {
+  markEncrypted,
+  readKnownArchive,
+  wasEncrypted,
+  writeKnownArchive,
+} from '../archive/format/known-archive.ts';
 import { encodeHeartbeat, type Heartbeat } from '../archive/lease/heartbeat.ts';
 import type { ArchiveThreadData } from '../archive/thread/archive-messages.ts';
 import { ArchiveThread } from '../archive/thread/archive-thread.ts';
@@ -59,7 +66,7 @@ export interface ArchiveDependencies {
  */
 export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChannel | undefined {
   if (backupTo === undefined) return undefined;
-  readKey(backupKeyFile);
+  readKeyring(backupKeyFile);
   return new MessageChannel();
 }
 
@@ -69,6 +76,7 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
   if (data === undefined) return undefined;
   const location = `${data.location.to.replace(/\/+$/, '')}/${data.cluster}`;
   const knownCreatedMs = await readKnownArchive(deps.directory, location);
+  const { fingerprints, keys } = readKeyring(data.location.keyFile);
   // Query the leader over a dedicated connection, so as not to delay client reads, which also have
   // to query it.
   const questions = new NewestEntryQueries(deps);
@@ -90,9 +98,12 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
       deps.config.confirmMove === deps.identity.address ||
       isVacant(address, AbortSignal.timeout(vacancyTimeoutMs)),
     membersKnowFormat: () => membersKnowFormat(deps),
+    obstacleToKey: () => obstacleToKey(deps, fingerprints[0]),
+    rememberEncryption: () => markEncrypted(deps.directory),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };
-  return new ArchiveThread({ ...data, knownCreatedMs }, responses, nodeClock, deps.logger);
+  const known = { knownCreatedMs, keys, wasEncrypted: wasEncrypted(deps.directory) };
+  return new ArchiveThread({ ...data, ...known }, responses, nodeClock, deps.logger);
 }
 
 /**
@@ -107,6 +118,31 @@ async function membersKnowFormat(deps: ArchiveDependencies): Promise<boolean> {
     ),
   );
   return reports.every((report) => supports(report, 'archiveFormat'));
+}
+
+/**
+ * Returns why the archive cannot change to this key yet. Every member must have it as its first key,
+ * or successive writers would change back and forth.
+ */
+async function obstacleToKey(
+  deps: ArchiveDependencies,
+  key: string | undefined,
+): Promise<string | undefined> {
+  const obstacleAt = async (address: string): Promise<string | undefined> => {
+    const report = await reportIfSupported(address, deps.dial);
+    // C dqlite has no report, and never writes an archive.
+    if (report === undefined) return undefined;
+    const archiving = report.member?.archiving;
+    if (archiving === undefined) return `${address} is starting, or runs dqlited 0.6.0 or earlier`;
+    if (!archiving.isOn || archiving.keys[0] === key) return undefined;
+    return `${address} has ${archiving.keys.length === 0 ? 'no key' : 'another first key'}`;
+  };
+  const obstacles = await Promise.all(
+    otherMembers(deps).map(({ address }) =>
+      obstacleAt(address).catch(() => `${address} does not respond`),
+    ),
+  );
+  return obstacles.find((obstacle) => obstacle !== undefined);
 }
 
 /** Asks the leader which members it no longer hears from. Returns none if it does not say. */
@@ -132,7 +168,7 @@ export async function openArchive(
   // Loaded lazily, because a normal start does not need it.
   const { Archive } = await import('../archive/format/archive.ts');
   const name = archiveNameOf(await directory.founding());
-  return new Archive(await openLocation(location), name, readKey(location.keyFile));
+  return new Archive(await openLocation(location), name, readKeyring(location.keyFile));
 }
 
 function archiveLocationOf(config: Config): ArchiveLocation | undefined {
@@ -154,7 +190,9 @@ function threadData({
   config,
   identity,
   log,
-}: ArchiveDependencies): Omit<ArchiveThreadData, 'knownCreatedMs'> | undefined {
+}: ArchiveDependencies):
+  | Omit<ArchiveThreadData, 'knownCreatedMs' | 'keys' | 'wasEncrypted'>
+  | undefined {
   const { backupInterval, backupKeep } = config;
   const location = archiveLocationOf(config);
   if (location === undefined || log === undefined) return undefined;

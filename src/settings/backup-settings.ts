@@ -54,8 +54,8 @@ export const backupSettings = {
     kind: path('FILE'),
     unset: 'none; the archive is not encrypted',
     group: 'backup',
-    doc: 'File that contains the encryption key of the archive, as 64 hexadecimal digits',
-    note: 'Generate a key with `openssl rand -hex 32`. Keep a copy elsewhere, because you cannot restore without it.',
+    doc: 'File with the encryption keys of the archive, one per line, each as 64 hexadecimal digits',
+    note: 'Generate a key with `openssl rand -hex 32`. Keep a copy elsewhere, because you cannot restore without it. The first key encrypts, and all decrypt, which lets you [change the key](../operations/backup.md#change-the-key).',
   }),
   backupEndpoint: optional({
     kind: anyText('URL', 'a URL like https://s3.example.org'),

@@ -6,6 +6,7 @@ import type { ArchiveLocation } from '../archive/format/archive-location.ts';
 import { findArchive, findArchives, howToArchive } from '../archive/format/find-archive.ts';
 import { holderOf } from '../archive/format/holder.ts';
 import { numberOf, textOf } from '../archive/format/names.ts';
+import { Undecryptable } from '../archive/format/packing.ts';
 import type { Timeline } from '../archive/format/timeline.ts';
 import { renewalMs } from '../archive/lease/writer-lease.ts';
 import {
@@ -155,10 +156,11 @@ export class ArchivedCommits {
         );
         exists ||= found;
       } catch (error) {
-        // A gap is a reason to start a new timeline, whose commits can still be read.
-        if (!(error instanceof GapError) || plan.timeline.name === timelines.at(-1)?.name)
-          throw error;
-        this.#source.warn(`timeline ${number} has a gap, so some commits are not listed`);
+        // A gap or a new key is a reason to start a new timeline, whose commits can still be read.
+        const isSkippable = error instanceof GapError || error instanceof Undecryptable;
+        if (!isSkippable || plan.timeline.name === timelines.at(-1)?.name) throw error;
+        const problem = error instanceof GapError ? 'has a gap' : 'needs another key';
+        this.#source.warn(`timeline ${number} ${problem}, so some commits are not listed`);
       }
     }
     if (exists === false && newest.index === 0) throw noDatabase(this.#source.database);

@@ -13,6 +13,8 @@ export const wallStartMs = Date.UTC(2026, 11, 1);
 /** The dependencies of an archive writer that most tests do not care about. */
 export const writerDefaults = {
   onDamage() {},
+  obstacleToKey: async () => undefined,
+  wasEncrypted: false,
   isVacant: async () => false,
   otherAddresses: async () => Array.from({ length: 10 }, (_, id) => `server ${id}`),
   // This is what the writer sees if the other members run a release without heartbeats.

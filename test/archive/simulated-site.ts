@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { Archive } from '../../src/archive/format/archive.ts';
+import { Keyring } from '../../src/archive/format/keyring.ts';
 import { decodeHeartbeat, encodeHeartbeat } from '../../src/archive/lease/heartbeat.ts';
 import { restorableRanges } from '../../src/archive/restore/periods.ts';
 import { restore } from '../../src/archive/restore/restore.ts';
@@ -60,6 +61,7 @@ export class SimulatedSite {
       trailing = 100_000,
       bucket = this.bucket,
       leads = true,
+      keys = this.#keys,
       ...more
     } = {},
   ) {
@@ -73,12 +75,13 @@ export class SimulatedSite {
       log,
       leads,
       source,
+      keys,
       knownCreatedMs: before?.knownCreatedMs,
     };
     server.writer = new ArchiveWriter({
       ...writerDefaults,
       sizes: bufferSizes(),
-      archive: new Archive(bucket.seenBy(server), name, this.settings.key),
+      archive: new Archive(bucket.seenBy(server), name, new Keyring(keys)),
       source: {
         read: async (from, maxBytes) => ({
           ...(await source.read(from, maxBytes)),
@@ -99,6 +102,10 @@ export class SimulatedSite {
       startedAt: this.clock.now(),
       membersKnowFormat: async () => true,
       digestDatabases: () => source.digestDatabases(),
+      obstacleToKey: async () =>
+        this.servers.every((one) => one.log !== log || (one.isAlive && one.keys[0] === keys[0]))
+          ? undefined
+          : 'a member lacks the key',
       onTimeline() {},
       knownCreatedMs: server.knownCreatedMs,
       rememberArchive: async (createdMs) => {
@@ -111,6 +118,10 @@ export class SimulatedSite {
     });
     this.servers[slot] = server;
     return server;
+  }
+
+  get #keys() {
+    return [this.settings.key ?? []].flat();
   }
 
   /** Runs a server's timer callback: never if the server is dead, and late if it is paused. */
@@ -168,14 +179,14 @@ export class SimulatedSite {
 
   /** Returns the archive itself, whose requests complete only while the simulation runs. */
   live() {
-    return new Archive(this.bucket.seenBy(reader), 'cluster', this.settings.key);
+    return new Archive(this.bucket.seenBy(reader), 'cluster', new Keyring(this.#keys));
   }
 
   /** Returns a copy of the archive, which can be read while the simulation stands still. */
   copy() {
     const bucket = new SimulatedBucket(hurriedClock, seededRandom(1), true);
     for (const [name, bytes] of this.bucket.objects) bucket.objects.set(name, bytes);
-    return new Archive(bucket.seenBy(reader), 'cluster', this.settings.key);
+    return new Archive(bucket.seenBy(reader), 'cluster', new Keyring(this.#keys));
   }
 
   /** Restores, and asserts that the result is a state that the cluster had. Returns its index. */

@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { readKey } from '../../src/archive/format/archive-location.ts';
+import { readKeyring } from '../../src/archive/format/keyring.ts';
 import { UsageError } from '../../src/base/errors.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { markedEncoding, textOfFile } from '../../src/base/text-file.ts';
@@ -134,8 +134,8 @@ t.test('files give the same result however they were saved', async (t) => {
   const { files, texts } = await (await TestAuthority.create(directory)).issue('server', true);
   for (const form of Object.keys(savedForms(''))) {
     t.strictSame(
-      readKey(file(savedForms(`${'ab'.repeat(32)}\n`)[form], 'key')),
-      Buffer.alloc(32, 0xab),
+      readKeyring(file(savedForms(`${'ab'.repeat(32)}\n`)[form], 'key')).keys,
+      [Buffer.alloc(32, 0xab)],
       form,
     );
     for (const part of ['cert', 'key', 'ca'])

@@ -1,9 +1,6 @@
 import { Archive } from '../../archive/format/archive.ts';
-import {
-  type ArchiveLocation,
-  openLocation,
-  readKey,
-} from '../../archive/format/archive-location.ts';
+import { type ArchiveLocation, openLocation } from '../../archive/format/archive-location.ts';
+import { readKeyring } from '../../archive/format/keyring.ts';
 import { knownArchivePath } from '../../archive/format/known-archive.ts';
 import { archiveNameOf } from '../../protocol/report.ts';
 import { readFoundingFile } from '../../storage/directory/app-files.ts';
@@ -26,7 +23,11 @@ export async function openOwnArchive(
   if (to === undefined) return undefined;
   const founding = await readFoundingFile(directory).catch(() => undefined);
   const store = await openLocation({ ...access, to });
-  return new Archive(store, archiveNameOf(founding), readKey(access.keyFile));
+  return new Archive(
+    store,
+    archiveNameOf(founding),
+    readKeyring(access.keyFile, access.onPlaintext),
+  );
 }
 
 async function defaultLocation(directory: string): Promise<string | undefined> {

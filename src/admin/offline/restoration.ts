@@ -1,7 +1,9 @@
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import type { Archive } from '../../archive/format/archive.ts';
 import type { ArchiveLocation } from '../../archive/format/archive-location.ts';
 import { findArchive } from '../../archive/format/find-archive.ts';
+import { markEncrypted } from '../../archive/format/known-archive.ts';
 import { textOf } from '../../archive/format/names.ts';
 import {
   cacheBytesWithin,
@@ -12,6 +14,7 @@ import { beginsLater, type Restored, restore } from '../../archive/restore/resto
 import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore/restore-plan.ts';
 import { RestoreSpace } from '../../archive/restore/restore-space.ts';
 import { UsageError } from '../../base/errors.ts';
+import { noKey } from '../../protocol/backup.ts';
 import { isInternalName } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { availableMemoryBytes } from '../../runtime/process/memory.ts';
@@ -96,15 +99,17 @@ export async function restoreToDirectory(
   request: RestoreRequest,
   directory: string,
   address: string,
-): Promise<Restored & { readonly databaseCount: number }> {
+): Promise<Restored & { readonly databaseCount: number; readonly key: string }> {
   const path = resolve(directory);
   await createDirectory(path);
   await mustBeFresh(path);
   const workspace = { parent: path, advice: 'name a directory on another disk' };
   return withRestored(workspace, request, async (files, restored, archive) => {
     const databaseCount = files.existing.size;
-    await fillDataDirectory(path, address, files, archive);
-    return { ...restored, databaseCount };
+    const key = (await (await archive.newestTimeline()).keyInUse()) ?? noKey;
+    if (key !== noKey) await markEncrypted(path);
+    await fillDataDirectory(path, address, files, archive.cluster);
+    return { ...restored, databaseCount, key };
   });
 }
 
@@ -121,7 +126,7 @@ interface Workspace {
 async function withRestored<T>(
   { advice, database, parent }: Workspace,
   { cluster, location, ...restoreOptions }: RestoreRequest,
-  use: (files: DatabaseFiles, restored: Restored, archive: string) => Promise<T>,
+  use: (files: DatabaseFiles, restored: Restored, archive: Archive) => Promise<T>,
 ): Promise<T> {
   const { beforeMs } = restoreOptions;
   if (beforeMs !== undefined && beforeMs > Date.now() + catchUpTimeoutMs) {
@@ -138,7 +143,7 @@ async function withRestored<T>(
     use(
       files,
       await restore(archive, { ...restoreOptions, nowMs: Date.now() }, files, nodeClock),
-      archive.cluster,
+      archive,
     );
   const only = database === undefined ? undefined : nameOfText(database);
   try {

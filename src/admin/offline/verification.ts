@@ -43,6 +43,8 @@ export interface Verification extends Restored {
   readonly alone: number;
   /** The times that the timeline's objects cover. There are several periods if some are missing. */
   readonly periods: readonly Period[];
+  /** See `Timeline.keyInUse`. */
+  readonly key: string | undefined;
   /** The databases in the newest state. */
   readonly databases: readonly { readonly name: string; readonly pages: number }[];
 }
@@ -99,7 +101,8 @@ async function verifyTimeline(
       throw new Failure(`${findings.join('; ')}. All other databases are intact`);
     }
     const periods = await periodsOf(timeline, extent.completeMs, extent.index, extent.isClosed);
-    return { ...restored, compared, alone: snapshots.length - compared, periods, databases };
+    const key = await timeline.keyInUse();
+    return { ...restored, key, compared, alone: snapshots.length - compared, periods, databases };
   });
 }
 

@@ -1,19 +1,18 @@
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
-import { textOfFile } from '../../base/text-file.ts';
 import type { Environment } from '../store/aws-credentials.ts';
 import { DirectoryStore } from '../store/directory-store.ts';
 import type { ObjectStore } from '../store/object-store.ts';
 import type { BusyRetry } from '../store/s3-requests.ts';
-import type { ArchiveKey } from './packing.ts';
 
 /** The location of an archive and the settings needed to access it. */
 export interface ArchiveLocation {
   /** A directory, or s3://BUCKET/PATH. */
   readonly to: string;
-  /** The file with the encryption key, or undefined for an unencrypted archive. */
+  /** The file with the encryption keys, or undefined for an unencrypted archive. */
   readonly keyFile: string | undefined;
+  /** Called if there is a key file, but an object turns out not to be encrypted. */
+  readonly onPlaintext?: () => void;
   /** The URL of the S3 endpoint, or undefined for Amazon S3. */
   readonly endpoint: string | undefined;
   readonly region: string | undefined;
@@ -55,19 +54,4 @@ export async function openLocation(location: ArchiveLocation): Promise<ObjectSto
     location.busyRetry,
   );
   return new S3Store(requests, path);
-}
-
-/** @throws UsageError if the file is missing or does not contain a valid key */
-export function readKey(file: string | undefined): ArchiveKey {
-  if (file === undefined) return undefined;
-  let text: string;
-  try {
-    text = textOfFile(readFileSync(file)).trim();
-  } catch (error) {
-    throw new UsageError(`cannot read the archive's encryption key: ${(error as Error).message}`);
-  }
-  if (/^[0-9a-fA-F]{64}$/.test(text)) return Buffer.from(text, 'hex');
-  throw new UsageError(
-    `${file} must hold 64 hexadecimal digits: \`openssl rand -hex 32\` generates a key`,
-  );
 }

@@ -1,6 +1,6 @@
 import type { ObjectStore } from '../store/object-store.ts';
+import { Keyring } from './keyring.ts';
 import { firstTimeline, parseTimelineName, type TimelineName } from './names.ts';
-import type { ArchiveKey } from './packing.ts';
 import { Timeline } from './timeline.ts';
 
 /**
@@ -11,22 +11,17 @@ export class Archive {
   /** The name that the cluster was given when it was founded. */
   readonly cluster: string;
   readonly store: ObjectStore;
-  readonly #key: ArchiveKey;
+  readonly keyring: Keyring;
 
-  constructor(store: ObjectStore, cluster: string, key: ArchiveKey) {
+  constructor(store: ObjectStore, cluster: string, keyring = new Keyring()) {
     this.store = store;
     this.cluster = cluster;
-    this.#key = key;
-  }
-
-  /** Whether new objects are encrypted. */
-  get hasKey(): boolean {
-    return this.#key !== undefined;
+    this.keyring = keyring;
   }
 
   /** Returns the same archive, accessed through another view of its store. */
   through(store: ObjectStore): Archive {
-    return new Archive(store, this.cluster, this.#key);
+    return new Archive(store, this.cluster, this.keyring);
   }
 
   /** Returns true if there is nothing that a restore could start from. */
@@ -39,7 +34,7 @@ export class Archive {
 
   /** Returns the timeline with this name, which may have no objects yet. */
   timeline(name: TimelineName): Timeline {
-    return new Timeline(this.store, this.cluster, name, this.#key);
+    return new Timeline(this.store, this.cluster, name, this.keyring);
   }
 
   /**

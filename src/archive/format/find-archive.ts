@@ -2,7 +2,8 @@ import { UsageError } from '../../base/errors.ts';
 import { codeOf } from '../store/error-code.ts';
 import type { ObjectStore } from '../store/object-store.ts';
 import { Archive } from './archive.ts';
-import { type ArchiveLocation, openLocation, readKey } from './archive-location.ts';
+import { type ArchiveLocation, openLocation } from './archive-location.ts';
+import { readKeyring } from './keyring.ts';
 
 /** Advice for a user who needs an archive and may have none. */
 export const howToArchive =
@@ -11,11 +12,11 @@ export const howToArchive =
 /** Lists the archives at a location, one per cluster. */
 export async function findArchives(location: ArchiveLocation): Promise<Archive[]> {
   const store = await openLocation(location);
-  const key = readKey(location.keyFile);
+  const keyring = readKeyring(location.keyFile, location.onPlaintext);
   const found: Archive[] = [];
   for await (const directory of store.list('')) {
     if (!directory.endsWith('/') || !(await isArchive(store, directory))) continue;
-    found.push(new Archive(store, directory.slice(0, -1), key));
+    found.push(new Archive(store, directory.slice(0, -1), keyring));
   }
   return found;
 }

@@ -21,6 +21,12 @@ export interface ArchiveHealth {
   damagedMs?: number | undefined;
   /** Whether there are unencrypted objects although the writer has a key. */
   hasUnencrypted?: boolean | undefined;
+  /** What `Timeline.keyInUse` has found, by timeline. Only a writer with a key records this. */
+  keys?: { readonly [timeline: TimelineName]: string } | undefined;
+  /** That writer's retention period, which determines how long an earlier key is needed. */
+  keepMs?: number | undefined;
+  /** Set if the cluster's archive used to be encrypted. An operator can accept that it no longer is. */
+  plaintext?: 'unexpected' | 'accepted' | undefined;
   /** The name of a neighboring archive that ended before this cluster's first write. */
   predecessor?: string | undefined;
 }

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { replace } from '../../storage/directory/app-files.ts';
@@ -5,6 +6,18 @@ import { replace } from '../../storage/directory/app-files.ts';
 /** Records that this server has seen an archive, so that it notices if the archive vanishes. */
 const fileName = 'archive.json';
 const format = 1;
+/** An empty marker, with which a server notices that it is about to archive plaintext by mistake. */
+const encryptedName = 'archive-encrypted';
+
+/** Returns true if the data in this directory has been in an encrypted archive. */
+export function wasEncrypted(directory: string): boolean {
+  return existsSync(join(directory, encryptedName));
+}
+
+/** The counterpart of `wasEncrypted`. */
+export function markEncrypted(directory: string): Promise<void> {
+  return replace(join(directory, encryptedName), '');
+}
 
 /**
  * Returns the creation time of the archive that this server has seen at `location`. Returns

@@ -54,6 +54,11 @@ export function unlessUnreadable(error: unknown): undefined {
 /** Thrown when an object cannot be decrypted. Corruption and a wrong key look the same. */
 export class Undecryptable extends Failure {}
 
+/** Rethrows any error other than `Unreadable` and `Undecryptable`. */
+export function unlessInaccessible(error: unknown): undefined {
+  if (!(error instanceof Undecryptable)) unlessUnreadable(error);
+}
+
 /** Returns true if a stored object is encrypted. */
 export function isEncrypted(bytes: Buffer): boolean {
   return bytes.subarray(0, encryptedMark.length).equals(encryptedMark);

@@ -2,9 +2,11 @@ import { randomBytes } from 'node:crypto';
 import { Failure } from '../../base/errors.ts';
 import { loadHashing } from '../../base/hashing.ts';
 import type { Index } from '../../base/ids.ts';
+import { unknownKey } from '../../protocol/backup.ts';
 import type { ObjectStore, StoredObject } from '../store/object-store.ts';
 import { type Chain, chainAfter } from './chain.ts';
 import { getObject } from './get-object.ts';
+import { fingerprintOf, type Keyring } from './keyring.ts';
 import { decodeRun, encodeRun, type Run } from './log-run.ts';
 import * as names from './names.ts';
 import {
@@ -16,7 +18,6 @@ import {
   Undecryptable,
   Unreadable,
   unlessUnreadable,
-  unpack,
 } from './packing.ts';
 import type { ServerDigests } from './page-digests.ts';
 import { readAhead } from './read-ahead.ts';
@@ -78,6 +79,8 @@ export interface TimelineStart {
   readonly cause: TimelineCause;
   /** What was wrong with the previous timeline, if this one replaces it because of damage. */
   readonly damage?: string | undefined;
+  /** Set if the timeline only changes the key. The cause is then `upgrade`, which all releases know. */
+  readonly hasNewKey?: true | undefined;
   readonly beganMs: number;
   /** A restore to this time or earlier uses the previous timeline. */
   readonly currentFromMs: number;
@@ -92,7 +95,8 @@ export interface TimelineStart {
 }
 
 /** Explains why a timeline was started. */
-export function reasonFor({ cause, damage }: TimelineStart): string {
+export function reasonFor({ cause, damage, hasNewKey }: TimelineStart): string {
+  if (hasNewKey) return 'all members have a new encryption key';
   return damage === undefined ? timelineCauses[cause] : `the previous one is damaged (${damage})`;
 }
 
@@ -111,6 +115,9 @@ export interface TimelineEnd {
 /**
  * One history of a cluster in its archive, consisting of log pieces and snapshots. See names.ts for
  * the object layout.
+ *
+ * A timeline never has two keys, because an object that does not fit the key of its neighbors counts
+ * as damaged. Releases up to 0.6.0 may have continued a plaintext timeline with a key.
  */
 export class Timeline {
   readonly name: names.TimelineName;
@@ -119,14 +126,74 @@ export class Timeline {
   readonly #store: ObjectStore;
   readonly #cluster: string;
   readonly #directory: string;
-  readonly #key: ArchiveKey;
+  readonly #keyring: Keyring;
+  /** The key for new objects. */
+  #key: ArchiveKey;
 
-  constructor(store: ObjectStore, cluster: string, name: names.TimelineName, key: ArchiveKey) {
+  constructor(store: ObjectStore, cluster: string, name: names.TimelineName, keyring: Keyring) {
     this.name = name;
     this.#store = store;
     this.#cluster = cluster;
     this.#directory = names.directoryOf(cluster, name);
-    this.#key = key;
+    this.#keyring = keyring;
+    this.#key = keyring.first;
+  }
+
+  /** Returns the same timeline, but one that writes with `key` instead of the first key. */
+  withKey(key: ArchiveKey): Timeline {
+    const timeline = new Timeline(this.#store, this.#cluster, this.name, this.#keyring);
+    timeline.#key = key;
+    return timeline;
+  }
+
+  /** The fingerprint of the key for new objects. */
+  get fingerprint(): string {
+    return fingerprintOf(this.#key);
+  }
+
+  /**
+   * Returns the fingerprint of the key of the newest objects, which is `noKey` for plaintext and
+   * `unknownKey` if no key fits. Returns undefined if there is no intact object to tell from.
+   */
+  async keyInUse(): Promise<string | undefined> {
+    let found: string | undefined;
+    for await (const [name, bytes] of this.#samples()) {
+      // Plaintext from before the timeline had a key must not hide that key.
+      if (found !== undefined && !isEncrypted(bytes)) continue;
+      try {
+        return fingerprintOf((await this.#keyring.open(name, bytes)).key);
+      } catch (error) {
+        if (error instanceof Undecryptable) found = unknownKey;
+        else if (!(error instanceof Damage)) throw error;
+      }
+    }
+    return found;
+  }
+
+  /** Yields the newest few objects of each kind, starting with the end of the log. */
+  async *#samples(): AsyncGenerator<readonly [name: string, bytes: Buffer]> {
+    for await (const name of this.#sampleNames()) {
+      const object = await this.#get(name).catch(unlessUnreadable);
+      if (object !== undefined) yield [name, object.bytes];
+    }
+  }
+
+  async *#sampleNames(): AsyncGenerator<string> {
+    const directory = this.#directory;
+    const newest = <T>(all: readonly T[]): T[] => all.slice(-keySamples).reverse();
+    const snapshots = await this.snapshots();
+    const piecesFrom = async (index: number): Promise<string[]> => {
+      const pieces = [];
+      for await (const piece of this.log(index as Index)) pieces.push(piece);
+      return newest(pieces).map((piece) => names.logName(directory, piece));
+    };
+    const recent = await piecesFrom(snapshots.at(-1)?.index ?? 0);
+    yield* recent;
+    for (const one of newest(snapshots)) yield names.snapshotName(directory, one);
+    for (const mark of newest(await this.digestMarks())) yield names.digestsName(directory, mark);
+    if (this.name !== names.firstTimeline)
+      yield* [`${directory}/timeline`, `${directory}/timeline-copy`];
+    if (snapshots.length > 0) yield* (await piecesFrom(0)).filter((one) => !recent.includes(one));
   }
 
   /** Returns true if restores may use this timeline. Does not apply to the first timeline. */
@@ -165,22 +232,22 @@ export class Timeline {
    */
   async repairStart(nowMs: number): Promise<TimelineStart | undefined> {
     const name = `${this.#directory}/timeline`;
-    const read = (one: string): Promise<TimelineStart | undefined> =>
-      this.#readJson<TimelineStart>(one).catch(async (error) => {
+    const read = (one: string): Promise<{ value: TimelineStart; key: ArchiveKey } | undefined> =>
+      this.#openJson<TimelineStart>(one).catch(async (error) => {
         if (!(await this.isDamage(error))) throw error;
         const hasBytes = !(error instanceof MissingObject || error instanceof Unreadable);
         if (hasBytes) await this.#setAside(one, nowMs);
         return undefined;
       });
     const [original, copy] = [await read(name), await read(`${name}-copy`)];
-    const start = original ?? copy;
-    if (start !== undefined && !(original && copy)) await this.publish(start);
-    return start;
+    const found = original ?? copy;
+    if (found && !(original && copy)) await this.withKey(found.key).publish(found.value);
+    return found?.value;
   }
 
   /**
    * Returns true if an error from a read means that the object is lost, corrupt or unreadable. An
-   * object that cannot be decrypted counts only if the key fits another object of this timeline.
+   * object that cannot be decrypted counts only if a key fits another object of this timeline.
    */
   async isDamage(error: unknown): Promise<boolean> {
     if (!(error instanceof Undecryptable)) {
@@ -188,18 +255,9 @@ export class Timeline {
         error instanceof Damage || error instanceof MissingObject || error instanceof Unreadable
       );
     }
-    const samples = ['timeline', 'timeline-copy'];
-    for (const kind of ['snapshots', 'digests', 'log']) {
-      // The dummy piece is shared by all timelines, so it says nothing about this one's key.
-      const all = await this.#named(kind, (name) =>
-        Number.parseInt(name, 10) < names.fenceIndex ? `${kind}/${name}` : undefined,
-      );
-      samples.push(...all.slice(-keySamples));
-    }
-    for (const name of samples) {
-      const bytes = (await this.#get(`${this.#directory}/${name}`).catch(unlessUnreadable))?.bytes;
-      if (bytes === undefined || !isEncrypted(bytes)) continue;
-      if (await unpack(name, bytes, this.#key).catch(() => undefined)) return true;
+    for await (const [name, bytes] of this.#samples()) {
+      if (!isEncrypted(bytes)) continue;
+      if (await this.#keyring.open(name, bytes).catch(() => undefined)) return true;
     }
     return false;
   }
@@ -271,7 +329,7 @@ export class Timeline {
    */
   async unpackLog(piece: names.LogName, bytes: Buffer): Promise<Run> {
     const name = names.logName(this.#directory, piece);
-    const run = decodeRun(name, await unpack(name, bytes, this.#key));
+    const run = decodeRun(name, (await this.#keyring.open(name, bytes)).content);
     const { chain, entries } = run;
     if (entries[0]?.index !== piece.first || entries.at(-1)?.index !== piece.last) {
       throw new Damage(name, 'its entries do not match its name');
@@ -404,7 +462,7 @@ export class Timeline {
   ): Promise<Buffer> {
     const { h64Raw } = await loadHashing();
     const name = names.partName(this.#directory, id, number);
-    const part = await this.#read(name);
+    const { content: part } = await this.#read(name);
     if (digests === undefined || h64Raw(part).toString(16) === digests[number - 1]) return part;
     throw new Damage(name, 'it is not the part that its snapshot lists');
   }
@@ -525,8 +583,13 @@ export class Timeline {
   }
 
   async #readJson<T>(name: string): Promise<T> {
-    const value = JSON.parse(String(await this.#read(name))) as T & { readonly format: number };
-    if (value.format === 1 || value.format === 2) return value;
+    return (await this.#openJson<T>(name)).value;
+  }
+
+  async #openJson<T>(name: string): Promise<{ value: T; key: ArchiveKey }> {
+    const { content, key } = await this.#read(name);
+    const value = JSON.parse(String(content)) as T & { readonly format: number };
+    if (value.format === 1 || value.format === 2) return { value, key };
     throw new Failure(`${name} in the archive has an unknown format: use a newer dqlited`);
   }
 
@@ -534,10 +597,10 @@ export class Timeline {
     return getObject(this.#store, this.#cluster, name);
   }
 
-  async #read(name: string): Promise<Buffer> {
+  async #read(name: string): ReturnType<Keyring['open']> {
     const object = await this.#get(name);
     if (object === undefined) throw new MissingObject(`${name} is missing from the archive`);
     this.onRead?.(object.bytes);
-    return unpack(name, object.bytes, this.#key);
+    return this.#keyring.open(name, object.bytes);
   }
 }

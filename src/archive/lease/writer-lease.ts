@@ -56,7 +56,8 @@ export interface Watermark {
 /** The state of a server that is competing for the lease. */
 export interface Candidate {
   /**
-   * Whether the server has the data, is in contact with the leader, and is accepting its entries.
+   * Whether the server has the data and the archive's key, is in contact with the leader, and is
+   * accepting its entries.
    */
   readonly canWrite: boolean;
   readonly leads: boolean;

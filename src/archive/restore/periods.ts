@@ -3,7 +3,7 @@ import { timeOf } from '../../protocol/commands.ts';
 import type { Archive } from '../format/archive.ts';
 import { holderOf } from '../format/holder.ts';
 import { numberOf, type SnapshotName } from '../format/names.ts';
-import { unlessUnreadable } from '../format/packing.ts';
+import { Undecryptable, unlessInaccessible } from '../format/packing.ts';
 import type { Timeline, TimelineCause } from '../format/timeline.ts';
 import { extentOf } from './restore-plan.ts';
 
@@ -17,7 +17,7 @@ export interface Period {
 /** A period of one of an archive's timelines. */
 export interface RestorableRange extends Readonly<Period> {
   readonly timeline: number;
-  readonly cause: TimelineCause;
+  readonly cause: TimelineCause | 'key';
 }
 
 /** A contiguous part of the archived log. */
@@ -36,8 +36,9 @@ export async function restorableRanges(archive: Archive): Promise<RestorableRang
     const {
       cause = 'first',
       currentFromMs = 0,
+      hasNewKey,
       previous,
-    } = (await timeline.start().catch(unlessUnreadable)) ?? {};
+    } = (await timeline.start().catch(unlessInaccessible)) ?? {};
     const { completeMs, index, isClosed } = await extentOf(timeline, timelines, holder);
     // Where two timelines hold the same history, a restore uses the earlier one.
     const isShadowed =
@@ -45,7 +46,12 @@ export async function restorableRanges(archive: Archive): Promise<RestorableRang
     for (const period of await periodsOf(timeline, completeMs, index, isClosed)) {
       const fromMs = Math.max(period.fromMs, isShadowed ? currentFromMs + 1 : 0);
       if (fromMs > period.untilMs) continue;
-      ranges.push({ ...period, fromMs, timeline: numberOf(timeline.name), cause });
+      ranges.push({
+        ...period,
+        fromMs,
+        timeline: numberOf(timeline.name),
+        cause: hasNewKey ? 'key' : cause,
+      });
     }
   }
   return ranges;
@@ -104,7 +110,10 @@ async function beginningOf(
     return (await firstWriteMs(timeline, last)) ?? (last >= lastIndex ? untilMs : undefined);
   } catch (error) {
     if (await timeline.isDamage(error)) return undefined;
-    throw error;
+    if (!(error instanceof Undecryptable)) throw error;
+    // Without the key, the name of the first piece is the best evidence.
+    for await (const { timeMs } of timeline.log(1 as Index)) return timeMs;
+    return undefined;
   }
 }
 

@@ -5,7 +5,7 @@ import type { Archive } from '../format/archive.ts';
 import { type ClockEpoch, clockEpochsOf } from '../format/clock-jumps.ts';
 import { type Holder, holderOf } from '../format/holder.ts';
 import { type ClockJump, firstTimeline, numberOf, textOf } from '../format/names.ts';
-import { unlessUnreadable } from '../format/packing.ts';
+import { unlessInaccessible } from '../format/packing.ts';
 import type { Timeline, TimelineStart } from '../format/timeline.ts';
 import { type UnfinishedTimeline, unfinishedAfter } from '../format/unfinished-timeline.ts';
 
@@ -174,7 +174,7 @@ export async function extentOf(
     return { index: end?.index ?? (0 as Index), completeMs, idleUntilMs };
   }
   for (const later of timelines.filter(({ name }) => name > timeline.name).reverse()) {
-    const previous = (await later.start().catch(unlessUnreadable))?.previous;
+    const previous = (await later.start().catch(unlessInaccessible))?.previous;
     if (previous?.timeline === timeline.name) {
       return { ...previous, isClosed: previous.index > 0 && previous.completeMs > 0 };
     }

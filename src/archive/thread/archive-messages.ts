@@ -8,10 +8,14 @@ import type { Heartbeat } from '../lease/heartbeat.ts';
 import type { ArchiveProgress } from '../writer/archive-writer.ts';
 import type { BufferSizes } from '../writer/buffer-sizes.ts';
 import type { ArchiveWriterDependencies } from '../writer/writer-dependencies.ts';
+import type { KeyFileState } from './key-file-check.ts';
 
 /** The startup data of the archive thread. */
 export interface ArchiveThreadData {
   readonly location: ArchiveLocation;
+  /** The keys that the key file held when the server started. */
+  readonly keys: readonly Uint8Array[];
+  readonly wasEncrypted: boolean;
   /** The name of the cluster. */
   readonly cluster: string;
   readonly self: ArchiveWriterDependencies['self'];
@@ -37,17 +41,21 @@ export type MainThreadQueries = Pick<
   ArchiveWriterDependencies,
   | 'newestEntry'
   | 'membersKnowFormat'
+  | 'obstacleToKey'
   | 'digestDatabases'
   | 'rememberArchive'
   | 'recordLoss'
   | 'sendHeartbeat'
   | 'otherAddresses'
   | 'isVacant'
->;
+> & {
+  /** Stores `wasEncrypted` for the server's next start. */
+  rememberEncryption(): Promise<void>;
+};
 
 /** The calls that the archive thread makes to the main thread. */
 interface MainThreadService extends MainThreadQueries {
-  progress(progress: ArchiveProgress): void;
+  progress(progress: ArchiveProgress, keyFile: KeyFileState | undefined): void;
   damage(what: string): void;
   timeline(timeline: number, because: string, isAlarming: boolean): void;
 }

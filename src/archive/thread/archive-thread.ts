@@ -2,14 +2,21 @@ import { Worker } from 'node:worker_threads';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
-import { lossConditions } from '../../observe/archive-conditions.ts';
-import type { ArchiveContents, ArchiveStatus } from '../../observe/status.ts';
-import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import { keyConditions, lossConditions } from '../../observe/archive-conditions.ts';
+import type { ArchiveContents, ArchiveEncryption, ArchiveStatus } from '../../observe/status.ts';
+import {
+  noKey,
+  type SnapshotProgress,
+  type SnapshotRequest,
+  unknownKey,
+} from '../../protocol/backup.ts';
 import { coarseClock } from '../../runtime/process/node-clock.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
+import { fingerprintOf } from '../format/keyring.ts';
 import { decodeHeartbeat } from '../lease/heartbeat.ts';
 import type { ArchiveProgress } from '../writer/archive-writer.ts';
 import { type ArchiveThreadData, type MainThreadQueries, services } from './archive-messages.ts';
+import type { KeyFileState } from './key-file-check.ts';
 
 /**
  * The worker's entry point: the TypeScript file when running from source, and the compiled file
@@ -48,7 +55,11 @@ export class ArchiveThread {
     health: {},
     hasVanished: false,
     isSoleWriter: false,
+    key: undefined,
+    obstacleToKey: undefined,
   };
+  readonly #fingerprints: readonly string[];
+  #keyFile: KeyFileState | undefined;
   #listing: { readonly contents: Promise<ArchiveContents>; staleAt: number } | undefined;
   #loggedLosses: readonly string[] = [];
   #warned = false;
@@ -56,6 +67,7 @@ export class ArchiveThread {
 
   constructor(data: ArchiveThreadData, questions: MainThreadQueries, clock: Clock, logger: Logger) {
     this.#data = data;
+    this.#fingerprints = data.keys.map((key) => fingerprintOf(Buffer.from(key)));
     this.#clock = clock;
     this.#startedAt = clock.now();
     this.#logger = logger;
@@ -67,7 +79,8 @@ export class ArchiveThread {
     this.#channel = new Channel(this.#worker, clock);
     this.#channel.serve(services.mainThread, {
       ...questions,
-      progress: (progress) => {
+      progress: (progress, keyFile) => {
+        this.#keyFile = keyFile;
         this.#progress = progress;
       },
       damage: (what) => logger.warn({ to: data.location.to, what }, 'the archive is damaged'),
@@ -106,6 +119,27 @@ export class ArchiveThread {
       hasUnencrypted: health.hasUnencrypted === true,
       predecessor: health.createdMs === undefined ? undefined : health.predecessor,
       isSoleWriter: this.#progress.isSoleWriter,
+      encryption: this.#encryption(),
+    };
+  }
+
+  #encryption(): ArchiveEncryption {
+    const { health, key: found, obstacleToKey } = this.#progress;
+    const recorded = Object.entries(health.keys ?? {})
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([, key]) => key);
+    const key = found === unknownKey ? (recorded.findLast((one) => one !== noKey) ?? found) : found;
+    const inFile = this.#keyFile?.fingerprints ?? this.#fingerprints;
+    const needed = new Set([...recorded, key ?? noKey].filter((one) => one !== noKey));
+    const wasEncrypted = this.#data.wasEncrypted || health.plaintext === 'unexpected';
+    return {
+      key,
+      ownKeys: this.#fingerprints,
+      keyFile: this.#data.location.keyFile,
+      keyFileProblem: this.#keyFile?.problem,
+      missingKeys: [...needed].filter((one) => !inFile.includes(one)),
+      obstacle: obstacleToKey,
+      isExpected: wasEncrypted && health.plaintext !== 'accepted',
     };
   }
 
@@ -186,7 +220,11 @@ export class ArchiveThread {
       if (mustWarn) this.#logger.warn({ to, ageMs, writer, problem }, 'the archive lags behind');
       else this.#logger.info({ to, writer }, 'the archive is up to date again');
     }
-    const losses = lossConditions(this.#data.self.address, this.status);
+    const { address } = this.#data.self;
+    const losses = [
+      ...lossConditions(address, this.status),
+      ...keyConditions(address, this.status),
+    ];
     for (const { cause, name, next } of losses) {
       if (!this.#loggedLosses.includes(name)) this.#logger.warn({ to, next }, cause);
     }

@@ -1,17 +1,20 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
 import { RemoteLog } from '../../cluster/raft-thread/remote-log.ts';
+import { noKey } from '../../protocol/backup.ts';
 import { system } from '../../runtime/native/system.ts';
 import { collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
 import { checkEvery, coarseClock, nodeClock } from '../../runtime/process/node-clock.ts';
 import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
 import { Archive } from '../format/archive.ts';
-import { openLocation, readKey } from '../format/archive-location.ts';
+import { openLocation } from '../format/archive-location.ts';
+import { Keyring } from '../format/keyring.ts';
 import { reasonFor } from '../format/timeline.ts';
 import { restorableRanges } from '../restore/periods.ts';
 import { ArchiveWriter } from '../writer/archive-writer.ts';
 import { type ArchiveThreadData, services } from './archive-messages.ts';
+import { checkKeyFile } from './key-file-check.ts';
 
 /**
  * The thread's nice value. Linux priorities are per thread, so requests and Raft take precedence.
@@ -32,13 +35,20 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   const store = await openLocation(data.location);
   const channel = new Channel(port, nodeClock);
   const main = channel.remote(services.mainThread);
-  const archive = new Archive(store, data.cluster, readKey(data.location.keyFile));
+  const archive = new Archive(store, data.cluster, new Keyring(data.keys));
+  let keyFile = checkKeyFile(data.location.keyFile);
+  let isRemembered = data.wasEncrypted;
   let reported = '';
   const reportProgress = (): void => {
     const { progress } = writer;
-    const text = JSON.stringify(progress);
-    if (text !== reported) main.tell('progress', progress);
+    const text = JSON.stringify([progress, keyFile]);
+    if (text !== reported) main.tell('progress', progress, keyFile);
     reported = text;
+    if (isRemembered || (progress.key ?? noKey) === noKey) return;
+    isRemembered = true;
+    main.call('rememberEncryption').catch(() => {
+      isRemembered = false;
+    });
   };
   const writer = new ArchiveWriter({
     ...data,
@@ -46,6 +56,7 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     otherAddresses: () => main.call('otherAddresses'),
     isVacant: (address) => main.call('isVacant', address),
     membersKnowFormat: () => main.call('membersKnowFormat'),
+    obstacleToKey: () => main.call('obstacleToKey'),
     digestDatabases: () => main.call('digestDatabases'),
     sendHeartbeat: (heartbeat) => main.call('sendHeartbeat', heartbeat),
     rememberArchive: (createdMs) => main.call('rememberArchive', createdMs),
@@ -78,7 +89,10 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     }),
     stop: () => writer.stop(),
   });
-  checkEvery(progressMs, reportProgress);
+  checkEvery(progressMs, () => {
+    keyFile = checkKeyFile(data.location.keyFile);
+    reportProgress();
+  });
 }
 
 assert(parentPort !== null, 'this file runs as a thread');

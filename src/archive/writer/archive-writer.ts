@@ -1,15 +1,24 @@
 import type { Index, Instant } from '../../base/ids.ts';
-import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import {
+  noKey,
+  type SnapshotProgress,
+  type SnapshotRequest,
+  unknownKey,
+} from '../../protocol/backup.ts';
 import type { ArchiveHealth } from '../format/holder.ts';
+import { fingerprintOf } from '../format/keyring.ts';
 import { numberOf, type TimelineName } from '../format/names.ts';
+import { Undecryptable } from '../format/packing.ts';
 import type { Heartbeat } from '../lease/heartbeat.ts';
 import { type Candidate, renewalMs, type Watermark, WriterLease } from '../lease/writer-lease.ts';
 import { guardedStore } from '../store/guarded-store.ts';
+import { KeyMonitor } from './key-monitor.ts';
+import { KeyRotation } from './key-rotation.ts';
 import type { CollectorPace } from './log-collector.ts';
 import { Maintenance } from './maintenance.ts';
 import { PeriodicTask } from './periodic-task.ts';
 import { SnapshotRequests } from './snapshot-requests.ts';
-import { TimelinePlanner } from './timeline-planner.ts';
+import { type Successor, type TimelinePlan, TimelinePlanner } from './timeline-planner.ts';
 import { TimelineWriter } from './timeline-writer.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 
@@ -31,6 +40,10 @@ export interface ArchiveProgress {
   readonly hasVanished: boolean;
   /** Whether this server is certain that it is the only writer of the archive that it sees. */
   readonly isSoleWriter: boolean;
+  /** See `Timeline.keyInUse`, which this is for the newest timeline. */
+  readonly key: string | undefined;
+  /** Why the writer does not change to its first key yet, if it does not. */
+  readonly obstacleToKey: string | undefined;
 }
 
 /**
@@ -57,8 +70,17 @@ const overlapEntries = 32;
  */
 const formatCheckMs = 5000;
 
+/** How often a writer with an outdated key looks whether the rotation can take its next step. */
+const rotationCheckMs = 2000;
+
 const cloneProblem =
   'a copy of this server is writing to the archive: give the copy a different --backup-to, or stop it';
+
+function keyProblem(hasKey: boolean): string {
+  return hasKey
+    ? 'the archive was encrypted with another key: add it to --backup-key-file, and restart this server'
+    : 'the archive is encrypted: specify the key with --backup-key-file';
+}
 
 function copyProblem(original: string | undefined): string {
   return original === undefined
@@ -97,6 +119,11 @@ export class ArchiveWriter {
   #current: { readonly timelineWriter: TimelineWriter; readonly leaseNumber: number } | undefined;
   #currentMaintenance: Maintenance | undefined;
   readonly #requests: SnapshotRequests;
+  readonly #keys: KeyMonitor;
+  /** Set while the current timeline has another key than the first. */
+  #rotation: KeyRotation | undefined;
+  /** The outcome of a rotation, until the next plan has used it. */
+  #successor: Successor | undefined;
   #knownCreatedMs: number | undefined;
   /** Set when this server lacks the next entries, and should let one that has them take over. */
   #mustYield = false;
@@ -113,6 +140,7 @@ export class ArchiveWriter {
     const store = guardedStore(deps.archive.store, () => this.#endRest());
     this.#deps = { ...deps, archive: deps.archive.through(store) };
     this.#planner = new TimelinePlanner(this.#deps);
+    this.#keys = new KeyMonitor(deps);
     this.#firstOffsetMs = wallClockMs() - clock.now();
     const waitMs = intervalMs - Math.min(partForStoring * intervalMs, maxStoringMs);
     const pauseMs = Math.min(readingMs, waitMs);
@@ -146,6 +174,7 @@ export class ArchiveWriter {
       repeat(readingMs, async () => this.#timelineWriter()?.merge()),
       repeat(Math.max(pauseMs, minConfirmMs), async () => this.#timelineWriter()?.confirm()),
       repeat(formatCheckMs, () => this.#upgrade()),
+      repeat(rotationCheckMs, () => this.#rotate()),
       repeat(readingMs, async () => this.#maintenance()?.check()),
       repeat(readingMs, async () => this.#maintenance()?.verify()),
     ];
@@ -167,6 +196,10 @@ export class ArchiveWriter {
       ? cloneProblem
       : ((outsider && outsiderProblem(outsider.address)) ??
         (resting && restingProblem(resting.address, resting.remainingMs)));
+    const { isLockedOut, key } = this.#keys;
+    const lockout = isLockedOut
+      ? keyProblem(this.#deps.archive.keyring.first !== undefined)
+      : undefined;
     const failed = this.#works.find(({ problem }) => problem !== undefined);
     return {
       writer: holder?.released === false ? holder.address : undefined,
@@ -180,10 +213,15 @@ export class ArchiveWriter {
       timeline: watermark && numberOf(watermark.timeline),
       problem: isCopy
         ? copyProblem(this.#lease.original)
-        : (rival ?? (failed ?? this.#timelineWriter())?.problem ?? this.#maintenance()?.problem),
+        : (rival ??
+          lockout ??
+          (failed ?? this.#timelineWriter())?.problem ??
+          this.#maintenance()?.problem),
       health: isCopy ? {} : { ...health },
       hasVanished: this.#hasVanished(),
       isSoleWriter: this.#lease.isUndisputed,
+      key,
+      obstacleToKey: this.#rotation?.obstacle,
     };
   }
 
@@ -197,6 +235,7 @@ export class ArchiveWriter {
     const { health, held, holder } = this.#lease;
     if (!held) return undefined;
     if (acknowledges) health.createdMs = undefined;
+    if (acknowledges && this.#keys.key === noKey) health.plaintext = 'accepted';
     const isDone = this.#requests.poll(id);
     this.#advanceRequests();
     const timelineWriter = this.#timelineWriter();
@@ -228,6 +267,7 @@ export class ArchiveWriter {
   async stop(): Promise<void> {
     for (const work of this.#works) void work.stop();
     this.#timelineWriter()?.endSnapshots();
+    this.#rotation?.end();
     // Do not wait for snapshots and digests, which may be slow and must not delay the final flush.
     await Promise.all([this.#collecting, this.#storing, this.#renewing].map((work) => work.stop()));
     await this.#endRest();
@@ -267,6 +307,11 @@ export class ArchiveWriter {
   }
 
   async #renew(): Promise<void> {
+    const { health, held, holder } = this.#lease;
+    if (!held) {
+      this.#successor = undefined;
+      await this.#keys.refresh(holder?.end?.timeline, health);
+    }
     const candidate = await this.#candidate();
     if (this.#mustYield && !candidate.alone) await this.#lease.release(candidate);
     this.#mustYield = false;
@@ -274,9 +319,17 @@ export class ArchiveWriter {
     const watermark = this.#ownWatermark();
     // A vanished archive may come back, and will then need the log from where it left off.
     if (watermark !== undefined && !this.#hasVanished()) {
-      this.#deps.source.retainFrom(Math.max(0, watermark.index - overlapEntries) as Index);
+      const neededFrom = Math.min(watermark.index, this.#neededForNewKey() ?? watermark.index);
+      this.#deps.source.retainFrom(Math.max(0, neededFrom - overlapEntries) as Index);
     }
     await this.#remember();
+  }
+
+  /** Returns the entry from which a timeline with a new key repeats the log, until it has done so. */
+  #neededForNewKey(): Index | undefined {
+    const writer = this.#timelineWriter();
+    const plan = writer?.isPublished === false ? writer.plan : this.#successor?.plan;
+    return this.#rotation?.neededFrom ?? (plan?.after.index || undefined);
   }
 
   #hasVanished(): boolean {
@@ -368,7 +421,7 @@ export class ArchiveWriter {
   async #beginWriting(): Promise<void> {
     const { leaseNumber } = this.#lease;
     if (leaseNumber === undefined) return;
-    const plan = await this.#planner.plan(this.#lease);
+    const plan = await this.#plan();
     if (plan === undefined) return;
     if (plan.start?.damage !== undefined)
       this.#noteDamage(plan.start.previous.timeline, plan.start.damage);
@@ -376,17 +429,66 @@ export class ArchiveWriter {
     // Another server may have taken over the lease in the meantime.
     if (leaseNumber !== this.#lease.leaseNumber) return;
     this.#current = { timelineWriter, leaseNumber };
+    this.#noteKey(timelineWriter);
     if (plan.start === undefined) return;
-    this.#lease.begun = plan.timeline.name;
-    this.#renewing.runSoon();
+    // After a rotation, another writer may continue the old timeline until the new one has caught up.
+    if (plan.after.index === 0) this.#announce(plan);
     const { cause } = plan.start;
     if (cause !== 'first') this.#deps.onTimeline(numberOf(plan.timeline.name), plan.start);
+  }
+
+  async #plan(): Promise<TimelinePlan | undefined> {
+    if (this.#keys.isLockedOut) return undefined;
+    try {
+      const plan = await this.#planner.plan(this.#lease, this.#successor);
+      this.#successor = undefined;
+      return plan;
+    } catch (error) {
+      if (!(error instanceof Undecryptable)) throw error;
+      this.#keys.note(this.#lease.holder?.end?.timeline, unknownKey);
+      this.#renewing.runSoon();
+      return undefined;
+    }
+  }
+
+  /** Records a new timeline in the lease object, so that no later writer continues an older one. */
+  #announce({ timeline }: TimelinePlan): void {
+    if (this.#lease.begun === timeline.name) return;
+    this.#lease.begun = timeline.name;
+    this.#renewing.runSoon();
+  }
+
+  /** Publishes the key that this server has begun to write with, and arranges for a change if due. */
+  #noteKey(timelineWriter: TimelineWriter): void {
+    const { archive, keepMs, wasEncrypted } = this.#deps;
+    const { health } = this.#lease;
+    const { fingerprint, name } = timelineWriter.plan.timeline;
+    this.#keys.note(name, fingerprint);
+    if (fingerprint !== noKey) health.plaintext = undefined;
+    else if (wasEncrypted) health.plaintext ??= 'unexpected';
+    if (archive.keyring.first === undefined) return;
+    health.keys = { ...health.keys, [name]: fingerprint };
+    health.keepMs = keepMs;
+    if (fingerprint !== fingerprintOf(archive.keyring.first)) {
+      this.#rotation = new KeyRotation(this.#deps, timelineWriter);
+    }
+  }
+
+  async #rotate(): Promise<void> {
+    const rotation = this.#timelineWriter() && this.#rotation;
+    await rotation?.advance();
+    if (rotation?.successor === undefined || rotation !== this.#rotation) return;
+    this.#endWriting();
+    this.#successor = rotation.successor;
+    this.#collecting.runSoon();
   }
 
   async #store(): Promise<void> {
     const timelineWriter = this.#timelineWriter();
     if (timelineWriter === undefined) return;
     await timelineWriter.store();
+    const isDue = timelineWriter.hasCaughtUp && !timelineWriter.isPublished;
+    if (isDue && timelineWriter === this.#timelineWriter()) this.#announce(timelineWriter.plan);
     // Publishing makes the timeline visible to restores. Do so only after the timeline is recorded
     // in the lease object, so that a later writer cannot continue an older timeline.
     if (
@@ -405,6 +507,8 @@ export class ArchiveWriter {
       this.#lease.watermark = current.timelineWriter.watermark ?? this.#lease.watermark;
     current.timelineWriter.end();
     this.#current = undefined;
+    this.#rotation?.end();
+    this.#rotation = undefined;
   }
 
   /** Stops writing in archive format 1 once it has caught up and all members support format 2. */
@@ -421,7 +525,8 @@ export class ArchiveWriter {
     const { commitIndex, knownAt, lacksSpace, leads, others, role } = log;
     const hasData = role !== undefined && role !== 'spare';
     const keepsUp = leads || !lacksSpace;
-    const canWrite = hasData && keepsUp && clock.now() - knownAt < staleMs;
+    const isCurrent = clock.now() - knownAt < staleMs;
+    const canWrite = hasData && keepsUp && isCurrent && !this.#keys.isLockedOut;
     this.#lease.watermark = this.#timelineWriter()?.watermark ?? this.#lease.watermark;
     const mayLeaveGap = () => this.#planner.mayLeaveGap();
     const members = log.members.map(String);

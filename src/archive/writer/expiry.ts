@@ -1,7 +1,7 @@
 import type { Index } from '../../base/ids.ts';
 import type { Archive } from '../format/archive.ts';
 import { firstTimeline, type TimelineName, uploadTimeOf } from '../format/names.ts';
-import { unlessUnreadable } from '../format/packing.ts';
+import { unlessInaccessible } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
 
 /**
@@ -28,7 +28,7 @@ export async function removeExpired(
   let endedMs = Number.POSITIVE_INFINITY;
   const timelines = (await archive.timelines()).reverse();
   for (const timeline of timelines) {
-    const beganMs = (await timeline.start().catch(unlessUnreadable))?.beganMs ?? endedMs;
+    const beganMs = (await timeline.start().catch(unlessInaccessible))?.beganMs ?? endedMs;
     if (endedMs < sinceMs && timeline.name < own) await timeline.removeAll();
     else await shorten(timeline, sinceMs, nowMs);
     endedMs = beganMs;

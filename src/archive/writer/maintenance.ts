@@ -1,6 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
+import { unknownKey } from '../../protocol/backup.ts';
 import type { ArchiveHealth } from '../format/holder.ts';
 import { firstTimeline, type LogName, type MarkName, type SnapshotName } from '../format/names.ts';
+import { Undecryptable } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
 import type { WriterLease } from '../lease/writer-lease.ts';
 import { findBreak, missingSnapshot } from './chain-check.ts';
@@ -166,7 +168,7 @@ export class Maintenance {
     const { name } = timeline;
     let hasRecord = name === firstTimeline;
     for (const later of await archive.laterTimelines()) {
-      const start = await later.repairStart(wallClockMs());
+      const start = await later.repairStart(wallClockMs()).catch(this.#unlessLocked(later));
       hasRecord ||= later.name === name && start !== undefined;
     }
     // If the store ignores conditional writes, two servers may have started timelines concurrently.
@@ -209,7 +211,32 @@ export class Maintenance {
         () => health.predecessor,
       );
     }
+    await this.#recordKeys();
     this.#expiredAt = beganAt;
+  }
+
+  /** Tells the other members which keys the timelines need, so that they can check their key files. */
+  async #recordKeys(): Promise<void> {
+    const { archive } = this.#deps;
+    const { health } = this.#host.lease;
+    if (archive.keyring.first === undefined && health.keys === undefined) return;
+    const keys: Record<string, string> = {};
+    for (const timeline of await archive.timelines()) {
+      const known = health.keys?.[timeline.name] ?? unknownKey;
+      const key = known === unknownKey ? await timeline.keyInUse() : known;
+      if (key !== undefined) keys[timeline.name] = key;
+    }
+    // A timeline may have begun in the meantime.
+    const current = this.#host.timelineWriter()?.plan.timeline;
+    health.keys = { ...keys, ...(current && { [current.name]: current.fingerprint }) };
+  }
+
+  /** Returns an error handler that passes over an earlier timeline whose key this server lacks. */
+  #unlessLocked({ name }: Timeline): (error: unknown) => undefined {
+    return (error) => {
+      const isCurrent = name === this.#host.timelineWriter()?.plan.timeline.name;
+      if (isCurrent || !(error instanceof Undecryptable)) throw error;
+    };
   }
 
   /**
@@ -238,7 +265,9 @@ export class Maintenance {
     const beganMs = wallClockMs();
     let hasUnencrypted = false;
     let unreadable: ArchiveHealth['unreadable'];
-    for (const timeline of await archive.laterTimelines()) await timeline.repairStart(beganMs);
+    for (const timeline of await archive.laterTimelines()) {
+      await timeline.repairStart(beganMs).catch(this.#unlessLocked(timeline));
+    }
     for (const timeline of (await archive.timelines()).reverse()) {
       await new ReadBack(this.#deps, timeline, {
         throwIfCancelled: () => {
@@ -256,10 +285,12 @@ export class Maintenance {
             this.#host.abandon(timelineWriter, what);
         },
         unencrypted: () => {
-          hasUnencrypted = archive.hasKey;
+          hasUnencrypted = archive.keyring.first !== undefined;
           health.hasUnencrypted = hasUnencrypted;
         },
-      }).run();
+      })
+        .run()
+        .catch(this.#unlessLocked(timeline));
     }
     health.hasUnencrypted = hasUnencrypted;
     health.unreadable = unreadable;

@@ -24,9 +24,7 @@ export async function findPredecessor(
     const name = directory.slice(0, -1);
     if (!directory.endsWith('/') || name === archive.cluster) continue;
     // A neighbor may be unreadable, such as the `lost+found` of a file system.
-    const holder = await holderOf(new Archive(archive.store, name, undefined)).catch(
-      () => undefined,
-    );
+    const holder = await holderOf(new Archive(archive.store, name)).catch(() => undefined);
     if (holder === undefined) continue;
     const { address, completeMs: endMs = 0, released, restMs = 0 } = holder;
     const isSilent = wallClockMs() - (endMs || createdMs) > silenceMs + restMs;

@@ -149,6 +149,24 @@ export class SnapshotUpload {
     return snapshot.meta.index;
   }
 
+  /**
+   * Uploads the snapshot that an empty timeline starts from, and returns its name. Returns undefined
+   * if the server has not taken one that reaches `minIndex` yet.
+   */
+  async uploadFirst(minIndex: Index): Promise<SnapshotName | undefined> {
+    const snapshot = await this.#open(minIndex);
+    try {
+      if (snapshot === undefined || snapshot.meta.index < minIndex) return undefined;
+      this.#gapEnd = snapshot.meta.index;
+      await this.#store(snapshot, false);
+    } catch (error) {
+      if (!this.#isOver) throw error;
+    } finally {
+      snapshot?.data.release();
+    }
+    return this.newest;
+  }
+
   /** Makes a snapshot due, unless one already is, and has it read back as it is uploaded. */
   request(): void {
     this.#isRequested = true;

@@ -1,4 +1,5 @@
 import type { Index, Instant } from '../../base/ids.ts';
+import { noKey, unknownKey } from '../../protocol/backup.ts';
 import { type Chain, emptyChain } from '../format/chain.ts';
 import type { ArchiveHealth } from '../format/holder.ts';
 import {
@@ -8,7 +9,7 @@ import {
   numberOf,
   type TimelineName,
 } from '../format/names.ts';
-import { MissingObject } from '../format/packing.ts';
+import { MissingObject, Undecryptable } from '../format/packing.ts';
 import type { Timeline, TimelineCause, TimelineEnd, TimelineStart } from '../format/timeline.ts';
 import type { Watermark } from '../lease/writer-lease.ts';
 import { canCompare, continuityOf, lacksLastTransaction } from './continuity.ts';
@@ -27,6 +28,21 @@ export interface TimelinePlan {
   readonly lastJump: ClockJump | undefined;
   /** Why a new timeline is being started. Undefined if an existing one is continued. */
   readonly start: TimelineStart | undefined;
+}
+
+/** A timeline with a new key, whose first snapshot is in the archive already. */
+export interface Successor {
+  readonly plan: TimelinePlan;
+  /** The timeline that it takes over from. */
+  readonly previous: TimelineName;
+}
+
+/** Returns the plan for writing a new timeline from its beginning. */
+export function emptyPlan(timeline: Timeline): TimelinePlan {
+  // Seed the running hash of the entries with the timeline's name, so that a log object from
+  // another timeline always fails verification.
+  const chain = BigInt(`0x${timeline.name.replace('-', '')}`);
+  return { timeline, after: nothing, chain, lastJump: undefined, start: undefined };
 }
 
 /** The progress that previous archive writers have recorded in the lease object. */
@@ -60,11 +76,20 @@ export class TimelinePlanner {
   /**
    * Decides where this server starts writing the archive. Returns undefined if it must catch up
    * with the cluster first.
+   * @param successor the timeline to switch to, if that leaves no gap
+   * @throws Undecryptable if this server lacks the key of the newest timeline
    */
-  async plan({ begun, health, watermark }: RecordedProgress): Promise<TimelinePlan | undefined> {
+  async plan(
+    { begun, health, watermark }: RecordedProgress,
+    successor?: Successor,
+  ): Promise<TimelinePlan | undefined> {
     const { archive, startedAt, clock, wallClockMs } = this.#deps;
     await (await archive.laterTimelines()).at(-1)?.repairStart(wallClockMs());
     const timeline = await archive.newestTimeline();
+    const fingerprint = await timeline.keyInUse();
+    if (fingerprint === unknownKey) throw new Undecryptable('no key fits the newest timeline');
+    // Only a rotation replaces a key, since the other members may not have the first one yet.
+    const key = archive.keyring.find(fingerprint) ?? archive.keyring.first;
     const end = await timeline.end();
     const ownWatermark = watermark?.timeline === timeline.name ? watermark : undefined;
     let damage = health.damage?.timeline === timeline.name ? health.damage.what : undefined;
@@ -79,11 +104,18 @@ export class TimelinePlanner {
     // Another server may have started a timeline that it has yet to publish. In that case, this
     // server must start an even newer one.
     const isOvertaken = begun !== undefined && begun > timeline.name;
-    if (typeof outcome === 'object' && !isOvertaken && damage === undefined) {
+    const continues = typeof outcome === 'object' && !isOvertaken && damage === undefined;
+    const prepared =
+      continues && (await this.#fits(successor, timeline, end)) ? successor : undefined;
+    const hasNewKey =
+      continues &&
+      (prepared !== undefined || (fingerprint === noKey && (await this.#encryptsAtOnce(end))));
+    if (continues && !hasNewKey) {
       const lastJump = (await timeline.jumps()).findLast(({ index }) => index <= end.index);
-      return { timeline, after: end, chain: outcome.chain, lastJump, start: undefined };
+      const continued = timeline.withKey(fingerprint === noKey ? undefined : key);
+      return { timeline: continued, after: end, chain: outcome.chain, lastJump, start: undefined };
     }
-    const cause = causeOf(outcome, damage);
+    const cause = hasNewKey ? 'upgrade' : causeOf(outcome, damage);
     if (cause === 'diverged') await this.#reportLoss(timeline, end);
     const isFirst = cause === 'first' && begun === undefined;
     const number = isFirst ? 1 : numberOf(isOvertaken ? begun : timeline.name) + 1;
@@ -98,6 +130,7 @@ export class TimelinePlanner {
     const start: TimelineStart = {
       cause,
       damage: cause === 'gap' ? damage : undefined,
+      hasNewKey: hasNewKey || undefined,
       beganMs,
       // Diverged histories can overlap in time, if another cluster kept writing the previous one.
       // Preserve that overlap, so that a restore can tell that its target time is ambiguous.
@@ -110,11 +143,30 @@ export class TimelinePlanner {
         idleUntilMs: cause === 'diverged' ? ownWatermark?.idleUntilMs : undefined,
       },
     };
-    const name = newTimelineName(number);
-    // Seed the running hash of the entries with the timeline's name, so that a log object from
-    // another timeline always fails verification.
-    const chain = BigInt(`0x${name.replace('-', '')}`);
-    return { timeline: archive.timeline(name), after: nothing, chain, lastJump: undefined, start };
+    const plan =
+      prepared?.plan ?? emptyPlan(archive.timeline(newTimelineName(number)).withKey(key));
+    return { ...plan, start };
+  }
+
+  /** Returns true if the successor overlaps the timeline, and this server has the log that follows. */
+  async #fits(
+    successor: Successor | undefined,
+    { name }: Timeline,
+    end: TimelineEnd,
+  ): Promise<boolean> {
+    if (successor?.previous !== name || successor.plan.after.index > end.index) return false;
+    const next = (successor.plan.after.index + 1) as Index;
+    return (await this.#deps.source.read(next, 0)).entries !== undefined;
+  }
+
+  /**
+   * Returns true if a plaintext timeline can end right here. A `KeyRotation` would add more plaintext
+   * to it, which a server that was just given a key should avoid.
+   */
+  async #encryptsAtOnce(end: TimelineEnd): Promise<boolean> {
+    const { archive, obstacleToKey } = this.#deps;
+    if (archive.keyring.first === undefined || (await obstacleToKey()) !== undefined) return false;
+    return !(await this.#isSnapshotAhead(end));
   }
 
   /**
@@ -180,10 +232,13 @@ export class TimelinePlanner {
    * timeline reaches that snapshot.
    */
   async #defersUpgrade(end: TimelineEnd): Promise<boolean> {
+    return (await this.#isSnapshotAhead(end)) && this.#upgradeDeferrals++ < maxUpgradeDeferrals;
+  }
+
+  async #isSnapshotAhead(end: TimelineEnd): Promise<boolean> {
     const snapshot = await this.#deps.source.openSnapshot();
     snapshot?.data.release();
-    const isAhead = (snapshot?.meta.index ?? 0) > end.index;
-    return isAhead && this.#upgradeDeferrals++ < maxUpgradeDeferrals;
+    return (snapshot?.meta.index ?? 0) > end.index;
   }
 
   /** Returns true if the cluster has never committed the archive's last entry. */

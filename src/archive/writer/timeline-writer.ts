@@ -71,7 +71,7 @@ export class TimelineWriter {
       plan,
       await SnapshotUpload.begin(deps, plan),
     );
-    if (plan.start !== undefined) await timelineWriter.#skipToSnapshot();
+    if (plan.start !== undefined && plan.after.index === 0) await timelineWriter.#skipToSnapshot();
     timelineWriter.#collector.snapshotTimeMs = timelineWriter.#snapshots.timeMs;
     return timelineWriter;
   }
@@ -135,6 +135,11 @@ export class TimelineWriter {
     if (this.#snapshots.coversUntil >= since) return true;
     this.#snapshots.request();
     return false;
+  }
+
+  /** Whether the timeline holds everything that the cluster had when this server began to write it. */
+  get hasCaughtUp(): boolean {
+    return this.#reached !== undefined;
   }
 
   /** Whether the timeline is visible to restores. */

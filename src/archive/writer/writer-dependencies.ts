@@ -20,6 +20,13 @@ export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUplo
   readonly isVacant: (address: string) => Promise<boolean>;
   /** Checks whether all members support archive format 2. */
   readonly membersKnowFormat: () => Promise<boolean>;
+  /**
+   * Checks that every member that archives has the same first key as this server. Resolves to the
+   * reason why not, or to undefined if all have it.
+   */
+  readonly obstacleToKey: () => Promise<string | undefined>;
+  /** Whether this server's data has been in an encrypted archive. */
+  readonly wasEncrypted: boolean;
   /** Called when this server starts a timeline other than the first. */
   readonly onTimeline: (number: number, start: TimelineStart) => void;
   /** Raises the condition that acknowledged data is lost. */

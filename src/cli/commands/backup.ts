@@ -3,17 +3,21 @@ import type { Verification } from '../../admin/offline/verification.ts';
 import { findArchives } from '../../archive/format/find-archive.ts';
 import { holderOf } from '../../archive/format/holder.ts';
 import { numberOf, textOf } from '../../archive/format/names.ts';
+import { unlessInaccessible } from '../../archive/format/packing.ts';
 import { reasonFor } from '../../archive/format/timeline.ts';
+import { keysOf } from '../../archive/format/timeline-keys.ts';
 import { unfinishedWarning } from '../../archive/format/unfinished-timeline.ts';
 import { restorableRanges } from '../../archive/restore/periods.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
+import { encryptionText, noKey, unknownKey } from '../../protocol/backup.ts';
 import {
   type ArchiveOptions,
   archiveLocationOf,
   timelineOption,
   withArchive,
 } from '../archive-options.ts';
+import { type ArchiveKeys, keyRemarks, unusedKeyRemarks } from '../output/key-text.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
@@ -76,12 +80,16 @@ async function printPeriods(
   if (archives.length === 0) throw new UsageError(`there is no archive in ${options.from}`);
   const rows = [];
   const remarks = [];
+  const keys: ArchiveKeys[] = [];
   for (const archive of archives) {
+    const timelines = await keysOf(archive, await archive.timelines());
+    keys.push({ archive, timelines });
     const ranges = await restorableRanges(archive);
     if (ranges.length === 0) remarks.push(`no time can be restored for cluster ${archive.cluster}`);
     for (const { cause, fromMs, snapshots, timeline, untilMs } of ranges) {
       const [from, until] = [textOf(fromMs), textOf(untilMs)];
-      rows.push({ cluster: archive.cluster, from, until, snapshots, timeline, cause });
+      const key = timelines.findLast((one) => one.timeline === timeline)?.key ?? unknownKey;
+      rows.push({ cluster: archive.cluster, from, until, snapshots, timeline, cause, key });
     }
     const { completeMs, idleUntilMs } = (await holderOf(archive)) ?? {};
     if (idleUntilMs !== undefined && ranges.at(-1)?.untilMs === completeMs) {
@@ -90,7 +98,7 @@ async function printPeriods(
       );
     }
     for (const one of await archive.timelines()) {
-      const [timeline, start] = [numberOf(one.name), await one.start()];
+      const [timeline, start] = [numberOf(one.name), await one.start().catch(unlessInaccessible)];
       if (start !== undefined && start.cause !== 'first') {
         remarks.push(`timeline ${timeline} began at ${textOf(start.beganMs)}: ${reasonFor(start)}`);
       }
@@ -100,19 +108,25 @@ async function printPeriods(
         );
       }
     }
+    remarks.push(...(await keyRemarks({ archive, timelines })));
   }
+  remarks.push(...unusedKeyRemarks(keys));
   if (options.json) {
     await print(terminal, `${toJson(rows)}\n`);
     return;
   }
-  const cells = rows.map(({ cluster, from, snapshots, timeline, until }) => [
+  const cells = rows.map(({ cluster, from, key, snapshots, timeline, until }) => [
     cluster,
     from,
     until,
     String(snapshots),
     String(timeline),
+    key,
   ]);
-  await print(terminal, textTable(['CLUSTER', 'FROM', 'UNTIL', 'SNAPSHOTS', 'TIMELINE'], cells));
+  await print(
+    terminal,
+    textTable(['CLUSTER', 'FROM', 'UNTIL', 'SNAPSHOTS', 'TIMELINE', 'KEY'], cells),
+  );
   for (const remark of remarks) say(terminal, remark);
 }
 
@@ -122,6 +136,7 @@ function verificationLines(found: Verification): string[] {
   const newest = timeMs === undefined ? '' : ` of ${textOf(timeMs)}`;
   return [
     `the newest state${newest} in timeline ${timeline} can be restored: ${names || 'no databases'}`,
+    `timeline ${timeline} is ${encryptionText(found.key ?? noKey)}`,
     "the databases pass SQLite's integrity check",
     comparedMs === undefined
       ? 'no server has recorded digests of its databases since the newest snapshot'

@@ -1,8 +1,11 @@
 import type { Command } from 'commander';
-import { openLocation, readKey } from '../../archive/format/archive-location.ts';
+import { type ArchiveLocation, openLocation } from '../../archive/format/archive-location.ts';
+import { findArchives } from '../../archive/format/find-archive.ts';
+import { readKeyring } from '../../archive/format/keyring.ts';
 import { checkStore } from '../../archive/store/store-check.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
+import { encryptionText, noKey } from '../../protocol/backup.ts';
 import { backupSettings } from '../../settings/backup-settings.ts';
 import {
   type AccessOptions,
@@ -10,6 +13,7 @@ import {
   locationOption,
   withAccess,
 } from '../archive-options.ts';
+import { newestKeyText } from '../output/key-text.ts';
 import { fieldList } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { parserOf, withJson } from '../shared-options.ts';
@@ -41,24 +45,42 @@ Example:
     async (given: string | undefined, options: CheckBackupOptions) => {
       const from = given ?? options.from ?? options.backupTo;
       if (from === undefined) throw new UsageError('name a directory, or s3://BUCKET/PATH');
-      readKey(options.backupKeyFile);
-      const store = await openLocation({
+      const [key = noKey] = readKeyring(options.backupKeyFile).fingerprints;
+      const location = {
         ...archiveLocationOf({ ...options, from }, terminal),
         busyRetry: undefined,
-      });
-      const findings = await checkStore(store);
+      };
+      const findings = await checkStore(await openLocation(location));
+      const failed = findings.find(({ result }) => result === 'failed');
+      const encryption = [
+        `a new archive would be ${encryptionText(key).replace('not encrypted', 'unencrypted')}`,
+        ...(failed ? [] : await existingEncryption(location)),
+      ];
       const lines = findings.map(
         ({ detail, result, step }) => [step, detail ? `${result}: ${detail}` : result] as const,
       );
-      const json = { place: from, steps: findings.map((finding) => ({ ...finding })) };
+      const json = { place: from, steps: findings.map((finding) => ({ ...finding })), encryption };
       await print(
         terminal,
-        options.json ? `${toJson(json)}\n` : fieldList([['place', from], ...lines]),
+        options.json
+          ? `${toJson(json)}\n`
+          : fieldList([['place', from], ...lines, ['encryption', encryption.join('; ')]]),
       );
-      const failed = findings.find(({ result }) => result === 'failed');
       if (failed !== undefined) {
         throw new Failure(`${from} cannot keep an archive: ${failed.detail}`);
       }
     },
   );
+}
+
+/** Says how each archive at the location is encrypted, as far as the credentials may read it. */
+async function existingEncryption(location: ArchiveLocation): Promise<string[]> {
+  const texts = [];
+  for (const archive of await findArchives(location).catch(() => [])) {
+    const text = await newestKeyText(archive).catch(
+      ({ message }: Error) => `unreadable (${message})`,
+    );
+    if (text !== undefined) texts.push(`that of cluster ${archive.cluster} is ${text}`);
+  }
+  return texts;
 }

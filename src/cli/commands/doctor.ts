@@ -11,6 +11,7 @@ import {
   type OwnArchiveOptions,
   withAccess,
 } from '../archive-options.ts';
+import { newestKeyText } from '../output/key-text.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
@@ -73,6 +74,8 @@ Examples:
     const archive = await openOwnArchive(directory, archiveAccessOf(options, terminal));
     const report = await inspectDataDirectory(directory, undefined, archive);
     await print(terminal, options.json ? `${toJson(reportJson(report))}\n` : reportText(report));
+    const encryption = archive && (await newestKeyText(archive).catch(() => undefined));
+    if (encryption !== undefined) say(terminal, `the archive is ${encryption}`);
     if (!report.startable) {
       const alone = archive ? '' : ' If it has an archive, name that with --backup-to.';
       const hope = report.isAlone

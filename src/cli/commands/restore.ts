@@ -4,6 +4,8 @@ import { unfinishedWarning } from '../../archive/format/unfinished-timeline.ts';
 import type { Restored } from '../../archive/restore/restore.ts';
 import { isLocal } from '../../base/address.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell-word.ts';
+import { encryptionText, noKey } from '../../protocol/backup.ts';
 import { settings, variableOf } from '../../settings/options.ts';
 import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import {
@@ -122,12 +124,26 @@ async function restoreAll(
         : `the earliest time with any data is ${new Date(earliestMs).toISOString()}`;
     say(terminal, `warning: the cluster had no databases at that time; ${hint}`);
   }
-  say(terminal, `start the server: dqlited start --data-dir ${path} --address ${address}`);
+  if (restored.key !== noKey) {
+    say(
+      terminal,
+      `the archive is ${encryptionText(restored.key)}: without a key, the new cluster's would not be`,
+    );
+  }
+  say(
+    terminal,
+    `start the server: dqlited start --data-dir ${path} --address ${address}${backupFlags(options)}`,
+  );
   if (!isLocal(address)) {
     say(terminal, 'like any new server, it needs certificates (--tls-dir), or --insecure');
   }
   say(terminal, `other servers can join it with an empty --data-dir and --join ${address}`);
   say(terminal, 'add your usual settings, such as --backup-to: the archive does not hold them');
+}
+
+/** Returns the flags that keep a restored cluster's archive encrypted. */
+function backupFlags({ backupKeyFile }: RestoreOptions): string {
+  return backupKeyFile === undefined ? '' : ` --backup-key-file ${shellWord(backupKeyFile)}`;
 }
 
 /** Restores a database into the running cluster, alongside the live ones. */

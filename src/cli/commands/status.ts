@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { toJson } from '../../base/json.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { escaped } from '../../base/terminal-text.ts';
+import { encryptionStatusText } from '../../observe/encryption-status.ts';
 import type { AsideStatus } from '../../observe/status.ts';
 import { fallbacks } from '../../runtime/process/fallbacks.ts';
 import { duration } from '../duration.ts';
@@ -78,6 +79,7 @@ function statusText(status: AnyStatus): string {
     ['log', logText(status)],
     ['files', filesText(status)],
     ['archive', archiveText(status)],
+    ['encryption', status.archive?.encryption && encryptionStatusText(status.archive.encryption)],
     ['longest turns', turnsText(status)],
     ['connections', String(status.connections)],
     ['databases', databasesText(status)],

@@ -1,4 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
+import { encryptionStatusText } from '../../../../src/observe/encryption-status.ts';
 import { type ArchiveContents, type SnapshotProgress, type Status, sendCommand } from '../api.ts';
 import { Conditions } from '../components/conditions.tsx';
 import { Figure } from '../components/figure.tsx';
@@ -88,6 +89,7 @@ function Summary({
         {damagedAgeMs !== undefined && ` Damage was last found ${time(damagedAgeMs)} ago.`}
         {unreadable !== undefined && ` Older objects that cannot be read: ${unreadable.count}.`}
       </p>
+      {archive.encryption && <p>Encryption: {encryptionStatusText(archive.encryption)}.</p>}
       <dl class="figures">
         <Figure name="Lag" value={time(ageMs)} />
         <Figure
