@@ -14,8 +14,6 @@ import { sqlite3 } from './restored.ts';
 
 // The first run builds an old release.
 t.setTimeout(900_000);
-// The tests mostly wait for leases, so they wait together.
-t.jobs = 3;
 
 async function site(t, count) {
   const to = await temporaryDirectory(t);
