@@ -63,6 +63,7 @@ const statisticsSchema = extensionSchema + 16;
 const changesSchema = extensionSchema + 4;
 const backupSchema = extensionSchema + 5;
 const flushSchema = extensionSchema + 17;
+const compactSchema = extensionSchema + 24;
 
 /**
  * The fields that dqlited appends to CONNECT. Older versions send only the cluster name, or the
@@ -387,6 +388,12 @@ export const requestTable = {
     schemas: [flushSchema],
     doc: 'Has the committed log archived now, if the client may write the database. The `report` response is the last archived index, or empty without an archive. `forwarded` is 1 between servers.',
     fields: { format: uint64, filename: nameText, forwarded: uint64 },
+  },
+  compact: {
+    type: 18,
+    schemas: [compactSchema],
+    doc: "Has every member take a step toward dropping its history up to entry `index`. The `report` response lists their progress: see `src/protocol/compaction.ts`. Clients send it to the leader with `member` 0, and the leader forwards it with each member's id and the cluster's name. The format is 0.",
+    fields: { format: uint64, index: count64, member: uint64, cluster: text },
   },
   weight: {
     type: 19,

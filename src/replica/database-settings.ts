@@ -98,6 +98,14 @@ export class DatabaseSettings {
   }
 
   /**
+   * Proposes the settings as they are, which gives the log a transaction without any user's data.
+   * This server must be a leader that accepts writes.
+   */
+  rewrite(): void {
+    if (this.isReserved(settingsDatabase)) this.#write(this.#rowsAt('head'), true);
+  }
+
+  /**
    * Call this before the leader proposes a transaction. If the transaction creates a database, this
    * deletes any settings left over from a dropped database of the same name, so that the new one
    * does not inherit them.
@@ -144,9 +152,9 @@ export class DatabaseSettings {
     return rows;
   }
 
-  #write(rows: StoredSettings): void {
+  #write(rows: StoredSettings, repeatsAll = false): void {
     const pages = pagesOfSettings(rows).map((content, at) => ({ number: at + 1, content }));
-    writeInternal(this.#deps, settingsDatabase, pages, pages.length);
+    writeInternal(this.#deps, settingsDatabase, pages, pages.length, repeatsAll);
   }
 }
 

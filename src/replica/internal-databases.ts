@@ -17,19 +17,21 @@ export interface InternalStore {
 /**
  * Proposes those of `pages` that differ from the newest version of an internal database. The entry
  * precedes every later proposal in the log.
+ * @param repeatsAll whether to propose the unchanged pages too
  */
 export function writeInternal(
   store: InternalStore,
   name: string,
   pages: readonly Page[],
   pageCount: number,
+  repeatsAll = false,
 ): void {
   const replica = store.open(name);
   const { database } = replica;
   const { memory } = database.store;
   const changed = pages.filter(({ content, number }) => {
     const before = database.page(number, database.head);
-    return before === undefined || Buffer.compare(content, before) !== 0;
+    return repeatsAll || before === undefined || Buffer.compare(content, before) !== 0;
   });
   const slots = new Map<number, number>();
   for (const { content, number } of changed) {

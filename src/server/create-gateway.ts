@@ -12,6 +12,7 @@ import type { ServerStatistics } from '../statistics/server-statistics.ts';
 import { serveStatistics } from '../statistics/statistics-request.ts';
 import { type ArchiveService, archiveHandlers } from './archive-requests.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
+import { type CompactionService, serveCompaction } from './compaction-request.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { serveFeedPiece } from './feed-request.ts';
 import type { Replication } from './replication.ts';
@@ -29,6 +30,7 @@ interface GatewayModules {
   readonly slowStatements: SlowStatements;
   readonly statistics: ServerStatistics;
   readonly archive: ArchiveService;
+  readonly compaction: CompactionService;
 }
 
 /** Creates the gateway, which executes the requests of all front ends, and attaches the features. */
@@ -114,10 +116,16 @@ export function createGateway(
 }
 
 /** The return type makes a request without a handler a compile error. */
-function featureHandlers({ archive, replication, statistics }: GatewayModules): FeatureHandlers {
+function featureHandlers({
+  archive,
+  compaction,
+  replication,
+  statistics,
+}: GatewayModules): FeatureHandlers {
   return {
     ...bridgeHandlers(replication.pageServer),
     ...archiveHandlers(archive),
+    compact: (session, request) => serveCompaction(compaction, session, request),
     changes: (session, request) => serveFeedPiece(replication.feeds, session, request),
     statistics: (session, request) => serveStatistics(statistics, session, request),
   };

@@ -22,6 +22,7 @@ import { isStorageError } from '../storage/errors.ts';
 import { type AfterStart, afterStart } from './after-start.ts';
 import { awaitOwnName } from './await-own-name.ts';
 import { ClusterEntry } from './cluster-entry.ts';
+import { Compaction } from './compaction.ts';
 import { createGateway } from './create-gateway.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { sessionLimits } from './daemon-options.ts';
@@ -143,7 +144,14 @@ export class Daemon {
     });
     const maxBytes = config.maxStatisticsMemory;
     const statistics = new ServerStatistics({ clock: nodeClock, machine, maxBytes });
+    const compaction = new Compaction({
+      config,
+      directory: directory.path,
+      replication,
+      archive: () => this.#archive,
+    });
     const gateway = createGateway(deps, {
+      compaction: { compaction, dial },
       resources,
       replication,
       sql,

@@ -12,6 +12,7 @@ import { CheckpointData } from './checkpoint/checkpoint-data.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
 import { CheckpointPace } from './checkpoint/checkpoint-pace.ts';
 import { verifiedState } from './checkpoint/verified-state.ts';
+import { type CompactionGoal, type CompactionStep, compactStep } from './compaction.ts';
 import { AppendNote } from './directory/append-note.ts';
 import { parseFileName } from './directory/file-names.ts';
 import { type Metadata, noMetadata, storeMetadata } from './directory/metadata.ts';
@@ -208,6 +209,23 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
       if (this.#deltas.lastIndex === last) await this.#deltas.remove();
     });
     return this.hasDeltas ? 'waiting' : 'removed';
+  }
+
+  /**
+   * See `compactStep`.
+   * @param onRemoved called with the last entry that has been removed
+   */
+  async compact(goal: CompactionGoal, onRemoved: (index: Index) => void): Promise<CompactionStep> {
+    const { directory, disk } = this.#options;
+    if (this.space.lacking)
+      return { state: 'blocked', lastIndex: 0 as Index, problem: 'its disk is full' };
+    const parts = {
+      queue: this.#queue,
+      log: this.#log(),
+      snapshots: this.#snapshots,
+      checkpoint: this.#checkpoint,
+    };
+    return compactStep({ ...parts, directory, disk, onRemoved }, goal);
   }
 
   openSnapshot(meta: SnapshotMeta): Promise<SnapshotData> {

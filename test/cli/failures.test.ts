@@ -61,6 +61,7 @@ await writeFile(databaseFile, emptyDatabasePage());
 /** The commands that connect to a server, with their arguments. */
 const onServer: Readonly<Record<string, (address: string) => readonly string[]>> = {
   'backup snapshot': (address) => ['--servers', address],
+  'cluster compact': (address) => ['--servers', address],
   sql: (address) => ['-s', address, 'app', 'SELECT 1'],
   run: (address) => ['-s', address, '--map', `${databaseFile}.mapped=app`, '--', 'true'],
   watch: (address) => ['-s', address, 'app', 'SELECT 1'],

@@ -17,6 +17,7 @@ import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import type { StateMachineLimits } from '../../src/replica/state-machine-dependencies.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { archiveHandlers } from '../../src/server/archive-requests.ts';
+import { serveCompaction } from '../../src/server/compaction-request.ts';
 import { serveFeedPiece } from '../../src/server/feed-request.ts';
 import type { DropReport, Engine } from '../../src/sql/engine.ts';
 import { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
@@ -175,6 +176,8 @@ export class Harness {
           backupSnapshot: async () => ({ state: 'refused' }),
           archiveHeartbeat: async () => true,
         }),
+        compact: (...call) =>
+          serveCompaction({ compaction: { advance: async () => ({ state: 'done' }) } }, ...call),
         changes: (...call) => serveFeedPiece({ piece: async () => noPiece('lacking') }, ...call),
         statistics: (...call) => serveStatistics(this.statistics, ...call),
       },

@@ -126,6 +126,10 @@ export const rows: Readonly<Record<string, Row>> = {
     send: frame(18, Buffer.concat([uint64(0), text('a'), uint64(0), uint64(0)]), 133),
     allowed: operators,
   },
+  compact: {
+    send: frame(18, Buffer.concat([uint64(0), uint64(0), uint64(99), text('')]), 152),
+    allowed: operators,
+  },
   archiveName: { send: frame(18, uint64(0), 135), allowed: accepted },
   flushArchive: {
     send: frame(18, Buffer.concat([uint64(0), text('a'), uint64(0)]), 145),

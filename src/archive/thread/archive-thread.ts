@@ -50,6 +50,7 @@ export class ArchiveThread {
   #progress: ArchiveProgress = {
     writer: undefined,
     completeAt: undefined,
+    archivedIndex: undefined,
     timeline: undefined,
     problem: undefined,
     health: {},
@@ -141,6 +142,11 @@ export class ArchiveThread {
       obstacle: obstacleToKey,
       isExpected: wasEncrypted && health.plaintext !== 'accepted',
     };
+  }
+
+  /** See `ArchiveProgress.archivedIndex`. */
+  get archivedIndex(): number | undefined {
+    return this.#progress.archivedIndex;
   }
 
   /** Passes on the writer's heartbeat. Returns true if this server accepts it. */

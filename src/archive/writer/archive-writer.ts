@@ -31,6 +31,8 @@ export interface ArchiveProgress {
    * yet known.
    */
   readonly completeAt: Instant | undefined;
+  /** The archive has the entries up to this one, and will not read them again. */
+  readonly archivedIndex: number | undefined;
   /** The number of the timeline to which `completeAt` refers. */
   readonly timeline: number | undefined;
   /** The reason why this server cannot read or write the archive, if any. */
@@ -210,6 +212,7 @@ export class ArchiveWriter {
         watermark && held && reachableUntil < watermark.completeAt
           ? reachableUntil
           : watermark?.completeAt,
+      archivedIndex: this.#archivedIndex(),
       timeline: watermark && numberOf(watermark.timeline),
       problem: isCopy
         ? copyProblem(this.#lease.original)
@@ -316,13 +319,17 @@ export class ArchiveWriter {
     if (this.#mustYield && !candidate.alone) await this.#lease.release(candidate);
     this.#mustYield = false;
     await this.#lease.renew(candidate);
+    const index = this.#archivedIndex();
+    if (index !== undefined)
+      this.#deps.source.retainFrom(Math.max(0, index - overlapEntries) as Index);
+    await this.#remember();
+  }
+
+  #archivedIndex(): number | undefined {
     const watermark = this.#ownWatermark();
     // A vanished archive may come back, and will then need the log from where it left off.
-    if (watermark !== undefined && !this.#hasVanished()) {
-      const neededFrom = Math.min(watermark.index, this.#neededForNewKey() ?? watermark.index);
-      this.#deps.source.retainFrom(Math.max(0, neededFrom - overlapEntries) as Index);
-    }
-    await this.#remember();
+    if (watermark === undefined || this.#hasVanished()) return undefined;
+    return Math.min(watermark.index, this.#neededForNewKey() ?? watermark.index);
   }
 
   /** Returns the entry from which a timeline with a new key repeats the log, until it has done so. */

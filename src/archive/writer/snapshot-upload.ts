@@ -50,6 +50,11 @@ const overdueMs = 600_000;
 const uploadAttempts = 120;
 const uploadPauseMs = 5000;
 
+/** Returns the longest time between two snapshots in an archive with this retention period. */
+export function snapshotIntervalMs(keepMs: number): number {
+  return Math.min(maxIntervalMs, keepMs * partOfKeep);
+}
+
 /** How much of a snapshot has been uploaded, before compression. */
 export interface UploadProgress {
   readonly doneBytes: number;
@@ -112,7 +117,7 @@ export class SnapshotUpload {
   ) {
     this.#deps = deps;
     this.#plan = plan;
-    this.#pauseMs = Math.min(maxIntervalMs, deps.keepMs * partOfKeep);
+    this.#pauseMs = snapshotIntervalMs(deps.keepMs);
     this.#logEnd = plan.after.index;
     this.newest = newest;
     this.timeMs = newest?.timeMs;

@@ -57,6 +57,11 @@ export class FeedDirectory implements SegmentDirectory {
     return done;
   }
 
+  /** Resolves once the file operations that have been queued so far are complete. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#queues);
+  }
+
   /**
    * Creates an empty segment that covers the log indexes after `from`, up to and including `to`.
    */

@@ -151,6 +151,37 @@ export class Feeds implements CommitSubscriber {
     await this.#save();
   }
 
+  /**
+   * Deletes the feeds that were turned off or whose databases were dropped, without waiting for them
+   * to expire. Returns a database whose feed has to stay for now, because it is being read or written.
+   */
+  async removeEnded(): Promise<string | undefined> {
+    const { replicas } = this.#deps.machine;
+    let busy: string | undefined;
+    for (const [name, feed] of this.#feeds) {
+      // A snapshot from the leader can drop a database without ending its feed.
+      const isOrphan = replicas.get(name)?.replicated !== true && feed.log.oldest !== undefined;
+      if (feed.isOn && isOrphan) feed.end();
+      if (feed.isOn) continue;
+      if (feed.hasEnded && feed.audience.size === 0) this.#forget(feed);
+      else busy = name;
+    }
+    await this.#directory.settled();
+    await this.#save();
+    return busy;
+  }
+
+  /** Lists the feeds that have records up to entry `index`, and when the last of those expires. */
+  withHistoryUpTo(index: number): { readonly database: string; readonly untilMs: number }[] {
+    const { retention } = this.#deps;
+    // A segment expires as a whole, and may still grow.
+    const keptMs = segmentLimits(retention).spanMs + retention.keepMs;
+    return [...this.#feeds].flatMap(([database, { log }]) => {
+      const last = log.segments.findLast(({ from, length }) => length > 0 && from < index);
+      return last === undefined ? [] : { database, untilMs: last.lastTimeMs + keptMs };
+    });
+  }
+
   /** Resolves once all file writes have finished. Call this after Raft has stopped. */
   async stop(): Promise<void> {
     clearInterval(this.#upkeep);

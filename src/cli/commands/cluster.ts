@@ -21,6 +21,7 @@ import {
   withJson,
   withServers,
 } from '../shared-options.ts';
+import { addCompactCommand } from './compact.ts';
 import { addInviteCommand } from './invite.ts';
 import { addUpgradeCheckCommand } from './upgrade-check.ts';
 
@@ -52,6 +53,7 @@ export function addClusterCommands(program: Command, terminal: Terminal): void {
     .description('show and change the members of the cluster');
   addReading(cluster, terminal);
   addChanges(cluster, terminal);
+  addCompactCommand(cluster, terminal);
   addInviteCommand(cluster, terminal);
   addUpgradeCheckCommand(cluster, terminal);
 }

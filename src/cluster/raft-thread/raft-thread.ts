@@ -12,6 +12,7 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
 import { unpackError } from '../../runtime/rpc/packed-error.ts';
 import type { Remote } from '../../runtime/rpc/remote.ts';
+import type { CompactionGoal, CompactionStep } from '../../storage/compaction.ts';
 import { milestoneTrailer } from '../../storage/directory/milestone-file.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
@@ -219,6 +220,11 @@ export class RaftThread {
   /** Sets the minimum level of the log messages that the thread forwards. */
   setLogLevel(level: string): void {
     this.#thread.tell('setLogLevel', level);
+  }
+
+  /** Takes a step of a compaction (see `compactStep`), and requests the snapshots that it needs. */
+  compact(goal: CompactionGoal): Promise<CompactionStep> {
+    return this.#thread.call('compact', goal);
   }
 
   /** See `DiskRaftStore.removeDeltas`. */

@@ -21,6 +21,7 @@ import { watchTurns } from '../../runtime/process/turn-monitor.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
 import { packError } from '../../runtime/rpc/packed-error.ts';
 import type { Address, Remote } from '../../runtime/rpc/remote.ts';
+import type { CompactionGoal, CompactionStep } from '../../storage/compaction.ts';
 import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
@@ -235,6 +236,13 @@ class RaftWorker implements RaftThreadService {
     // Like a damaged file, the segment must be replaced even if the log has not grown.
     if (state === 'needsSnapshot') driver.filesDamaged();
     return state;
+  }
+
+  async compact(goal: CompactionGoal): Promise<CompactionStep> {
+    const { driver } = this.#node;
+    const step = await this.#store.compact(goal, (last) => driver.logRemoved(last));
+    if (step.state === 'needsSnapshot') driver.filesDamaged();
+    return step;
   }
 
   retryCheckpoint(): void {

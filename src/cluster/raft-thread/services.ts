@@ -9,6 +9,7 @@ import type { LongTurn } from '../../runtime/process/turn-monitor.ts';
 import type { LentData } from '../../runtime/rpc/lent-data.ts';
 import type { PackedError } from '../../runtime/rpc/packed-error.ts';
 import { type Address, service } from '../../runtime/rpc/remote.ts';
+import type { CompactionGoal, CompactionStep } from '../../storage/compaction.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
 import type { HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
@@ -107,6 +108,7 @@ export interface RaftThreadService {
   setLogLevel(level: string): void;
   wantSnapshot(): void;
   removeDeltas(applied: Index, read: Index): Promise<DeltaRemoval>;
+  compact(goal: CompactionGoal): Promise<CompactionStep>;
   retryCheckpoint(): void;
   keepCompiledCode(): void;
   stop(): Promise<void>;

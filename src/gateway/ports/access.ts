@@ -211,6 +211,7 @@ const needs: {
   // This request needs cluster permission because it can propose the creation of a new cluster.
   inquire: 'cluster',
   backupSnapshot: 'cluster',
+  compact: 'cluster',
   connect: 'raft',
   actFor: 'raft',
   actForToken: 'raft',

@@ -108,6 +108,10 @@ export class Blocks {
     return this.#usedCount / this.#length;
   }
 
+  isFree(block: number): boolean {
+    return block < this.#length && this.#used[block] === 0;
+  }
+
   /**
    * Marks an existing block as in use. Returns false if it already was, which means that the file
    * is corrupt.

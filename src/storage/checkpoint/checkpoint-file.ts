@@ -12,7 +12,7 @@ import {
 } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 import type { StoredPage } from '../scrub/damage.ts';
-import { Blocks, roomyLengthFor } from './blocks.ts';
+import { Blocks, longRow, roomyLengthFor } from './blocks.ts';
 import {
   type BlockLocation,
   checkpointBlockBytes,
@@ -65,7 +65,8 @@ export class CheckpointFile {
   readonly #checking: Generator<undefined, void>;
   /** Whether the last `write` succeeded. */
   #hasWritten = false;
-  #readers = 0;
+  /** The last log entry of each reader's checkpoint. */
+  readonly #readers: number[] = [];
   #closed = false;
   /** Set after a failed write or fsync, which leaves the file's contents unknown. */
   #failure: unknown;
@@ -192,7 +193,8 @@ export class CheckpointFile {
   read(): GenerationReader {
     const { number } = this.#current;
     this.#blocks.startReading(number);
-    this.#readers++;
+    const index = this.meta?.index ?? 0;
+    this.#readers.push(index);
     return new GenerationReader({
       path: this.#path,
       file: this.#reading,
@@ -200,9 +202,9 @@ export class CheckpointFile {
       checksum: this.#checksum,
       release: () => {
         this.#blocks.endReading(number);
-        this.#readers--;
+        this.#readers.splice(this.#readers.indexOf(index), 1);
         if (this.#closed) void this.#closeUnread();
-        else if (this.#readers === 0) this.onUnread();
+        else if (this.#readers.length === 0) this.onUnread();
       },
     });
   }
@@ -290,6 +292,37 @@ export class CheckpointFile {
     });
   }
 
+  /** Returns true if a checkpoint from before entry `index` is being read, so that its blocks are not free. */
+  isReadBefore(index: number): boolean {
+    return this.#readers.some((one) => one < index);
+  }
+
+  /**
+   * Durably overwrites some free blocks with zeros, starting the search at block `first`. Returns the
+   * block at which to continue, or undefined at the end of the file.
+   */
+  async wipeFrom(first: number): Promise<number | undefined> {
+    const blocks = this.#blocks;
+    let block = first;
+    await this.#repair(async () => {
+      while (!this.checkSomeBlocks());
+      const zeros = Buffer.alloc(longRow * checkpointBlockBytes);
+      for (let writes = 0; block < blocks.length && writes < wipesPerStep; ) {
+        let count = 0;
+        while (count < longRow && blocks.isFree(block + count)) count++;
+        if (count > 0) {
+          await this.#writing.write(
+            zeros.subarray(0, count * checkpointBlockBytes),
+            block * checkpointBlockBytes,
+          );
+          writes++;
+        }
+        block += Math.max(1, count);
+      }
+    });
+    return block < blocks.length ? block : undefined;
+  }
+
   async #repair(write: () => Promise<void>): Promise<void> {
     assert(!this.#busy, 'no checkpoint is being written');
     if (this.#failure !== undefined) throw this.#failure;
@@ -336,7 +369,7 @@ export class CheckpointFile {
   }
 
   async #closeUnread(): Promise<void> {
-    if (this.#readers === 0) await this.#reading.close().catch(() => {});
+    if (this.#readers.length === 0) await this.#reading.close().catch(() => {});
   }
 }
 
@@ -348,6 +381,9 @@ export const minUsedShare = 0.5;
 
 /** The tolerance of `isOversizedFor`, which keeps a file of the usual size from being compacted. */
 export const oversizeFactor = 1.03;
+
+/** One step of `wipeFrom` makes this many writes, of at most 256 KiB each. Checkpoints wait for it. */
+const wipesPerStep = 256;
 
 const nowhere: BlockLocation = { block: 0, checksum: 0 };
 

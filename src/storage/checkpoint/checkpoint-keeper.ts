@@ -60,6 +60,10 @@ export class CheckpointKeeper {
   /** The latest checkpoint whose page locations the state machine knows, and its file. */
   #known: { readonly file: CheckpointFile; readonly generation: Generation } | undefined;
   #received = 0;
+  /** The progress of `wipeSome`. `next` is undefined once it has reached the end of the file. */
+  #wipe:
+    | { readonly file: CheckpointFile; readonly index: Index; next: number | undefined }
+    | undefined;
   /** Serializes changes to the file. */
   readonly #changes = new SerialQueue();
 
@@ -267,6 +271,28 @@ export class CheckpointKeeper {
       }
     }
     return undefined;
+  }
+
+  /**
+   * Takes a step toward a file without pages from before entry `index`, which the latest checkpoint
+   * must include. A damaged file is set aside, so two snapshots must exist in that case.
+   * @returns `held` while an earlier checkpoint is being read
+   */
+  wipeSome(index: Index): Promise<'done' | 'unfinished' | 'held'> {
+    return this.#changes.run(async () => {
+      if (this.#hasAbandoned) await this.#retire();
+      await this.#checkBlocks();
+      if (this.#closed) return 'unfinished';
+      const file = this.#file;
+      if (file === undefined) return 'done';
+      if (file.isReadBefore(index)) return 'held';
+      // Any block that becomes free from now on holds a later state, so one pass is enough.
+      if (this.#wipe?.file !== file || this.#wipe.index < index)
+        this.#wipe = { file, index, next: 0 };
+      const wipe = this.#wipe;
+      if (wipe.next !== undefined) wipe.next = await file.wipeFrom(wipe.next);
+      return wipe.next === undefined ? 'done' : 'unfinished';
+    });
   }
 
   /**

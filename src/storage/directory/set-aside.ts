@@ -153,11 +153,16 @@ async function moveFilesAside(directory: string): Promise<void> {
   await sync();
 }
 
+/** Returns true for the name of an `aside-<time>` directory. */
+export function isAsideName(name: string): boolean {
+  return name.startsWith(directoryPrefix);
+}
+
 /** Lists the `aside-<time>` directories, which hold diverged logs and snapshots, oldest first. */
 export async function asideDirectories(directory: string): Promise<AsideDirectory[]> {
   const names = await readdir(directory).catch(() => []);
   const directories: AsideDirectory[] = [];
-  for (const name of names.filter((one) => one.startsWith(directoryPrefix)).sort()) {
+  for (const name of names.filter(isAsideName).sort()) {
     const path = join(directory, name);
     const record = parseRecord(await readFile(join(path, recordName), 'utf8').catch(() => ''));
     if (record !== undefined) directories.push({ ...record, path });

@@ -67,6 +67,11 @@ export class SnapshotFiles {
     return this.#undamaged()[0];
   }
 
+  /** The number of intact snapshots. */
+  get count(): number {
+    return this.#undamaged().length;
+  }
+
   /** The newest intact snapshot. */
   get newest(): SnapshotId | undefined {
     return this.#undamaged().at(-1);

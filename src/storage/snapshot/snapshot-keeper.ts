@@ -51,6 +51,8 @@ export interface SnapshotKeeperDependencies extends DiskRaftStoreOptions {
  * or else two snapshots.
  */
 export class SnapshotKeeper {
+  /** Why the last attempt to write a full snapshot failed, if it did. */
+  writeProblem: string | undefined;
   readonly #deps: SnapshotKeeperDependencies;
   readonly #arriving: ArrivingFiles;
   readonly #pace: SnapshotPace;
@@ -342,7 +344,24 @@ export class SnapshotKeeper {
     return isCovered;
   }
 
-  /** Removes the segments up to entry `index`, for which `requireCover` has returned true. See `Segments.removeCovered`. */
+  /** Returns true if there are two copies of the data, and every copy includes entry `index`. */
+  hasOnlyCopiesFrom(index: Index): boolean {
+    const { meta } = this.#deps.checkpoint;
+    const oldest = Math.min(this.#files.oldest?.index ?? 0, meta?.index ?? index);
+    return oldest >= index && this.#files.count + (meta === undefined ? 0 : 1) >= 2;
+  }
+
+  /** Makes the next snapshot a full one. */
+  requireWhole(): void {
+    this.#replacesDamage = true;
+  }
+
+  /** Removes what an interrupted transfer of a snapshot has left. */
+  dropArriving(): Promise<void> {
+    return this.#arriving.drop();
+  }
+
+  /** Removes the segments up to entry `index`, which every snapshot must cover. See `Segments.removeCovered`. */
   removeLogUpTo(index: Index): Promise<boolean> {
     const { log, queue } = this.#deps;
     return queue.watch(this.#publishing.run(() => log().removeCovered(index, index, 0)));
@@ -431,7 +450,13 @@ export class SnapshotKeeper {
 
   async #writeWhole({ meta, data }: Snapshot): Promise<void> {
     this.#appended = { pages: 0, deltas: 0 };
-    await this.#put(meta, data);
+    try {
+      await this.#put(meta, data);
+      this.writeProblem = undefined;
+    } catch (error) {
+      this.writeProblem = `it cannot write a snapshot (${(error as Error).message})`;
+      throw error;
+    }
     if (!(await this.#files.isReserveLarge())) return;
     // The older snapshot, which is kept as a fallback, is much larger than the new one. Reclaim its
     // space by writing a second copy of the new snapshot, which then takes over as the fallback. If

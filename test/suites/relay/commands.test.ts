@@ -106,6 +106,7 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   ).kill();
 
   await check('backup snapshot', []);
+  await check('cluster compact', [], 'has dropped');
   await check('restore', ['--from', archive, '--database', 'app', '--as', 'restored']);
   await check('sql', ['app', 'DELETE FROM t']);
   let id: string | undefined;

@@ -3,8 +3,11 @@
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import t, { type Test } from 'tap';
+import { compactionRounds } from '../../../../src/admin/compaction.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
+import { connectTo } from '../../../../src/runtime/native/endpoints.ts';
 import { diskBackends } from '../../../../src/storage/disk/open-disk.ts';
 import { daemonCommand } from '../../../support/daemon.ts';
 import { lastingPort, startServer } from '../../../support/server-process.ts';
@@ -81,7 +84,19 @@ async function cutRepeatedly(
         () => ledger.acknowledged.length >= wanted,
         () => `writes are acknowledged: ${server.log()}`,
       );
-      const cut = { ...(await disk.cutPower()), [`cuts with ${backend}`]: 1 };
+      // Every other cut interrupts a compaction, after a few of its steps.
+      const compacts = done % 2 === 1;
+      const round = await compactionRounds([`127.0.0.1:${port}`], connectTo, 60_000);
+      for (let steps = compacts ? random.int(1, 3) : 0; steps > 0; steps--) {
+        await round();
+        await pause(random.int(0, 40));
+      }
+      if (compacts) {
+        round().catch(() => {});
+        await pause(random.int(0, 10));
+      }
+      const kinds = { [`cuts with ${backend}`]: 1, 'cuts during compactions': Number(compacts) };
+      const cut = { ...(await disk.cutPower()), ...kinds };
       for (const [name, more] of Object.entries(cut)) counts[name] = (counts[name] ?? 0) + more;
       await server.kill();
       await load;
