@@ -55,7 +55,8 @@ function missingKeyConditions(
   const keys = (isCurrent ? [key] : missingKeys)
     .map((one) => (one === unknownKey ? 'another key' : `key ${one}`))
     .join(' and ');
-  const lack = keyFile === undefined ? 'it has no --backup-key-file' : `${keyFile} lacks that key`;
+  const lack =
+    keyFile === undefined ? 'it has no --backup-key-file' : `the file ${keyFile} lacks that key`;
   const what = isCurrent ? 'the archive is' : 'earlier restore points are';
   const cause = `${what} encrypted with ${keys}, but ${keyFileProblem ?? lack}`;
   const restart = missingKeys.every((one) => ownKeys.includes(one))
@@ -64,7 +65,7 @@ function missingKeyConditions(
   const otherwise = isCurrent
     ? 'if the key is lost, so is the archive: give all servers a new key and an empty --backup-to'
     : 'or wait until those restore points expire (--backup-keep)';
-  const next = `put the key back into the key file of ${address}${restart}; ${otherwise}`;
+  const next = `put the key back into --backup-key-file${restart}; ${otherwise}`;
   return [condition('archive_key_missing', { address, cause, next })];
 }
 
