@@ -74,8 +74,8 @@ const imports = {
   'sqlite-file': 'protocol sql-extensions client admin formats runtime/sql-threads',
   'observe/explain': 'protocol runtime/native sql runtime/sql-threads',
   'sqlite-bridge': 'protocol runtime/native client admin',
-  undo: 'undo/recording protocol vfs storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',
-  cli: 'undo changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
+  undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',
+  cli: 'undo sql changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
   'cluster/forming': 'runtime/native protocol storage client admin settings runtime/process',
   'cluster/scrub':
     'protocol runtime/rpc runtime/process runtime/native storage vfs replica client admin observe',

@@ -1,5 +1,6 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import type { Engine } from '../sql/engine.ts';
 import type { ArchivedCommits } from '../undo/archived-commits.ts';
 import { parseRange } from '../undo/commit-id.ts';
 import { type ArchiveOptions, archiveLocationOf } from './archive-options.ts';
@@ -16,12 +17,14 @@ export interface CommitOptions extends ArchiveOptions {
 export interface CommitReader {
   readonly commits: ArchivedCommits;
   readonly queries: SchemaQueries;
+  /** Loads SQLite, or returns the instance that is loaded already. */
+  readonly engine: () => Engine;
   /** Must be erased before anything else is printed. */
   readonly progress: ProgressBar;
 }
 
 /** Loaded on demand, because most commits can be read without SQLite. */
-let engine: SchemaQueries | undefined;
+let engine: Engine | undefined;
 /** SQLite's answers by table definition. Every version of the schema raises the same questions. */
 const storedKeys = new Map<string, ReturnType<SchemaQueries['storedKeyOf']>>();
 
@@ -58,7 +61,7 @@ export async function withCommits(
 ): Promise<void> {
   const { ArchivedCommits } = await import('../undo/archived-commits.ts');
   const { loadEngine } = await import('../runtime/sql-threads/engine-loader.ts');
-  const loaded = (): SchemaQueries => (engine ??= loadEngine('sqlite-wasm')());
+  const loaded = (): Engine => (engine ??= loadEngine('sqlite-wasm')());
   const queries: SchemaQueries = {
     storedKeyOf: (table, sql) => {
       if (!storedKeys.has(sql)) storedKeys.set(sql, loaded().storedKeyOf(table, sql));
@@ -81,5 +84,7 @@ export async function withCommits(
       say(terminal, `warning: ${problem}`);
     },
   });
-  await endingOnInterrupt(() => use({ commits, queries, progress })).finally(() => progress.end());
+  await endingOnInterrupt(() => use({ commits, queries, engine: loaded, progress })).finally(() =>
+    progress.end(),
+  );
 }

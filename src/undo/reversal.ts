@@ -2,15 +2,21 @@ import { Failure } from '../base/errors.ts';
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
 import { alterationOf } from '../changes/diff/alteration.ts';
-import { isSameValue, type RowChange } from '../changes/diff/change.ts';
+import { isSameValue, type RowChange, type SqlValue } from '../changes/diff/change.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import type { Engine } from '../sql/engine.ts';
 import { noRows, type RowCounts, tableFilter } from './commit-summary.ts';
+import type { ContentTable } from './full-text/earlier-index.ts';
+import { type IndexFacts, type IndexPlan, planIndex } from './full-text/index-plan.ts';
+import { IndexSql } from './full-text/index-sql.ts';
+import { triggersOf } from './full-text/index-trigger.ts';
+import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
 import type { NetChange, TableHistory } from './table-history.ts';
 import {
-  type FullTextTable,
+  foreignKeysOf,
   fullTextOf,
   locatedByKey,
   mayBeUnique,
@@ -18,6 +24,7 @@ import {
   type TableShape,
 } from './table-shape.ts';
 import { has, headerFieldOf, isDeclared, isEmpty, tableIn, VersionDiff } from './version-diff.ts';
+import { type RangeSql, VersionSql } from './version-sql.ts';
 
 /** The changes to the rows of one table that are to be reversed. */
 export interface TableReversal {
@@ -49,7 +56,9 @@ export interface Reversal {
   readonly toCreate: readonly SchemaEntry[];
   readonly tables: readonly TableReversal[];
   /** The full-text tables with external content whose index must follow. */
-  readonly toRebuild: readonly string[];
+  readonly indexes: readonly IndexPlan[];
+  /** The violations of foreign keys that are older than the range, and that the undo may bring back. */
+  readonly orphans: readonly OldOrphans[];
   /** The AUTOINCREMENT counters to raise. None is ever lowered, because ids must not be reused. */
   readonly counters: readonly (readonly [table: string, value: bigint])[];
   readonly history: RowHistory;
@@ -76,6 +85,7 @@ const headerFields = { user_version: 60, application_id: 68 };
  * only the transaction itself can check those.
  * @param versions the two ends of the range, which determine the changes to the schema
  * @param history has been given the range's commits, and is ready for the later ones afterwards
+ * @param engine returns the SQLite that reads the two ends
  * @throws Refusal
  */
 export function planReversal(
@@ -83,10 +93,20 @@ export function planReversal(
   history: RowHistory,
   live: readonly SchemaEntry[],
   queries: SchemaQueries,
+  engine: () => Engine,
 ): Reversal {
   const { selection } = history;
   if (versions.dropsDatabase) throw new Refusal('it dropped the database', selection.tables ?? []);
-  const plan = new Planner(versions, history, live, queries).plan();
+  const sql = {
+    before: new VersionSql(engine, versions.before),
+    after: new VersionSql(engine, versions.after),
+  };
+  let plan: ReturnType<Planner['plan']>;
+  try {
+    plan = new Planner(versions, history, live, queries).plan(sql);
+  } finally {
+    for (const version of Object.values(sql)) version.close();
+  }
   for (const [field, at] of Object.entries(headerFields)) {
     const isSelected = selection.tables === undefined && selection.kinds === undefined;
     if (isSelected && headerFieldOf(versions.before, at) !== headerFieldOf(versions.after, at)) {
@@ -131,7 +151,7 @@ class Planner {
     this.#queries = queries;
   }
 
-  plan(): Omit<Reversal, 'live' | 'history' | 'needsLaterCommits'> {
+  plan(sql: RangeSql): Omit<Reversal, 'live' | 'history' | 'needsLaterCommits'> {
     const [dropped, created] = [
       this.#selected(this.#before, this.#after, 'drop'),
       this.#selected(this.#after, this.#before, 'create'),
@@ -156,9 +176,8 @@ class Planner {
       toDrop: created,
       toCreate: dropped,
       tables,
-      toRebuild: remaining
-        .filter((entry) => this.#needsRebuild(entry, ordinary, dropped.includes(entry)))
-        .map(({ name }) => name),
+      indexes: this.#indexes(remaining, dropped, ordinary, sql),
+      orphans: this.#orphans(ordinary, sql.before),
       counters: this.#counters(dropped, tables),
     };
   }
@@ -284,7 +303,10 @@ class Planner {
       if (key[0] !== 'version' && has(this.#before, table)) throw refusal('with its options');
     }
     if (content !== undefined) {
-      if (this.#isKept(table) && !this.#followsContent(name, content)) {
+      const source = this.#before.find((entry) => foldedName(entry.name) === foldedName(content));
+      // Triggers may filter the rows, so that only the index's entries show whether it can follow.
+      const isMaintained = this.#isKept(source) && triggersOf(name, this.#live).length > 0;
+      if (this.#isKept(table) && !isMaintained && !this.#followsContent(name, content)) {
         throw refusal(`a full-text index that does not mirror the table ${content}`);
       }
       return [];
@@ -322,19 +344,107 @@ class Planner {
     return tableIn(this.#after, sizes) === undefined || growthOf(sizes) === growthOf(content);
   }
 
-  /** Returns whether `entry` is an external content index that the reversal leaves out of date. */
-  #needsRebuild(entry: SchemaEntry, tables: readonly TableReversal[], isDropped: boolean): boolean {
-    const { content, sources }: Partial<FullTextTable> = fullTextOf(entry) ?? {};
-    if (!content || sources === undefined) return false;
-    if (isDropped) return true;
-    const table = tables.find(({ shape }) => foldedName(shape.name) === foldedName(content));
+  /** @param remaining the schema after the undo */
+  #indexes(
+    remaining: readonly SchemaEntry[],
+    dropped: readonly SchemaEntry[],
+    tables: readonly TableReversal[],
+    sql: RangeSql,
+  ): IndexPlan[] {
+    return remaining.flatMap((entry, at) => {
+      const facts = this.#factsOf(entry, at, remaining, dropped, tables);
+      const plan = facts && planIndex(facts, sql, this.#history.file);
+      if (plan?.methods.length !== 0) return plan ?? [];
+      throw new Refusal(
+        `the earlier entries of the full-text index ${entry.name} cannot be checked`,
+        [fullTextOf(entry)?.content ?? [], ...tables.map(({ shape }) => shape.name)].flat(),
+      );
+    });
+  }
+
+  /** Returns undefined unless `entry` is an external content index that the reversal may outdate. */
+  #factsOf(
+    entry: SchemaEntry,
+    number: number,
+    remaining: readonly SchemaEntry[],
+    dropped: readonly SchemaEntry[],
+    tables: readonly TableReversal[],
+  ): IndexFacts | undefined {
+    const fullText = fullTextOf(entry);
+    if (!fullText?.content) return undefined;
+    const { content, idColumn, sources } = fullText;
+    const { name } = entry;
     // Dropping a table fires no triggers, and so leaves its index as it was.
-    if (table === undefined || !this.#isKept(tableIn(this.#before, content))) return false;
-    const { counts, untouched } = table;
-    const isAffected =
-      counts.insert + counts.delete > 0 || !sources.every((one) => untouched.has(foldedName(one)));
+    const reversalOf = (table: string): TableReversal | undefined =>
+      this.#isKept(tableIn(this.#before, table))
+        ? tables.find(({ shape }) => foldedName(shape.name) === foldedName(table))
+        : undefined;
+    const isDropped = dropped.includes(entry);
+    const standing = remaining.filter((one) => !dropped.includes(one));
+    const triggers = triggersOf(name, standing).filter(({ table }) => reversalOf(table));
+    const rows = reversalOf(content);
+    const wasWritten = this.#hasChangedShadows(name);
+    const { kinds, tables: named } = this.#history.selection;
     // An index that neither the commit nor a trigger maintains is the application's to rebuild.
-    return isAffected && (this.#feeds(content, entry.name) || this.#hasChangedShadows(entry.name));
+    const isAffected =
+      isDropped ||
+      triggers.length > 0 ||
+      (rows !== undefined && this.#feeds(content, name)) ||
+      (wasWritten && (rows !== undefined || (kinds ?? named) === undefined));
+    if (!isAffected) return undefined;
+    const changesContent =
+      rows !== undefined &&
+      (rows.counts.insert + rows.counts.delete > 0 ||
+        !sources.every((one) => rows.untouched.has(foldedName(one))));
+    const hasSizes = tableIn([...this.#before, ...this.#live], `${name}_docsize`) !== undefined;
+    return {
+      sql: new IndexSql(name, hasSizes, number),
+      content: this.#contentTable(content, idColumn, remaining),
+      isDropped,
+      isNewer: !has(this.#before, entry) || !(isDropped || has(this.#after, entry)),
+      triggers,
+      allTriggers: triggersOf(name, remaining),
+      wasWritten,
+      changesContent,
+      updatesContent: (rows?.counts.update ?? 0) > 0,
+      written: rows === undefined ? [] : valuesIn(rows, idColumn),
+    };
+  }
+
+  /** Returns undefined if the content is a view or a virtual table. */
+  #contentTable(
+    name: string,
+    idColumn: string,
+    remaining: readonly SchemaEntry[],
+  ): ContentTable | undefined {
+    const [old, now] = [tableIn(this.#before, name), tableIn(remaining, name)];
+    if (!old?.hasRows || !now?.hasRows) return undefined;
+    const columns = shapeOf(old).columns.map((column) => column.name);
+    return {
+      name,
+      idColumn,
+      columns: columns.filter((column) => now.definition.columnNames.includes(column)),
+    };
+  }
+
+  /** Looks only at the foreign keys whose children the undo restores, or whose parents it removes. */
+  #orphans(tables: readonly TableReversal[], before: VersionSql): OldOrphans[] {
+    const changes = (table: string, op: 'insert' | 'delete', columns: readonly string[]): boolean =>
+      tables.some(({ counts, shape, untouched }) => {
+        if (foldedName(shape.name) !== foldedName(table)) return false;
+        const stored = shape.columns.map(({ name }) => foldedName(name));
+        const isKept = (column: string): boolean =>
+          stored.includes(column) && untouched.has(column);
+        return counts[op] > 0 || (counts.update > 0 && !columns.map(foldedName).every(isKept));
+      });
+    return foreignKeysOf(this.#before.filter(({ hasRows }) => hasRows)).flatMap((key, at) => {
+      const child = tableIn(this.#before, key.child);
+      const matters =
+        changes(key.child, 'delete', key.from) || changes(key.parent, 'insert', key.to ?? []);
+      return (
+        (matters && child && OldOrphans.find(key, child, before, this.#history.file, at)) || []
+      );
+    });
   }
 
   #checkLiveSchema(
@@ -393,6 +503,15 @@ class Planner {
 /** Returns whether an index or trigger belongs to a table. */
 export function isOn(entry: SchemaEntry, table: string): boolean {
   return foldedName(entry.table) === foldedName(table);
+}
+
+/** Yields the old and new values of a column, or else the rowids, of the changed rows. */
+function* valuesIn({ changes, shape }: TableReversal, column: string): Generator<SqlValue> {
+  const at = shape.columns.find(({ name }) => foldedName(name) === foldedName(column))?.at;
+  for (const change of changes()) {
+    if (at === undefined) yield change.rowid;
+    else yield* [change.old?.[at] ?? null, change.new?.[at] ?? null];
+  }
 }
 
 function refersTo({ sql }: SchemaEntry, name: string): boolean {

@@ -27,6 +27,11 @@ export class RowFile {
     this.#file = openSync(path, 'w+', 0o600);
   }
 
+  /** The position that the next row will get. */
+  get sizeBytes(): number {
+    return this.#tailAt + this.#tailBytes;
+  }
+
   /** Returns the row's position. */
   append(row: readonly SqlValue[]): number {
     let maxBytes = lengthBytes + fixedBytes * row.length;
@@ -51,6 +56,14 @@ export class RowFile {
     this.#load(position, lengthBytes);
     this.#load(position, this.#cache.readUInt32LE(position - this.#cacheAt));
     return decode(this.#cache, position - this.#cacheAt);
+  }
+
+  /** Returns the position of the row after this one. */
+  endOf(position: number): number {
+    if (position >= this.#tailAt)
+      return position + this.#tail.readUInt32LE(position - this.#tailAt);
+    this.#load(position, lengthBytes);
+    return position + this.#cache.readUInt32LE(position - this.#cacheAt);
   }
 
   close(): void {

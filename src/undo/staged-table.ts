@@ -1,10 +1,11 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import { isSameValue, type SqlValue } from '../changes/diff/change.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
+import type { OldOrphans } from './old-orphans.ts';
 import { sameRowAlias } from './recording/reuse-note.ts';
 import type { TableReversal } from './reversal.ts';
 import { type NetChange, reasons } from './table-history.ts';
-import type { ForeignKey, TableShape } from './table-shape.ts';
+import { type ForeignKey, hasParent, type TableShape } from './table-shape.ts';
 import type { Upload } from './upload.ts';
 
 type Column = TableShape['columns'][number];
@@ -287,10 +288,16 @@ export class StagedTable {
   }
 
   /**
-   * Finds the restored rows whose parent is missing. It must run after all tables are written.
+   * Finds the restored rows whose parent is missing, unless it was missing before the range. It must
+   * run after all tables are written.
    * @param isEnforced if false, only a parent that the undo has skipped counts as missing
    */
-  checkAsChild(key: ForeignKey, parent: StagedTable | undefined, isEnforced: boolean): string[] {
+  checkAsChild(
+    key: ForeignKey,
+    parent: StagedTable | undefined,
+    isEnforced: boolean,
+    orphans: OldOrphans | undefined,
+  ): string[] {
     const { counts } = this.reversal;
     if (counts.delete + counts.update === 0) return [];
     const values = key.from.map((name) => `t.${quotedName(name)}`);
@@ -301,8 +308,9 @@ export class StagedTable {
       quotedText(`its parent row in ${key.parent} ${problem}`);
     const check = (reason: string, condition: string): string =>
       finding(reason, phase.foreignKey, `${restored} AND ${condition}`);
+    const hadParent = orphans ? ` AND NOT ${orphans.hasReferenceOf('t')}` : '';
     const missing = isEnforced
-      ? [check(reasonOf('is missing'), `NOT ${hasParent(key, values)}`)]
+      ? [check(reasonOf('is missing'), `NOT ${hasParent(key, values)}${hadParent}`)]
       : [];
     const { to = [] } = key;
     const skipped = parent === undefined ? undefined : parent.#skippedKeys(to);
@@ -344,6 +352,7 @@ export class StagedTable {
     staged: StagedTable | undefined,
     findsOrphans: boolean,
     isUnchecked: string | undefined,
+    orphans: OldOrphans | undefined,
   ): { before: string[]; after: string[] } {
     const { counts, untouched } = this.reversal;
     const { child, from, to = [] } = key;
@@ -356,8 +365,12 @@ export class StagedTable {
     const matches = to.map((name, at) => `t.${quotedName(name)} = ${references[at]}`);
     const values = from.map((_, at) => `s.r${at}`);
     const children = `main.${quotedName(child)} c`;
+    // The removed row may have adopted children that had no parent before the range.
+    const hasOwnChildren = orphans
+      ? ` AND (${values.join(', ')}) IN (SELECT ${references.join(', ')} FROM ${children} WHERE NOT ${orphans.includes('c')})`
+      : '';
     const problems = [
-      findsOrphans && `NOT ${hasParent(key, values)}`,
+      findsOrphans && `NOT ${hasParent(key, values)}${hasOwnChildren}`,
       isUnchecked && `s.unchecked AND ${hasParent(key, values)}`,
       staged && `(${values.join(', ')}) IN (${staged.#skippedReferences(from)})`,
     ];
@@ -483,15 +496,4 @@ function restoredValue({ name }: Column, at: number): string {
 function finding(reason: string, found: number | string, source: string): string {
   return `${recordFinding} (id, reason, phase) SELECT NULL, NULL, NULL UNION ALL
   SELECT DISTINCT s.id, ${reason}, ${found}\n  FROM ${source}`;
-}
-
-/** As in SQLite's own check, the parent's affinity and collation apply. */
-function hasParent(
-  { parent, to }: ForeignKey,
-  values: readonly string[],
-  ...more: string[]
-): string {
-  if (to === undefined) return '0';
-  const matches = [...to.map((name, at) => `p.${quotedName(name)} = +${values[at]}`), ...more];
-  return `EXISTS (SELECT 1 FROM main.${quotedName(parent)} p WHERE ${matches.join(' AND ')})`;
 }

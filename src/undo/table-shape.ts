@@ -2,6 +2,7 @@ import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from '../base/
 import { mentions, TableText } from '../base/table-text.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import { quotedName } from '../formats/sql-names.ts';
 import { tableIn } from './version-diff.ts';
 
 /** The columns by which SQL locates and writes the rows of a table. */
@@ -96,6 +97,8 @@ export interface FullTextTable {
   readonly content: string | undefined;
   /** The columns that the index is built from, including the one that supplies the rowid. */
   readonly sources: readonly string[];
+  /** The column of the content that supplies the rowid. */
+  readonly idColumn: string;
 }
 
 /** Returns undefined for anything but an FTS5 table. */
@@ -118,6 +121,7 @@ export function fullTextOf({ isVirtual, name, sql }: SchemaEntry): FullTextTable
       isKeyless: false,
     },
     content: option('content'),
+    idColumn: option('content_rowid') ?? 'rowid',
     sources: [...names, option('content_rowid') ?? []].flat(),
   };
 }
@@ -159,4 +163,18 @@ export function foreignKeysOf(tables: readonly SchemaEntry[]): ForeignKey[] {
       }),
     );
   });
+}
+
+/**
+ * The condition that these values refer to a parent row `p`. As in SQLite's own check, the parent's
+ * affinity and collation apply.
+ */
+export function hasParent(
+  { parent, to }: ForeignKey,
+  values: readonly string[],
+  ...more: string[]
+): string {
+  if (to === undefined) return '0';
+  const matches = [...to.map((name, at) => `p.${quotedName(name)} = +${values[at]}`), ...more];
+  return `EXISTS (SELECT 1 FROM main.${quotedName(parent)} p WHERE ${matches.join(' AND ')})`;
 }

@@ -1,9 +1,11 @@
 import { ClientError } from '../../packages/client/src/internal.ts';
+import type { StagedIndex } from './full-text/staged-index.ts';
 import type { LaterCommits } from './later-commits.ts';
 import { Refusal, type Reversal } from './reversal.ts';
 import { findings, foundRow, mayDuplicate, phase } from './staged-table.ts';
 import { begin, foreignKeysOff, type ScriptOptions, UndoScript } from './undo-script.ts';
 import type { LeaderSql } from './undo-session.ts';
+import { unlessRefused } from './virtual-columns.ts';
 
 /** The most conflicts that are described. The printed script lists all. */
 const maxListedConflicts = 1000;
@@ -38,6 +40,8 @@ export interface UndoRunDependencies {
 export class UndoRun {
   script: UndoScript;
   readonly #deps: UndoRunDependencies;
+  /** For each full-text index, how many of its methods have failed, and the reason to report. */
+  readonly #failures = new Map<string, { count: number; reason: string }>();
 
   constructor(deps: UndoRunDependencies) {
     this.#deps = deps;
@@ -47,7 +51,11 @@ export class UndoRun {
   /** Reads the later writes, and plans the script accordingly. It needs no write permission. */
   async plan(sql: LeaderSql): Promise<void> {
     await this.#catchUp(sql);
-    this.script = new UndoScript(this.#deps.reversal, this.#deps.options);
+    this.script = new UndoScript(
+      this.#deps.reversal,
+      this.#deps.options,
+      (index) => this.#failures.get(index)?.count ?? 0,
+    );
   }
 
   /**
@@ -61,16 +69,80 @@ export class UndoRun {
       await this.script.stage(sql.exec, (done, total) =>
         onProgress(`uploading changes: ${done} of ${total}`),
       );
-      const outcome = await this.#transact(sql).catch((error: unknown) => {
-        throw explained(error, this.#deps.reversal);
-      });
+      const outcome = await this.#transact(sql).catch((error: unknown) =>
+        this.#recover(sql, error),
+      );
       if (outcome === undefined) continue;
       if (outcome.commits) await sql.exec(this.script.cleanUp().join(';\n'));
       return outcome;
     }
   }
 
-  /** Returns undefined if a VACUUM has outdated the uploaded rowids. */
+  /**
+   * Returns if another method may restore a full-text index. Otherwise it rewords the errors by which
+   * SQLite shows that the commit cannot be reversed, as when a table needs a function or a collation
+   * that the server lacks.
+   * @throws Refusal
+   */
+  async #recover(sql: LeaderSql, error: unknown): Promise<undefined> {
+    if (!(error instanceof ClientError)) throw error;
+    const { wire = 0 } = error;
+    const isCorrupt = wire === sqliteCorruptVtab;
+    if (!isCorrupt && ![sqliteError, sqliteConstraint].includes(wire & 0xff)) throw error;
+    const message = error.message.replace('CHECK constraint failed: ', '');
+    const { indexes } = this.script;
+    const mismatched = indexes.find(({ mismatch }) => mismatch === message);
+    if (mismatched !== undefined) return this.#abandon(sql, mismatched, message);
+    // Any other error may come from a statement of the triggers.
+    const firing = indexes.findLast(({ method }) => method.action === 'triggers');
+    if (firing === undefined) {
+      throw this.#refusal(isCorrupt ? `a full-text index is damaged (${message})` : message);
+    }
+    if (isCorrupt) return this.#abandon(sql, firing, `${firing.mismatch} (${message})`);
+    return this.#abandon(sql, firing, message, true);
+  }
+
+  /**
+   * Ends the transaction, so that the next one can use the index's next method.
+   * @param outranks whether to report this reason instead of that of an earlier method
+   * @throws Refusal if there is no other method
+   */
+  async #abandon(
+    sql: LeaderSql,
+    { name, plan }: StagedIndex,
+    reason: string,
+    outranks = false,
+  ): Promise<undefined> {
+    const failures = this.#failures.get(name) ?? { count: 0, reason };
+    if (outranks) failures.reason = reason;
+    if (failures.count + 1 === plan.methods.length) throw this.#refusal(failures.reason, plan);
+    failures.count++;
+    this.#failures.set(name, failures);
+    await sql.exec('ROLLBACK').catch(unlessRefused);
+    await sql.exec(this.script.cleanUp().join(';\n'));
+    return undefined;
+  }
+
+  #refusal(reason: string, index?: StagedIndex['plan']): Refusal {
+    const { tables, toCreate } = this.#deps.reversal;
+    const names = [...tables.map(({ shape }) => shape.name), ...toCreate.map(({ table }) => table)];
+    return new Refusal(reason, [...names, index?.content?.name ?? []].flat());
+  }
+
+  /** Returns the first index that is to be rebuilt although it does not mirror its live content. */
+  async #unmirrored(sql: LeaderSql): Promise<StagedIndex | undefined> {
+    for (const index of this.script.indexes) {
+      try {
+        if (index.precondition !== undefined) await sql.exec(index.precondition);
+      } catch (error) {
+        if (error instanceof ClientError && error.wire === sqliteCorruptVtab) return index;
+        throw error;
+      }
+    }
+    return undefined;
+  }
+
+  /** Returns undefined if the script is outdated, as after a VACUUM that has changed the rowids. */
   async #transact(sql: LeaderSql): Promise<Outcome | undefined> {
     const { script } = this;
     const { later, onProgress } = this.#deps;
@@ -86,6 +158,11 @@ export class UndoRun {
       await sql.exec(begin);
       if ((await later?.readLocked(sql)) === false || script.isOutdated) continue;
       await script.skip(sql.exec, sent);
+      const index = await this.#unmirrored(sql);
+      if (index !== undefined) {
+        const reason = `the full-text index ${index.name} does not match its content, so a rebuild would change what searches find`;
+        return this.#abandon(sql, index, reason);
+      }
       // A single request avoids holding the write lock for several round trips per table.
       await sql.exec(script.transaction.join(';\n'));
       if (await this.#skipViolations(sql)) continue;
@@ -151,19 +228,4 @@ export class UndoRun {
       commits && conflictCount > 0 && (await sql.number(mayDuplicate)) === 1;
     return { commits, conflictCount, conflicts, tables, mayHaveDuplicates };
   }
-}
-
-/**
- * Rewords the errors by which SQLite shows that the commit cannot be reversed, as when a table needs
- * a function or a collation that only the application has.
- */
-function explained(error: unknown, { tables, toCreate }: Reversal): unknown {
-  if (!(error instanceof ClientError)) return error;
-  const { message, wire = 0 } = error;
-  const names = [...tables.map(({ shape }) => shape.name), ...toCreate.map(({ table }) => table)];
-  if (wire === sqliteCorruptVtab) {
-    return new Refusal(`a full-text index does not match its content (${message})`, names);
-  }
-  if (![sqliteError, sqliteConstraint].includes(wire & 0xff)) return error;
-  return new Refusal(message.replace('CHECK constraint failed: ', ''), names);
 }

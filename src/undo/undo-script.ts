@@ -1,6 +1,8 @@
+import { assert } from '../base/assert.ts';
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
+import { StagedIndex } from './full-text/staged-index.ts';
 import { literalOf } from './literals.ts';
 import { linksOf, mayMoveRows } from './moved-rows.ts';
 import { isOn, type Reversal } from './reversal.ts';
@@ -45,13 +47,15 @@ const fewRows = 100;
  * The SQL of an undo, which the command either runs or prints.
  *
  * Foreign keys are off and the triggers are dropped while it writes, so that neither acts again.
+ * Only their writes to a full-text index may be needed, and those run in copies of the triggers.
  * Other sessions never see that, because it happens within the transaction.
  *
  * A shell may continue after an error, so no check relies on stopping the script. Each records that
  * it has run, and the last statement before COMMIT rolls back unless all of them have.
  */
 export class UndoScript {
-  /** The statements after BEGIN, up to the last check. */
+  readonly indexes: readonly StagedIndex[];
+  /** The statements after BEGIN and the indexes' preconditions, up to the last check. */
   readonly transaction: readonly string[];
   /** The query that describes the conflicts of each table. */
   readonly conflicts: ReadonlyMap<string, string>;
@@ -66,12 +70,22 @@ export class UndoScript {
   readonly #guards: ScriptGuards;
   #linkCount = 0;
 
-  constructor(reversal: Reversal, options: ScriptOptions) {
+  /** @param failureCountOf returns how many methods have failed for a full-text index */
+  constructor(
+    reversal: Reversal,
+    options: ScriptOptions,
+    failureCountOf = (_index: string): number => 0,
+  ) {
     this.#reversal = reversal;
     this.#options = options;
     this.#renumberings = reversal.history.renumberings;
     this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
     this.#guards = new ScriptGuards(reversal.history);
+    this.indexes = reversal.indexes.map((plan, at) => {
+      const method = plan.methods[failureCountOf(plan.sql.name)];
+      assert(method !== undefined, 'an index without a method is refused');
+      return new StagedIndex(plan, method, at + 1);
+    });
     this.transaction = this.#transaction();
     this.conflicts = new Map(
       this.#tables.map((one) => [one.reversal.shape.name, one.conflictsIn(findings)]),
@@ -98,9 +112,10 @@ export class UndoScript {
 
   /** Writes the statements that upload the changes. */
   async stage(write: Write, onRows?: (done: number, total: number) => void): Promise<void> {
-    const checks = Object.entries(assertions).map(
-      ([name, message]) => `${name} CONSTRAINT ${quotedName(message)} CHECK (${name})`,
-    );
+    const checks = [
+      ...Object.entries(assertions),
+      ...this.indexes.map((one) => [one.assertion, one.mismatch] as const),
+    ].map(([name, message]) => `${name} CONSTRAINT ${quotedName(message)} CHECK (${name})`);
     for (const sql of this.cleanUp()) await write(sql);
     await write(
       `CREATE TABLE ${findings} (id INTEGER UNIQUE, reason, phase,\n  ${checks.join(',\n  ')})`,
@@ -111,7 +126,13 @@ export class UndoScript {
       rows: () => this.#links(),
     };
     let done = 0;
-    const uploads = [...this.#tables.map((table) => table.upload), linked, ...this.#guards.uploads];
+    const uploads = [
+      ...this.#tables.map((table) => table.upload),
+      linked,
+      ...this.#guards.uploads,
+      ...this.#reversal.orphans.map((one) => one.upload),
+      ...this.indexes.flatMap((one) => one.uploads),
+    ];
     await upload(write, uploads, (count) => {
       done = Math.min(done + count, this.rowCount);
       onRows?.(done, this.rowCount);
@@ -137,7 +158,10 @@ export class UndoScript {
 
   /** Writes the whole script. */
   async print(write: Write): Promise<void> {
-    const transaction = this.#transaction(this.#guards);
+    const transaction = [
+      ...this.indexes.flatMap(({ precondition }) => (precondition ? command(precondition) : [])),
+      ...this.#transaction(this.#guards),
+    ];
     await this.stage(write);
     await this.skip(write, 0);
     const skippedCount = new Set(this.skipped.map(({ id }) => id)).size;
@@ -148,9 +172,8 @@ export class UndoScript {
       ),
     );
     const checks = transaction.filter((sql) => sql.startsWith(recordFinding)).length + 1;
-    const isFatal = this.#options.skipsConflicts ? `phase > ${phase.beforeWrite}` : 'id NOT NULL';
     const verdict = `INSERT OR ROLLBACK INTO ${findings} (resolved)
-  SELECT total(id IS NULL) = ${checks} AND total(${isFatal}) = 0 FROM ${findings}`;
+  SELECT total(id IS NULL) = ${checks} AND total(${this.#isFatal()}) = 0 FROM ${findings}`;
     const restore = this.#options.checksForeignKeys ? ['PRAGMA foreign_keys = ON'] : [];
     const ending = [...this.conflicts.values(), verdict, 'COMMIT', ...restore, ...this.cleanUp()];
     // The savepoint opens a transaction even if BEGIN has failed.
@@ -182,6 +205,11 @@ export class UndoScript {
     return { isValid, conflicts };
   }
 
+  /** The condition that a finding keeps the transaction from committing. */
+  #isFatal(): string {
+    return this.#options.skipsConflicts ? `phase > ${phase.beforeWrite}` : 'id NOT NULL';
+  }
+
   *#links(): Generator<Row> {
     const { history, tables } = this.#reversal;
     this.#linkCount = 0;
@@ -193,7 +221,8 @@ export class UndoScript {
   }
 
   #transaction(guards?: ScriptGuards): string[] {
-    const { counters, history, live, toCreate, toDrop, toRebuild } = this.#reversal;
+    const { counters, history, live, toCreate, toDrop } = this.#reversal;
+    const { indexes } = this;
     const { schemaCookie } = history;
     const tables = this.#tables;
     const written = tables.map(({ reversal }) => reversal.shape.name);
@@ -207,40 +236,51 @@ export class UndoScript {
     const newTables = toCreate.filter(isTable);
     const stored = [...live, ...newTables].filter(({ hasRows }) => hasRows);
     const keys = this.#foreignKeyChecks(stored, guards);
-    const rebuilt = (command: string, names: readonly string[]): string[] =>
-      names.flatMap((name) => [
-        `INSERT INTO main.${quotedName(name)} (${quotedName(name)}, rank) VALUES (${command})`,
-        assertion('complete', 'changes() = 1'),
-      ]);
+    const copies = indexes.flatMap(({ triggerNames }) =>
+      triggerNames.map((name) => ({ name, type: 'trigger' as const })),
+    );
     const isRecreated = (name: string): boolean => newTables.some((table) => table.name === name);
     return [
-      assertion('unchanged', this.#hasSchema([...written, ...toRebuild, ...keys.tables])),
+      assertion(
+        'unchanged',
+        this.#hasSchema([...written, ...indexes.map(({ name }) => name), ...keys.tables]),
+      ),
       assertion('complete', 'NOT foreign_keys FROM pragma_foreign_keys'),
       ...tables.map(({ isStaged }) => assertion('complete', isStaged)),
       // Otherwise, a UNIQUE constraint would expose a chain of moved rows one attempt at a time.
       checkLinks,
-      // Rebuilding an index is exact only if it matches its content now.
-      ...rebuilt(
-        "'integrity-check', 1",
-        toRebuild.filter((name) => !isRecreated(name)),
-      ),
       ...this.#compare(schemaCookie, (table) => !isRecreated(table)),
       ...droppedFirst.sort((a, b) => Number(isTrigger(b)) - Number(isTrigger(a))).map(dropOf),
       ...existence(droppedFirst, false),
       ...newTables.map(createOf),
       ...this.#compare(schemaCookie, isRecreated),
       ...keys.before,
+      ...indexes.flatMap((index) => index.prepare()),
+      ...existence(copies, true),
       ...tables.flatMap((table) => table.write()),
+      ...copies.map(dropOf),
+      ...existence(copies, false),
       ...toCreate.filter((entry) => !isTable(entry) && !isTrigger(entry)).map(createOf),
       ...keys.after,
       checkLinks,
       ...toDrop.filter(isTable).flatMap(dropIfEmpty),
       ...existence(toDrop.filter(isTable), false),
       ...counters.flatMap(([table, value]) => raiseCounter(table, value)),
-      ...rebuilt("'rebuild', NULL", toRebuild),
+      ...indexes.flatMap((index) => this.#finish(index)),
       // Triggers fire in the order of their creation, which `live` preserves.
       ...[...toCreate.filter(isTrigger), ...suspended].map(createOf),
       ...existence([...toCreate, ...suspended], true),
+    ];
+  }
+
+  /** An undo with conflicts leaves the index incomplete, and must report those as the cause. */
+  #finish(index: StagedIndex): string[] {
+    const hasConflicts = `EXISTS (SELECT 1 FROM ${findings} WHERE ${this.#isFatal()})`;
+    return [
+      ...(index.method.action === 'rebuild' ? command(index.plan.sql.rebuild) : []),
+      ...index
+        .conditions()
+        .map((one) => `${recordFinding} (${index.assertion}) SELECT ${hasConflicts} OR ${one}`),
     ];
   }
 
@@ -268,13 +308,15 @@ export class UndoScript {
     for (const key of foreignKeysOf(schema)) {
       if (!checksForeignKeys && !isWellFormed(key, schema)) continue;
       const [child, parent] = [staged(key.child), staged(key.parent)];
+      const orphans = this.#reversal.orphans.find((one) => one.belongTo(key));
       const findsOrphans = checksForeignKeys || skipsConflicts;
-      const asChild = (findsOrphans && child?.checkAsChild(key, parent, checksForeignKeys)) || [];
+      const asChild =
+        (findsOrphans && child?.checkAsChild(key, parent, checksForeignKeys, orphans)) || [];
       const hasSameParents = child && guards?.hasSameParents(key);
       if (hasSameParents) checks.before.push(assertion('related', hasSameParents));
       const isUnchecked = this.#reversal.history.follows(key) ? guards?.isNewChild(key) : '1';
       const { after = [], before = [] } =
-        parent?.checkAsParent(key, child, findsOrphans, isUnchecked) ?? {};
+        parent?.checkAsParent(key, child, findsOrphans, isUnchecked, orphans) ?? {};
       checks.before.push(...before);
       checks.after.push(...asChild, ...after);
       if (asChild.length > 0) checks.tables.push(key.parent);
@@ -312,7 +354,8 @@ export class UndoScript {
       findings,
       links,
       ...this.#guards.uploads.map(({ table }) => table),
-      ...this.#tables.flatMap(({ temporaries }) => temporaries),
+      ...this.#reversal.orphans.map(({ upload }) => upload.table),
+      ...[...this.#tables, ...this.indexes].flatMap(({ temporaries }) => temporaries),
     ];
     return names.map((name) => `DROP TABLE IF EXISTS ${name}`);
   }
@@ -323,7 +366,14 @@ function assertion(name: keyof typeof assertions, condition: string): string {
   return `${recordFinding} (${name}) SELECT ${condition}`;
 }
 
-function existence(entries: readonly SchemaEntry[], exists: boolean): string[] {
+/** Gives an FTS5 table a command, and records that it has succeeded. */
+function command(sql: string): string[] {
+  return [sql, assertion('complete', 'changes() = 1')];
+}
+
+type SchemaObject = Pick<SchemaEntry, 'name' | 'type'>;
+
+function existence(entries: readonly SchemaObject[], exists: boolean): string[] {
   if (entries.length === 0) return [];
   const names = entries.map(({ name, type }) => quotedText(`${type} ${name}`));
   const found = `FROM main.sqlite_master WHERE type || ' ' || name IN (${names.join(', ')})`;
@@ -335,7 +385,7 @@ function createOf({ sql }: SchemaEntry): string {
   return /--[^\n]*$/.test(sql.slice(tokensOf(sql).at(-1)?.end)) ? `${sql}\n` : sql;
 }
 
-function dropOf({ name, type }: SchemaEntry): string {
+function dropOf({ name, type }: SchemaObject): string {
   return `DROP ${type.toUpperCase()} main.${quotedName(name)}`;
 }
 

@@ -71,7 +71,13 @@ async function answer(directory, { imageCount, mistakeCount, skips }) {
   let script = '';
   try {
     for (const commit of commits.slice(0, mistakeCount)) history.add(commit, 'mistake');
-    const reversal = planReversal(versions, history, schemaOf(images.at(-1), queries), queries);
+    const reversal = planReversal(
+      versions,
+      history,
+      schemaOf(images.at(-1), queries),
+      queries,
+      () => schemaQueries,
+    );
     for (const commit of commits.slice(mistakeCount)) history.add(commit, 'later');
     await new UndoScript(reversal, {
       skipsConflicts: skips,

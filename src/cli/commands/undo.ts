@@ -188,7 +188,7 @@ async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Pr
     before: schemaOf(effect.before, queries),
   });
   try {
-    const reversal = planReversal(effect, history, live, queries);
+    const reversal = planReversal(effect, history, live, queries, undo.engine);
     if (live.length === 0) await checkExists(new Databases(leaderOf(undo)), database);
     steps.end();
     say(terminal, summaryOf(undo, effect, stepsOf(reversal)));
@@ -323,7 +323,7 @@ function confirmChange(
   return confirm(terminal, options, { warning, declined: 'nothing was changed' });
 }
 
-function stepsOf({ tables, toCreate, toDrop, toRebuild }: Reversal): string[] {
+function stepsOf({ indexes, tables, toCreate, toDrop }: Reversal): string[] {
   const rows = tables.map(({ counts, laterColumns, replacedCount, shape }) => {
     const [deleted, inserted] = [counts.delete - replacedCount, counts.insert - replacedCount];
     const defaults =
@@ -340,7 +340,10 @@ function stepsOf({ tables, toCreate, toDrop, toRebuild }: Reversal): string[] {
     ...toCreate.map(({ name, type }) => `restore the ${type} ${name}`),
     ...rows,
     ...toDrop.map(({ name, type }) => `drop the ${type} ${name}`),
-    ...toRebuild.map((name) => `rebuild the full-text index ${name}`),
+    ...indexes.map(
+      ({ methods, sql }) =>
+        `${methods[0]?.action === 'rebuild' ? 'rebuild' : 'restore'} the full-text index ${sql.name}`,
+    ),
   ];
 }
 
@@ -391,8 +394,13 @@ function report({ options, range, terminal }: Undo, outcome: Outcome, advice: Un
   }
   const [rows, copies] = [counted(conflictCount, 'row'), advice.copies(tables)];
   if (!commits && !options.skipConflicts) {
+    // Later writes are only one of the causes, which the lines above give for each row.
+    const selection =
+      options.table || options.kind
+        ? '\nThe changes that --table or --kind leaves out stay in place, and can conflict too.'
+        : '';
     throw new Failure(
-      `nothing was changed, because later writes conflict with ${rows}: --skip-conflicts reverses the rest${copies}`,
+      `nothing was changed, because the undo would conflict with ${rows}: --skip-conflicts reverses the rest${selection}${copies}`,
     );
   }
   const left = conflictCount > 0 ? `, except for ${rows} that it left` : '';

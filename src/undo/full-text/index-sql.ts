@@ -1,0 +1,70 @@
+import { quotedName, quotedText } from '../../formats/sql-names.ts';
+
+/**
+ * The SQL that reads an FTS5 index, whether in the archive or on the server. An *entry* is one
+ * occurrence of a term in a document, or the document's size, on which its rank depends.
+ */
+export class IndexSql {
+  readonly name: string;
+  /** The temporary table that lists the occurrences. */
+  readonly terms: string;
+  readonly #hasSizes: boolean;
+
+  /** @param number tells the temporary tables of different indexes apart */
+  constructor(name: string, hasSizes: boolean, number: number) {
+    this.name = name;
+    this.terms = `temp.dqlited_undo_terms_${number}`;
+    this.#hasSizes = hasSizes;
+  }
+
+  get createTerms(): string {
+    return `CREATE VIRTUAL TABLE ${this.terms} USING fts5vocab (main, ${quotedText(this.name)}, instance)`;
+  }
+
+  /** This statement fails unless the index has exactly the entries that a rebuild would give it. */
+  get checkMirror(): string {
+    return this.#command("'integrity-check', 1");
+  }
+
+  get rebuild(): string {
+    return this.#command("'rebuild', NULL");
+  }
+
+  /** The query for each `doc` and `entry`. It is sorted by the entry's first word, and then by doc. */
+  get entries(): string {
+    const terms = `SELECT doc, hex(term) || ' ' || hex(col) || ' ' || ifnull("offset", '') AS entry FROM ${this.terms}`;
+    const sizes = `SELECT id, 'size ' || hex(sz) FROM ${this.#shadow('docsize')}`;
+    return this.#hasSizes ? `${terms}\n    UNION ALL ${sizes}` : terms;
+  }
+
+  /**
+   * The expression for how far the index's own count of its documents is off. FTS5 counts every
+   * insert and delete, even of a document that it has already or never had, and ranks by that count.
+   * The count is the varint at the start of record 1.
+   */
+  get miscount(): string {
+    const count = this.#hasSizes
+      ? `count(*) FROM ${this.#shadow('docsize')}`
+      : `count(DISTINCT doc) FROM ${this.terms}`;
+    const digit = (at: number): string => `(instr('0123456789ABCDEF', substr(rest, ${at}, 1)) - 1)`;
+    return `((WITH RECURSIVE varint (rest, value, more) AS (
+      SELECT hex(block), 0, length(block) > 0 FROM ${this.#shadow('data')} WHERE id = 1 UNION ALL
+      SELECT substr(rest, 3), 128 * value + ${digit(1)} % 8 * 16 + ${digit(2)}, rest >= '8' FROM varint WHERE more)
+    SELECT value FROM varint WHERE NOT more) - (SELECT ${count}))`;
+  }
+
+  /** The expression for a checksum of the documents that are not in this table of ids. */
+  checksumWithout(documents: string): string {
+    return `(SELECT count(*) || ' ' || total((doc % 65521 + ifnull("offset", 0)) * (unicode(term) + length(term)))
+    FROM ${this.terms} WHERE doc NOT IN (SELECT id FROM ${documents}))`;
+  }
+
+  #command(values: string): string {
+    const name = quotedName(this.name);
+    return `INSERT INTO main.${name} (${name}, rank) VALUES (${values})`;
+  }
+
+  #shadow(suffix: string): string {
+    return `main.${quotedName(`${this.name}_${suffix}`)}`;
+  }
+}

@@ -1,0 +1,121 @@
+// Plan: long
+
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import t from 'tap';
+import { dqlited } from '../support/command-line.ts';
+import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
+import { siteFor } from './site.ts';
+
+t.setTimeout(600_000);
+
+const site = await siteFor(t);
+const { commits, sql, undo } = site;
+
+/** Runs `setup` and then `mistake`, and returns the id of the last commit. */
+async function mistaken(database, setup, mistake) {
+  await sql(database, 'PRAGMA foreign_keys = OFF', `BEGIN; ${setup}; COMMIT`);
+  return (await commits(database, mistake)).at(-1).id;
+}
+
+const posts = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT, published DEFAULT 1);
+  CREATE VIRTUAL TABLE search USING fts5 (body, content = posts, content_rowid = id)`;
+const documents = `INSERT INTO posts (id, body) VALUES
+  (1, json_object('text', 'tea', 'note', 'internal')), (2, json_object('text', 'milk', 'note', 'internal'))`;
+const added = `CREATE TRIGGER added AFTER INSERT ON posts BEGIN
+  INSERT INTO search (rowid, body) VALUES (new.id, new.body ->> 'text'); END`;
+const removed = `CREATE TRIGGER removed AFTER DELETE ON posts BEGIN
+  INSERT INTO search (search, rowid, body) VALUES ('delete', old.id, old.body ->> 'text'); END`;
+const found = "SELECT 'found ' || ifnull(group_concat(rowid), 'none') FROM search('tea OR milk')";
+const hidden = "SELECT count(body) FROM search('internal')";
+
+t.test('an index of one field of a document gets only that field back', async (t) => {
+  const id = await mistaken(
+    'field',
+    [posts, added, removed, documents].join(';'),
+    'DELETE FROM posts',
+  );
+  const copy = await site.dump('field');
+  const script = (await undo('field', id, '--sql')).out;
+  t.match(await undo('field', id, '--yes'), { code: 0, err: 'restore the full-text index search' });
+  t.equal(await sql('field', found, hidden), 'found 1,2\n0');
+  t.equal(await sql('field', 'DELETE FROM posts WHERE id = 1', found, hidden), 'found 2\n0');
+  t.equal(spawnSync('sqlite3', [copy], { input: script }).status, 0);
+  t.equal(sqlite(copy, found, hidden), 'found 1,2\n0\n', 'the printed script does the same');
+});
+
+t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
+  const id = await mistaken(
+    'skipped',
+    [posts, added, removed, documents].join(';'),
+    'DELETE FROM posts',
+  );
+  await sql('skipped', "INSERT INTO posts (id, body) VALUES (1, json_object('text', 'rum'))");
+  t.match(await undo('skipped', id, '--yes'), { code: 1, err: '(id = 1): its id has been reused' });
+  t.match(await undo('skipped', id, '--yes', '--skip-conflicts'), { code: 0 });
+  t.equal(await sql('skipped', found, "SELECT rowid FROM search('rum')"), 'found 2\n1');
+});
+
+t.test('an index that nothing can recreate is refused, with the cause and --copy-to', async (t) => {
+  const indexed = "INSERT INTO search (rowid, body) SELECT id, body ->> 'text' FROM posts";
+  const id = await mistaken(
+    'manual',
+    [posts, removed, documents, indexed].join(';'),
+    'DELETE FROM posts',
+  );
+  const before = contentOfFile(await site.dump('manual'));
+  t.match(await undo('manual', id, '--yes'), {
+    code: 1,
+    err: /because the triggers of the full-text index search do not bring back its earlier entries\..*--table posts --copy-to posts_before/s,
+  });
+  const copy = await site.dump('manual');
+  spawnSync('sqlite3', [copy], { input: (await undo('manual', id, '--sql')).out });
+  t.equal(contentOfFile(copy), before, 'neither the command nor its script changes anything');
+});
+
+t.test('a mirror is rebuilt if its triggers do not restore it', async (t) => {
+  const setup = `${posts}; INSERT INTO posts (id, body) VALUES (1, 'tea'), (2, 'milk');
+    INSERT INTO search (search) VALUES ('rebuild');
+    CREATE TRIGGER removed BEFORE DELETE ON posts BEGIN DELETE FROM search WHERE rowid = old.id; END`;
+  const id = await mistaken('mirror', setup, 'DELETE FROM posts WHERE id = 1');
+  t.match(await undo('mirror', id, '--yes'), { code: 0 });
+  t.equal(await sql('mirror', found), 'found 1,2');
+});
+
+const shop = `CREATE TABLE users (id INTEGER PRIMARY KEY);
+  CREATE TABLE orders (id INTEGER PRIMARY KEY, user REFERENCES users ON DELETE CASCADE);
+  INSERT INTO users VALUES (1), (2); INSERT INTO orders VALUES (1, 1), (2, 2), (3, 1);
+  DELETE FROM users WHERE id = 2`;
+
+t.test('the orphans of an imported file come back', async (t) => {
+  const file = join(site.directory, 'shop.db');
+  sqlite(file, shop);
+  t.match(await dqlited(['import', 'imported', file, ...site.servers]), { code: 0 });
+  const [{ id }] = (await commits('imported', 'DELETE FROM orders')).slice(-1);
+  t.match(await undo('imported', id, '--yes'), { code: 0 });
+  t.equal(contentOfFile(await site.dump('imported')), contentOfFile(file));
+});
+
+t.test('old orphans excuse no new ones', async (t) => {
+  const adoption = await mistaken('adopted', shop, 'INSERT INTO users VALUES (2)');
+  await sql('adopted', 'INSERT INTO orders VALUES (4, 2)');
+  t.match(await undo('adopted', adoption, '--yes'), { code: 1, err: 'rows of orders refer to it' });
+
+  const id = await mistaken(
+    'narrowed',
+    shop,
+    'BEGIN; DELETE FROM users; DELETE FROM orders; COMMIT',
+  );
+  const { err } = await undo('narrowed', id, '--yes', '--table', 'orders');
+  t.strictSame(err.match(/^conflict: .*/gm), [
+    'conflict: orders (id = 1): its parent row in users is missing',
+    'conflict: orders (id = 3): its parent row in users is missing',
+  ]);
+  t.match(err, /the undo would conflict with 2 rows.*--table or --kind leaves out/s);
+});
+
+t.test('a text that contains the alias of an undo does not hide a recreated row', async (t) => {
+  const replace = "REPLACE INTO t VALUES (1, ' AS dqlited_same_row ')";
+  await sql('alias', 'CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 0)');
+  t.match((await commits('alias', replace)).at(-1).tables.t, { inserted: 1, deleted: 1 });
+});

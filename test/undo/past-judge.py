@@ -1,0 +1,49 @@
+"""Compares dumps with native SQLite. Reads a JSON list of histories (see past-histories.ts), each with the
+`file` after its undo. Prints how each file differs from the history without the mistake, as pairs of the
+found and the wanted value.
+"""
+
+import json
+import sqlite3
+import sys
+
+TABLES = ["totals", "posts", "users", "orders", "badges", "replies", "strays"]
+SEARCHES = ["red", "green OR dog", "title: fox", "body: owl", "run", "ru*", "blue NOT red", "note"]
+
+
+def rows(db, sql, *values):
+    try:
+        return sorted(db.execute(sql, values).fetchall(), key=repr)
+    except sqlite3.Error as error:
+        return str(error)
+
+
+def observed(db):
+    found = {table: rows(db, f"SELECT * FROM {table}") for table in TABLES}
+    found["schema"] = rows(db, "SELECT name, sql FROM sqlite_schema")
+    found["foreign_key_check"] = rows(db, "PRAGMA foreign_key_check")
+    for search in SEARCHES:
+        found[search] = rows(db, "SELECT rowid FROM search WHERE search MATCH ?", search)
+        found[f"rank of {search}"] = rows(db, "SELECT rowid, rank FROM search WHERE search MATCH ?", search)
+    db.execute("CREATE VIRTUAL TABLE temp.terms USING fts5vocab (main, search, instance)")
+    found["terms"] = rows(db, "SELECT * FROM terms")
+    return found
+
+
+def after(steps):
+    db = sqlite3.connect(":memory:", isolation_level=None)
+    for step in steps:
+        try:
+            db.executescript(step)
+        except sqlite3.Error:
+            db.rollback()
+    return observed(db)
+
+
+def verdict(case):
+    found = observed(sqlite3.connect(case["file"], isolation_level=None))
+    steps = case["earlier"] + case["later"]
+    return {name: [found[name], value] for name, value in after(steps).items() if found[name] != value}
+
+
+print(json.dumps([verdict(case) for case in json.load(sys.stdin)]))

@@ -1,0 +1,73 @@
+// Plan: long
+
+/**
+ * Undoes mistakes in generated databases with old orphans, and with filtered or transformed indexes.
+ * It needs no server. past-commands.test.ts has examples of the same with the command.
+ */
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
+import { LocalDatabase } from './local-database.ts';
+import { pastHistoryOf } from './past-histories.ts';
+
+const count = numberSetting('UNDO_PASTS', { short: 55, full: 55, nightly: 2000 });
+const batchSize = 100;
+
+t.setTimeout(4 * 3_600_000);
+
+/** Returns undefined if the mistake has failed or changed nothing. */
+async function outcomeOf(history, directory) {
+  const database = new LocalDatabase();
+  const [first, last] = [history.earlier, history.mistake, history.later].map((steps) => {
+    database.steps(steps);
+    return database.images.length - 1;
+  });
+  const refusal = first < last && (await database.undo(first, last, join(directory, 'rows')));
+  database.close();
+  if (first === last) return undefined;
+  const file = join(directory, `${history.seed}.db`);
+  if (!refusal) writeFileSync(file, database.images.at(-1));
+  return { ...history, refusal, file };
+}
+
+function problemOf({ mustSucceed, refusal }, differences) {
+  if (!refusal)
+    return Object.keys(differences).length > 0 ? JSON.stringify(differences) : undefined;
+  // The command offers --copy-to for the tables of a refusal.
+  const isExplained = /full-text index/.test(refusal.message) && refusal.tables.includes('posts');
+  return mustSucceed || !isExplained ? `refused: ${refusal.message}` : undefined;
+}
+
+t.test(
+  'an undo gives the rows, violations and searches of native SQLite, or refuses',
+  async (t) => {
+    const directory = await temporaryDirectory(t);
+    const refused = [];
+    const wrong = [];
+    for (let seed = testSeed, left = count; left > 0; ) {
+      const outcomes = [];
+      while (outcomes.length < Math.min(left, batchSize)) {
+        const outcome = await outcomeOf(pastHistoryOf(seed++), directory);
+        if (outcome !== undefined) outcomes.push(outcome);
+      }
+      left -= outcomes.length;
+      const judge = join(import.meta.dirname, 'past-judge.py');
+      const options = {
+        input: JSON.stringify(outcomes.filter(({ refusal }) => !refusal)),
+        maxBuffer: 1 << 28,
+        encoding: 'utf8',
+      };
+      const verdicts = JSON.parse(execFileSync('python3', [judge], options));
+      for (const outcome of outcomes) {
+        const problem = problemOf(outcome, outcome.refusal ? undefined : verdicts.shift());
+        if (problem !== undefined) wrong.push(`seed ${outcome.seed}, ${outcome.style}: ${problem}`);
+        if (outcome.refusal) refused.push(outcome.seed);
+      }
+    }
+    t.comment(`${refused.length} of ${count} were refused, with the seeds ${refused.join(' ')}`);
+    t.strictSame(wrong, []);
+  },
+);
