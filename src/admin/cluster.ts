@@ -176,7 +176,7 @@ export class Cluster {
     try {
       if (leader.isIndirect) return await leader.ask(indirect, kind, signal);
       const limit = memberMs === undefined ? signal : AbortSignal.timeout(memberMs);
-      const member = await this.#servers.connectToMember(address, limit).catch((error) => {
+      const member = await this.#servers.connect(address, limit).catch((error) => {
         // An older leader cannot pass the request on.
         if (leader.route?.self === undefined || limit?.aborted) throw error;
       });

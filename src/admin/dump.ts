@@ -1,10 +1,9 @@
 import type { Socket } from 'node:net';
 import {
   ClientError,
+  Connection,
   type Dial,
   errorOfSignal,
-  handshakeWord,
-  openSocket,
   refuseNul,
 } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
@@ -65,16 +64,7 @@ export class DumpConnection {
     signal: AbortSignal | undefined,
     dial: Dial,
   ): Promise<DumpConnection> {
-    const connection = new DumpConnection(address, await openSocket(address, signal, dial), signal);
-    if (dial.login === undefined) return connection;
-    try {
-      connection.#send({ kind: 'logIn', ...dial.login });
-      await connection.#input.readResponse();
-      return connection;
-    } catch (error) {
-      connection.close();
-      throw error;
-    }
+    return new DumpConnection(address, await Connection.openSession(address, signal, dial), signal);
   }
 
   private constructor(address: string, socket: Socket, signal: AbortSignal | undefined) {
@@ -84,9 +74,6 @@ export class DumpConnection {
     const abort = (): void => void socket.destroy(signal && errorOfSignal(signal));
     signal?.addEventListener('abort', abort);
     socket.once('close', () => signal?.removeEventListener('abort', abort));
-    // Ignore socket errors here, because the next read from the socket throws the same error.
-    socket.on('error', () => {});
-    socket.write(handshakeWord);
   }
 
   /** Makes the connection lead to the leader, whichever server has accepted it. */

@@ -53,7 +53,7 @@ export class LeaderAccess {
    */
   async openDumps(): Promise<DumpConnection> {
     const leader = await this.withConnection(async (connection) => connection);
-    const dumps = await DumpConnection.open(leader.dialed, this.signal, this.dial);
+    const dumps = await DumpConnection.open(leader.dialed, this.signal, this.#servers.dial);
     try {
       if (leader.isIndirect) await dumps.relay();
       await dumps.confirmLeader();

@@ -75,6 +75,12 @@ export const relayRequestTable = {
     doc: 'Asks any server to send INQUIRE to the member `id`, and to return the response.',
     fields: { format: uint64, id: uint64 },
   },
+  clusterName: {
+    type: 18,
+    schemas: [firstSchema + 6],
+    doc: 'Asks for the name of the cluster, before the client sends its credentials. The response is a `route` with only `cluster` and `lineage`. The format is 0, as in INQUIRE.',
+    fields: { format: uint64 },
+  },
 } as const;
 
 export const relayResponseTable = {

@@ -85,6 +85,11 @@ export class Daemon {
       // commits, and the Raft thread delivers none before `startSql` returns.
       replication = await createReplication(deps, resources, () => sql.currentEngine());
       const entry = await ClusterEntry.prepare(deps, resources, replication);
+      const { consensus } = replication.raft;
+      resources.memberDial.guard.own = () => ({
+        name: entry.clusterName ?? '',
+        members: consensus.latest.configuration.servers,
+      });
       // Compile SQLite while the Raft thread loads its log.
       const sql: StartedSql = startSql(deps, replication.store, resources.directory.path);
       await entry.loaded;
@@ -121,7 +126,7 @@ export class Daemon {
     this.#entry = entry;
     this.#sql = sql;
     const { config, logger } = deps;
-    const { dial, directory, identity } = resources;
+    const { dial, directory, identity, memberDial } = resources;
     const { machine, raftState, raft, store } = replication;
     const limits = sessionLimits(config);
     const slowStatements = new SlowStatements();
@@ -169,7 +174,7 @@ export class Daemon {
           const members = isForwarded ? [] : raft.consensus.latest.configuration.servers;
           return config.backupTo === undefined
             ? undefined
-            : requestFlush(this.#archive, members, dial);
+            : requestFlush(this.#archive, members, memberDial);
         },
       },
     });
@@ -196,7 +201,7 @@ export class Daemon {
       limit: config.maxSubscriptions,
       following: new PromptFollowing({
         consensus: raft.consensus,
-        dial,
+        dial: memberDial,
         machine,
         signal: this.#stopping.signal,
       }),
@@ -287,7 +292,7 @@ export class Daemon {
    */
   async stop(): Promise<void> {
     const { config, logger } = this.#deps;
-    const { dial, directory, identity } = this.#resources;
+    const { directory, identity, memberDial: dial } = this.#resources;
     const { raftState, raft, scrub } = this.#replication;
     this.#stopping.abort();
     this.#duties.stop();

@@ -203,7 +203,7 @@ export class FrontEnds {
 }
 
 /** Returns the dialer for forwarding, with which even one client can open many connections. */
-function dialForClients({ descriptors, dial }: Resources): Dial {
+function dialForClients({ descriptors, memberDial: dial }: Resources): Dial {
   const limited: Dial = async (endpoint, options) => {
     if (descriptors.admitsForwarding()) return dial(endpoint, options);
     throw failedAt('connection', new Error(errorTable.noDescriptors.message));

@@ -68,7 +68,7 @@ export async function createReplication(
   currentEngine: () => Engine,
 ): Promise<Replication> {
   const { config, fatal, logger } = deps;
-  const { access, dial, directory, disk, identity, tls } = resources;
+  const { access, memberDial: dial, directory, disk, identity, tls } = resources;
   const log = archiveChannel(config);
   // The Raft thread selects its disk I/O backend separately. If this thread has ended up with the
   // plain `node` backend, make the Raft thread use it too, rather than retry a backend that has

@@ -1,4 +1,4 @@
-import type { Dial } from '../../packages/client/src/internal.ts';
+import { ClusterGuard, type Dial } from '../../packages/client/src/internal.ts';
 import { withNewAddress } from '../cluster/forming/own-entry.ts';
 import { listeningAddress } from '../cluster/forming/own-name.ts';
 import { getCertificate } from '../cluster/members/get-certificate.ts';
@@ -35,8 +35,10 @@ export interface Resources {
   readonly tls: ServerTls | undefined;
   /** Undefined unless the --http address has its own certificate. */
   readonly httpTls: HttpTls | undefined;
-  /** Connects to other servers. */
+  /** Connects to any server, such as one that may be a clone or belong to another cluster. */
   readonly dial: Dial;
+  /** Connects only to the servers of this server's cluster. */
+  readonly memberDial: Dial & { readonly guard: ClusterGuard };
 }
 
 /**
@@ -113,6 +115,7 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
       tls,
       httpTls,
       dial,
+      memberDial: Object.assign(dial.bind(undefined), dial, { guard: new ClusterGuard() }),
     };
   } catch (error) {
     await closePorts({ access, listener, httpListener, tls, httpTls });

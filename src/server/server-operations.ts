@@ -96,7 +96,7 @@ export class ServerOperations implements Operations {
     this.#statements = new ClusterStatements(
       modules.statistics,
       modules.gateway.shared,
-      modules.resources.dial,
+      modules.resources.memberDial,
     );
     this.#probe = new LeaderProbe(modules.resources.dial);
     this.#history = new LoadHistory(() => this.#load());
@@ -197,7 +197,7 @@ export class ServerOperations implements Operations {
   }
 
   async overview(): Promise<ClusterOverview> {
-    const { dial } = this.#modules.resources;
+    const { dial, memberDial } = this.#modules.resources;
     const { entry } = this.#modules;
     const { raft } = this.#modules.replication;
     const self = this.addTo(await entry.report(undefined));
@@ -207,7 +207,7 @@ export class ServerOperations implements Operations {
     const isListed = configuration.servers.some(({ id }) => id === self.id);
     const current = isListed
       ? undefined
-      : leader && (await membersFromLeader(leader.address, dial));
+      : leader && (await membersFromLeader(leader.address, memberDial));
     const servers = current ?? configuration.servers;
     // Prefer the addresses of the live links. If a member has moved, the log keeps its old address
     // until there is a leader.
@@ -220,7 +220,7 @@ export class ServerOperations implements Operations {
     // servers' reports.
     const known =
       leader ?? [...responses.reports.values()].find((report) => report?.leader)?.leader;
-    const logs = known === undefined ? [] : await logsFromLeader(known.address, dial);
+    const logs = known === undefined ? [] : await logsFromLeader(known.address, memberDial);
     // Servers that each ran alone before they were given the same list have no member in common.
     const listed = servers.length === 1 ? (await listedServers(this.#deps.config)).entries : [];
     const others = listed.filter((address) => address !== self.address);
@@ -357,7 +357,7 @@ export class ServerOperations implements Operations {
       archive: archive(),
       address: resources.identity.address,
       members: replication.raft.consensus.latest.configuration.servers,
-      dial: resources.dial,
+      dial: resources.memberDial,
       conditions: async () => (await this.overview()).conditions ?? [],
     });
   }

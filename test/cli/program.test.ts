@@ -2,16 +2,17 @@
 
 import { spawn } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import dns from 'node:dns';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
+import { failedAt, lookupError } from '../../packages/client/src/internal.ts';
 import { packagedService } from '../../src/cli/local-server.ts';
 import { run } from '../../src/cli/main.ts';
 import type { Terminal } from '../../src/cli/output/terminal.ts';
+import { resolver } from '../../src/runtime/native/resolver.ts';
 import { bufferedText } from '../support/buffered-text.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
@@ -120,8 +121,12 @@ t.test('a command gives up after one second in which every server refuses it', a
   const refused = `no server is responding at ${address} (connection refused)`;
   let nowMs = 0;
   t.capture(performance, 'now', () => nowMs);
-  const notFound = Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
-  t.capture(dns, 'lookup', (_name, _options, done) => setImmediate(done, notFound));
+  const resolve = async (host: string) => {
+    if (host === '127.0.0.1') return [host];
+    throw failedAt('lookup', lookupError(host, 'ENOTFOUND'));
+  };
+  t.capture(resolver, 'resolve', resolve);
+  t.capture(resolver, 'resolveNow', resolve);
   let attempts = 0;
   const countAttempt = () => attempts++;
   subscribe('net.client.socket', countAttempt);

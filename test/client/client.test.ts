@@ -5,6 +5,7 @@ import dns from 'node:dns';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
 import { connect, type Database, type ReservedSession } from '../../packages/client/src/index.ts';
+import { dialWithNode } from '../../packages/client/src/socket.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { dumpFiles } from '../../src/admin/dump.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
@@ -343,9 +344,12 @@ t.test(
     // A real lookup would keep the process alive until the machine's resolver responds.
     const notFound = Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
     t.capture(dns, 'lookup', (_name, _options, done) => setImmediate(done, notFound));
-    t.match(await clientErrorOf(new Cluster(['nonsense']).leader(AbortSignal.timeout(100))), {
-      code: 'noLeader',
-    });
+    t.match(
+      await clientErrorOf(new Cluster(['nonsense'], dialWithNode).leader(AbortSignal.timeout(100))),
+      {
+        code: 'noLeader',
+      },
+    );
   },
 );
 

@@ -14,6 +14,7 @@ import {
 } from '../../packages/client/src/dialing/resolver.ts';
 import { lookupError, systemLookup } from '../../packages/client/src/dialing/system-lookup.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
+import { until } from '../support/until.ts';
 
 const [a, b, c] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 
@@ -146,11 +147,38 @@ t.test('the number of lookups in progress is limited', async (t) => {
   t.equal(lookups.length, maxNames + 1);
 });
 
-t.test('an application that replaces dns.lookup still decides what names mean', async (t) => {
-  const lookup = systemLookup(async () => [a]);
-  t.strictSame(await lookup('db'), [a]);
-  const original = dns.lookup;
-  t.teardown(() => Object.assign(dns, { lookup: original }));
-  Object.assign(dns, { lookup: (_host, _options, done) => done(null, [{ address: b }]) });
-  t.strictSame(await lookup('db'), [b]);
+t.test('a current address is never one that is remembered', async (t) => {
+  const { answer, pass, resolver } = world();
+  resolver.learn('db', [a]);
+  const slow = resolver.resolveNow('db');
+  await pass(10 * patienceMs);
+  await answer(b);
+  t.strictSame(await slow, [b]);
+  await pass(freshForMs);
+  const failing = t.rejects(resolver.resolveNow('db'), { step: 'lookup', code: 'EAI_AGAIN' });
+  await answer();
+  await failing;
+});
+
+t.test("names that DNS ignores hold one of Node's threads, and block no other name", async (t) => {
+  const started = new Map<string, (...result: unknown[]) => void>();
+  t.capture(dns, 'lookup', (host, _options, done) => void started.set(host, done));
+  t.capture(dns.promises.Resolver.prototype, 'resolve4', async (host) => {
+    throw lookupError(host, host === 'good' ? dns.NOTFOUND : dns.TIMEOUT);
+  });
+  const hosts = ['dead1', 'dead2', 'dead3', 'good'];
+  const lookups = hosts.map((host) => systemLookup(host).catch(({ code }) => code));
+  const untilStarted = (host: string) =>
+    until(
+      () => started.has(host),
+      () => `the lookup of ${host}`,
+    );
+  await untilStarted('good');
+  t.strictSame([...started.keys()], ['dead1', 'good']);
+  started.get('good')(null, [{ address: a }]);
+  for (const host of hosts.slice(0, 3)) {
+    await untilStarted(host);
+    started.get(host)(lookupError(host, 'EAI_AGAIN'));
+  }
+  t.strictSame(await Promise.all(lookups), ['EAI_AGAIN', 'EAI_AGAIN', 'EAI_AGAIN', [a]]);
 });

@@ -2,7 +2,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import type { Test } from 'tap';
 import { Framer } from '../../src/protocol/framer.ts';
 import { decodeRequest, type Request } from '../../src/protocol/requests.ts';
-import { type Response, responses } from '../../src/protocol/responses.ts';
+import { type Response, type ResponseOf, responses } from '../../src/protocol/responses.ts';
 import { Writer } from '../../src/protocol/words.ts';
 
 /**
@@ -18,6 +18,9 @@ export class ScriptedServer {
    */
   readonly asked: string[] = [];
   address = '';
+  port = 0;
+  /** The members that the server lists after itself. */
+  others: ResponseOf<'servers'>['servers'] = [];
   /**
    * The number of `data` events on the server's sockets, which approximates the number of packets
    * received.
@@ -31,7 +34,8 @@ export class ScriptedServer {
     const server = new ScriptedServer();
     const listener = createServer((socket) => server.#serve(socket));
     await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
-    server.address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
+    server.port = (listener.address() as AddressInfo).port;
+    server.address = `127.0.0.1:${server.port}`;
     t.teardown(() => {
       server.disconnect();
       listener.close();
@@ -91,7 +95,7 @@ export class ScriptedServer {
       case 'leader':
         return { kind: 'server', id: 1n, address };
       case 'cluster':
-        return { kind: 'servers', servers: [{ id: 1n, address, role: 'voter' }] };
+        return { kind: 'servers', servers: [{ id: 1n, address, role: 'voter' }, ...this.others] };
       case 'open':
         return { kind: 'database', database: 0, described: 0 };
       case 'prepare':

@@ -152,16 +152,16 @@ t.test('bytes that are not UTF-8 survive even if Node.js starts dqlited run', as
 t.test('leader discovery closes its connection if it is aborted in its last request', async (t) => {
   const aborting = new AbortController();
   const opened: Connection[] = [];
-  const servers = new (class extends ServerList {
-    override async connect(address: string, signal: AbortSignal) {
-      const connection = await super.connect(address, signal);
-      const send = connection.send.bind(connection);
-      connection.send = (request) =>
-        request.kind === 'cluster' ? aborting.abort() : send(request);
-      opened.push(connection);
-      return connection;
-    }
-  })([daemon.address]);
+  const servers = new ServerList([daemon.address]);
+  const admit = servers.guard.admit.bind(servers.guard);
+  servers.guard.admit = async (...how) => {
+    const admitted = await admit(...how);
+    const { connection } = admitted;
+    const send = connection.send.bind(connection);
+    connection.send = (request) => (request.kind === 'cluster' ? aborting.abort() : send(request));
+    opened.push(connection);
+    return admitted;
+  };
   await t.rejects(connectToLeader(servers, aborting.signal));
   t.strictSame(
     opened.map(({ closed }) => closed),

@@ -170,6 +170,7 @@ export const rows: Readonly<Record<string, Row>> = {
   describeMember: { send: frame(18, Buffer.alloc(16), 179), allowed: accepted },
   inquireMember: { send: frame(18, Buffer.alloc(16), 181), allowed: ['server'] },
   weighMember: { send: frame(18, Buffer.alloc(24), 180), allowed: operators },
+  clusterName: { send: frame(18, uint64(0), 182), allowed: [...accepted, 'stranger'], first: true },
   logIn: {
     send: frame(1, Buffer.concat([text('user'), text('password')]), 129),
     allowed: [...accepted, 'stranger'],

@@ -9,7 +9,14 @@ import { Writer } from '../../../src/protocol/words.ts';
 import { refuseNul } from './conversions.ts';
 import { Alarm, deadlineOf, errorOfSignal, type Limit, timeoutError } from './deadline.ts';
 import { ClientError } from './errors.ts';
-import { connectionError, type Dial, openSocket, type Receive } from './socket.ts';
+import {
+  connectionError,
+  type Dial,
+  dialSocket,
+  dialWithNode,
+  type Login,
+  type Receive,
+} from './socket.ts';
 
 /**
  * The first word that a client sends, which selects protocol version 1 (docs/wire-protocol.md,
@@ -28,6 +35,20 @@ const defaultMaxResponseBytes = 1024 ** 3 + 4096;
  */
 const readAheadBytes = 256 * 1024;
 
+/** The part of `ClusterGuard` that opening a connection needs. */
+export interface Guard {
+  admit(
+    address: string,
+    dial: Dial,
+    signal: AbortSignal | undefined,
+    connect?: (dial: Dial) => Promise<Connection>,
+  ): Promise<{ connection: Connection }>;
+  admitSocket(address: string, dial: Dial, signal: AbortSignal | undefined): Promise<Socket>;
+}
+
+/** A dialer whose connections, if it has a guard, lead only to the servers of one cluster. */
+export type GuardedDial = Dial & { readonly guard?: Guard };
+
 /** A call that is waiting for a response. */
 interface Receiver {
   readonly resolve: (response: Response) => void;
@@ -44,7 +65,7 @@ export class Connection {
   readonly dialed: string;
   /** Set once the connection is known to lead to the leader. */
   route: Route | undefined;
-  readonly #socket: Socket;
+  readonly socket: Socket;
   readonly #framer: Framer;
   readonly #writer = new Writer();
   /** The number of requests in flight. */
@@ -61,38 +82,68 @@ export class Connection {
   readonly #alarm = new Alarm(() => this.#rejectAll(timeoutError()));
 
   /**
-   * Connects to the server at `address`.
-   * @param dial see `openSocket`
+   * Connects to the server at `address`, and logs in. If the dialer has a guard, the server must first
+   * prove that it belongs to the cluster.
    * @param maxResponseBytes a larger response closes the connection
    */
-  static async open(
+  static open(
     address: string,
     signal?: AbortSignal,
-    dial?: Dial,
-    maxResponseBytes = defaultMaxResponseBytes,
+    dial: GuardedDial = dialWithNode,
+    maxResponseBytes?: number,
+  ): Promise<Connection> {
+    const connect = (how: Dial) => Connection.dial(address, signal, how, maxResponseBytes);
+    return Connection.#start(address, signal, dial, connect);
+  }
+
+  /** Like `open`, but returns the paused socket, for a caller that reads the responses itself. */
+  static async openSession(
+    address: string,
+    signal: AbortSignal | undefined,
+    dial: GuardedDial,
+  ): Promise<Socket> {
+    const { socket } = await Connection.#start(address, signal, dial, async (how) => {
+      const connection = new Connection(address, await dialSocket(address, signal, how));
+      connection.socket.on('data', (bytes: Buffer) => connection.#received(bytes));
+      return connection;
+    });
+    return socket.pause().removeAllListeners('data');
+  }
+
+  /** Connects without checking the server or logging in. Only a guard should need this. */
+  static async dial(
+    address: string,
+    signal: AbortSignal | undefined,
+    dial: Dial,
+    maxResponseBytes?: number,
   ): Promise<Connection> {
     // The real callback for received data needs the `Connection`, which does not exist yet, so
     // start with a no-op. No data is lost, because the server sends nothing before the first
     // request.
     let receive: Receive = () => {};
-    const socket = await openSocket(address, signal, dial, (bytes) => receive(bytes));
+    const socket = await dialSocket(address, signal, dial, (bytes) => receive(bytes));
     const connection = new Connection(address, socket, maxResponseBytes);
     receive = (bytes) => connection.#received(bytes);
-    if (dial?.login === undefined) return connection;
-    try {
-      await connection.ask({ kind: 'logIn', ...dial.login }, 'empty', signal);
-      return connection;
-    } catch (error) {
-      connection.close();
-      throw error;
-    }
+    return connection;
+  }
+
+  static async #start(
+    address: string,
+    signal: AbortSignal | undefined,
+    dial: GuardedDial,
+    connect: (dial: Dial) => Promise<Connection>,
+  ): Promise<Connection> {
+    if (dial.guard) return (await dial.guard.admit(address, dial, signal, connect)).connection;
+    const connection = await connect(dial);
+    await connection.logIn(dial.login, signal);
+    return connection;
   }
 
   /** @param socket a socket whose data the caller forwards to `#received` */
-  private constructor(address: string, socket: Socket, maxResponseBytes: number) {
+  private constructor(address: string, socket: Socket, maxResponseBytes = defaultMaxResponseBytes) {
     this.dialed = address;
     this.#framer = new Framer(maxResponseBytes);
-    this.#socket = socket;
+    this.socket = socket;
     socket.on('error', (error) => this.#fail(connectionError(address, error)));
     for (const event of ['end', 'close']) socket.on(event, () => this.#closedByServer());
     socket.write(handshakeWord);
@@ -113,12 +164,21 @@ export class Connection {
     return this.isRelayed || this.address !== this.dialed;
   }
 
+  /** Sends the credentials, if there are any. Closes the connection if the server rejects them. */
+  async logIn(login: Login | undefined, signal: AbortSignal | undefined): Promise<void> {
+    if (login === undefined) return;
+    await this.ask({ kind: 'logIn', ...login }, 'empty', signal).catch((error) => {
+      this.close();
+      throw error;
+    });
+  }
+
   onClose(listener: () => void): void {
-    this.#socket.once('close', listener);
+    this.socket.once('close', listener);
   }
 
   get closed(): boolean {
-    return this.#failure !== undefined;
+    return this.#failure !== undefined || this.socket.destroyed;
   }
 
   /** How long the connection has been waiting for a response, or 0 if no call is waiting. */
@@ -147,7 +207,7 @@ export class Connection {
   }
 
   #flush(): void {
-    if (this.#failure === undefined) this.#socket.write(this.#writer.takeBytes());
+    if (this.#failure === undefined) this.socket.write(this.#writer.takeBytes());
   }
 
   /**
@@ -218,7 +278,7 @@ export class Connection {
     this.#deliver();
     if (this.#receivers.length > 0 || this.#framer.bufferedBytes <= readAheadBytes) return;
     this.#isPaused = true;
-    this.#socket.pause();
+    this.socket.pause();
   }
 
   /** Delivers buffered responses to the waiting calls. */
@@ -240,7 +300,7 @@ export class Connection {
 
   #resume(): void {
     this.#isPaused = false;
-    this.#socket.resume();
+    this.socket.resume();
   }
 
   /** Rejects all waiting calls. Their responses remain available to a later `receive`. */
@@ -272,9 +332,9 @@ export class Connection {
     // On a plain socket, unsent bytes prove that the server responded before it had the whole
     // request. A TLS socket may report bytes as unsent even after the server has read them and
     // responded, so with TLS, check for the "message too large" error instead.
-    return 'encrypted' in this.#socket
+    return 'encrypted' in this.socket
       ? response.message.startsWith(errorTable.messageTooLarge.message)
-      : this.#socket.writableLength > 0;
+      : this.socket.writableLength > 0;
   }
 
   #closedByServer(): void {
@@ -290,7 +350,7 @@ export class Connection {
   #fail(error: ClientError): void {
     this.#failure ??= error;
     this.#alarm.stop();
-    this.#socket.destroy();
+    this.socket.destroy();
     this.#rejectAll(this.#failure);
   }
 }

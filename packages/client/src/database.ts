@@ -129,7 +129,7 @@ export class Database extends Queries {
     this.#subscriptions = new Subscriptions({
       addresses: () => servers.inTurn(first),
       database,
-      dial,
+      dial: servers.dial,
       timeoutMs: this.#timeoutMs,
     });
     this.#outcomes = options.exactlyOnce === true ? new Outcomes() : undefined;

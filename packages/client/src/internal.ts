@@ -2,6 +2,7 @@
  * The part of the client that dqlited's own server and command line use, mostly the connections
  * below the public API of index.ts. It is not published, and src/ imports no other internal file.
  */
+export { ClusterGuard, openSocket } from './cluster-guard.ts';
 export { Connection, handshakeWord } from './connection.ts';
 export { refuseNul } from './conversions.ts';
 export { DatabaseConnection } from './database-connection.ts';
@@ -17,7 +18,7 @@ export {
 export { type DialError, type DialStep, dialErrorOf, failedAt } from './dialing/dial-error.ts';
 export { Resolver } from './dialing/resolver.ts';
 export { knownServersBehind, parsePinnedAddress, serversBehind } from './dialing/shared-names.ts';
-export { lookUpWithGetent, lookupError, systemLookup } from './dialing/system-lookup.ts';
+export { lookupError, systemLookup } from './dialing/system-lookup.ts';
 export { type Effects, effectsOf, effectsOfText } from './effects.ts';
 export { ClientError, type ClientErrorCode } from './errors.ts';
 export { type FeedLine, type FeedValue, feedLines, type JsonChange } from './feed.ts';
@@ -33,7 +34,6 @@ export {
   dialWithLogin,
   dialWithResolver,
   type Login,
-  openSocket,
   refusalOf,
   useAbstractDial,
   whenReady,

@@ -4,7 +4,7 @@ import type { Connection } from './connection.ts';
 import { pause, untilAborted } from './deadline.ts';
 import { ClientError, NoLeaderError } from './errors.ts';
 import { directOrRelayed, watchRelay } from './relay.ts';
-import { askMembers, askRoute, type KnownCluster } from './route.ts';
+import { askMembers, askRoute } from './route.ts';
 import type { ServerList } from './server-list.ts';
 import { refusalOf } from './socket.ts';
 
@@ -42,6 +42,12 @@ const recheckMs = 100;
  * have stale information.
  */
 const maxRedirects = 3;
+
+/**
+ * How long a leader at a remembered address waits for the given addresses, which may have been pointed
+ * at another cluster while the former one keeps running.
+ */
+const givenWaitMs = 250;
 
 const noAddress = 'the option `servers` needs at least one address';
 const tooOld = 'cannot relay, because it runs C dqlite or a dqlited older than 0.6.0';
@@ -162,17 +168,23 @@ async function askAll(
     // short a slower way.
     one.catch((error) => {
       const isDeadAddress = replies !== responses && refusalOf(error) !== undefined;
-      if (!isDeadAddress && !servers.isHidden(address)) startTimer();
+      const isHidden = servers.isHidden(address) && error.code !== 'noLeader';
+      if (!isDeadAddress && !isHidden) startTimer();
     });
     return one;
   };
   // The response under a name speaks for all servers behind it, so theirs are not recorded.
   const askBehind = async (address: string): Promise<Connection> =>
     Promise.any((await servers.behind(address, ended)).map((pinned) => ask(pinned, new Map())));
-  const searches = addresses.flatMap((address) => [ask(address, responses), askBehind(address)]);
+  const search = (address: string) => Promise.any([ask(address, responses), askBehind(address)]);
+  const searches = addresses.map(search);
   let winner: Connection | undefined;
   try {
     winner = await untilAborted(Promise.any(searches), signal);
+    if (!servers.isCurrent(winner.dialed)) {
+      const given = searches.filter((_, at) => servers.isCurrent(addresses[at] as string));
+      await Promise.race([Promise.any(given), pause(givenWaitMs, ended)]).catch(() => {});
+    }
   } catch (error) {
     if (!(error instanceof AggregateError)) throw noLeader(round, error);
   } finally {
@@ -186,19 +198,19 @@ async function askAll(
       );
     }
   }
-  return winner;
+  return winner?.closed ? undefined : winner;
 }
 
 /**
  * Queries the server at `address` and follows its redirects. Rejects if they do not end at a
  * leader.
- * @param referral the cluster of the server that named this address, and the redirects so far
+ * @param redirects the number of redirects that have led to this address
  */
 async function askOne(
   round: Round,
   address: string,
   signal: AbortSignal,
-  referral?: { readonly cluster: KnownCluster; readonly redirects: number },
+  redirects = 0,
 ): Promise<Connection> {
   const { responses, servers } = round;
   const noteFailure = (error: Error): never => {
@@ -207,26 +219,24 @@ async function askOne(
   };
   await delayIfSuspect(round, address, signal);
   const startedAt = performance.now();
-  const connection = await servers.connect(address, signal).catch(noteFailure);
+  const { dial, guard } = servers;
+  const admitted = guard.admit(address, dial, signal, undefined, 'waiting');
+  let { connection, route } = await admitted.catch(noteFailure);
   const latencyMs = performance.now() - startedAt;
   try {
-    let route = await askRoute(connection, signal).catch(noteFailure);
-    await servers.confirm(connection, route, signal, referral?.cluster).catch(noteFailure);
-    const redirects = (referral?.redirects ?? 0) + 1;
     while (!isFromLeader(route, address)) {
       const named = route.address;
       responses.set(address, named === '' ? 'knows no leader' : `names ${named}`);
-      if (named === '' || redirects > maxRedirects) {
+      if (named === '' || redirects === maxRedirects) {
         throw new ClientError('noLeader', `${address} did not redirect to a leader`);
       }
       round.onProgress?.();
-      const cluster = await clusterOf(servers, connection, route, signal);
-      const direct = (ended: AbortSignal) => askOne(round, named, ended, { cluster, redirects });
+      const direct = (ended: AbortSignal) => askOne(round, named, ended, redirects + 1);
       const relayed = (ended: AbortSignal) => askToRelay(round, address, named, ended);
-      const { dial } = servers;
-      const mayRelay = referral === undefined && dial.avoidsRelays !== true;
+      const mayRelay = redirects === 0 && dial.avoidsRelays !== true;
       const canRelay = mayRelay && route.self !== undefined;
-      if (mayRelay && !canRelay && cluster.hiddenMembers) round.relayProblems.set(address, tooOld);
+      const isMember = guard.cluster?.members.some((member) => member.address === address);
+      if (mayRelay && !canRelay && !isMember) round.relayProblems.set(address, tooOld);
       const outcome = await followUnlessReplaced(connection, named, signal, (ended) => {
         if (!canRelay) return direct(ended);
         if (named === address) return relayed(ended);
@@ -257,19 +267,6 @@ async function delayIfSuspect(
   signal: AbortSignal,
 ): Promise<void> {
   if (address === suspect?.address) await pause(suspect.delayMs, signal);
-}
-
-/** Returns what is needed to recognize the leader that a server has named. */
-async function clusterOf(
-  servers: ServerList,
-  referrer: Connection,
-  { address: named, cluster: name }: Route,
-  signal: AbortSignal,
-): Promise<KnownCluster> {
-  if (servers.isTrusted(named)) return { name };
-  const members = await askMembers(referrer, signal);
-  const isListed = members.some(({ address }) => address === referrer.dialed);
-  return { name, hiddenMembers: isListed ? undefined : members };
 }
 
 /** Connects to the leader `named` through the server at `address`. */

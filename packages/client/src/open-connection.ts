@@ -1,6 +1,8 @@
+import type { Connection } from './connection.ts';
 import type { OpenConnection } from './connection-pool.ts';
 import { DatabaseConnection, type OpenOptions } from './database-connection.ts';
-import { eitherOf, untilAborted } from './deadline.ts';
+import { eitherOf, pause } from './deadline.ts';
+import { attemptDelayMs } from './dialing/connect-to-host.ts';
 import { ClientError } from './errors.ts';
 import { connectToLeader, type ServerList } from './leader.ts';
 import { notExecuted, pauseAfter } from './retry.ts';
@@ -59,11 +61,30 @@ export function onAnyServer(
   options: OpenOptions,
 ): OpenConnection {
   return async (signal) => {
-    const addresses = await untilAborted(servers.usable(), signal);
-    const address = addresses[Math.floor(Math.random() * addresses.length)];
-    if (address === undefined) throw new ClientError('noLeader', 'no server is known');
     const limit = eitherOf(signal, AbortSignal.timeout(openMs));
-    const connection = await servers.connect(address, limit ?? AbortSignal.timeout(openMs));
+    const connection = await connectToAny(servers, limit);
     return DatabaseConnection.open(connection, database, limit, options);
   };
+}
+
+/** Tries the servers in turn from a random one, since some may be down or hidden behind a tunnel. */
+async function connectToAny(
+  servers: ServerList,
+  limit: AbortSignal | undefined,
+): Promise<Connection> {
+  const addresses = servers.everyServer;
+  const first = Math.floor(Math.random() * addresses.length);
+  const found = new AbortController();
+  const ended = eitherOf(limit, found.signal);
+  const attempts = addresses.map(async (address, at) => {
+    const turn = (at + first) % addresses.length;
+    if (turn > 0) await pause(turn * attemptDelayMs, ended);
+    const connection = await servers.connect(address, ended);
+    if (found.signal.aborted) connection.close();
+    found.abort();
+    return connection;
+  });
+  return Promise.any(attempts).catch(({ errors }: AggregateError) => {
+    throw errors[0] ?? new ClientError('noLeader', 'no server is known');
+  });
 }

@@ -5,19 +5,12 @@ import type { Limit } from './deadline.ts';
 
 export type Members = ResponseOf<'servers'>['servers'];
 
-/** A client's knowledge of the cluster that it means to reach. */
-export interface KnownCluster {
-  readonly name: string;
-  /** Set if the client reaches the members directly, so that it may follow a recovery. */
-  readonly lineage?: string | undefined;
-  /** Set only if the client came in by another address than a member's own, as through a tunnel. */
-  readonly hiddenMembers?: Members | undefined;
-}
+export type RouteQuery = keyof typeof routeQuery;
 
 export async function askRoute(
   connection: Connection,
   limit: Limit,
-  query: keyof typeof routeQuery = 'waiting',
+  query: RouteQuery = 'waiting',
 ): Promise<Route> {
   connection.send({ kind: 'leader', unused: routeQuery[query] });
   const response = await connection.receive(limit);
@@ -27,25 +20,4 @@ export async function askRoute(
 
 export async function askMembers(connection: Connection, limit: Limit): Promise<Members> {
   return (await connection.ask({ kind: 'cluster', format: 1n }, 'servers', limit)).servers;
-}
-
-/**
- * Checks the server at an address that the cluster has reported. On the client's side of a tunnel,
- * an unrelated server may have that address. Without names to compare, the two clusters must have
- * another member in common.
- */
-export async function belongsTo(
-  { hiddenMembers, lineage, name }: KnownCluster,
-  connection: Connection,
-  route: Route,
-  limit: Limit,
-): Promise<boolean> {
-  if (lineage !== undefined && lineage === route.lineage) return true;
-  if (name !== '' && route.cluster !== '') return name === route.cluster;
-  const others = hiddenMembers?.filter(({ address }) => address !== connection.dialed) ?? [];
-  if (others.length === 0) return true;
-  const members = await askMembers(connection, limit);
-  return others.some((one) =>
-    members.some(({ address, id }) => id === one.id && address === one.address),
-  );
 }

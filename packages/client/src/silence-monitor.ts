@@ -98,19 +98,13 @@ async function leaveIfHung(
   if (signal.aborted && pool.silentServers(probeMs).includes(address)) pool.closeAllTo(address);
 }
 
-/** Requests the member list, which a healthy server returns immediately, even during an election. */
-async function responds(
-  servers: ServerList,
-  address: string,
-  signal: AbortSignal,
-): Promise<boolean> {
-  try {
-    const probe = await servers.connect(address, signal);
-    await probe
-      .ask({ kind: 'cluster', format: 1n }, 'servers', signal)
-      .finally(() => probe.close());
-    return true;
-  } catch {
-    return false;
-  }
+/** Opens a connection, which a healthy server admits immediately, even during an election. */
+function responds(servers: ServerList, address: string, signal: AbortSignal): Promise<boolean> {
+  return servers.connect(address, signal).then(
+    (probe) => {
+      probe.close();
+      return true;
+    },
+    () => false,
+  );
 }

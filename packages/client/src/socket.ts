@@ -5,7 +5,7 @@ import { connectToHost } from './dialing/connect-to-host.ts';
 import { abandonedAt, dialErrorOf, failedAt } from './dialing/dial-error.ts';
 import { Resolver } from './dialing/resolver.ts';
 import { parsePinnedAddress } from './dialing/shared-names.ts';
-import { systemLookup } from './dialing/system-lookup.ts';
+import { lookupError, systemLookup } from './dialing/system-lookup.ts';
 import { ClientError } from './errors.ts';
 import { tlsProblemOf } from './tls-errors.ts';
 
@@ -19,6 +19,8 @@ export interface DialOptions {
    * supports this.
    */
   readonly onread?: OnReadOpts;
+  /** Waits for DNS however long it takes, and never falls back on a name's earlier addresses. */
+  readonly needsCurrentAddress?: boolean;
   /** Abandons the attempt. It has no effect on an established connection. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -68,22 +70,38 @@ export function useAbstractDial(dial: Dial): void {
   abstractDial = dial;
 }
 
-/** Returns a dialer without TLS, which leaves Unix sockets to `dialPath`. */
+/**
+ * Returns a dialer without TLS, which leaves Unix sockets to `dialPath`.
+ * @param resolver undefined to leave names to the runtime
+ */
 export function dialWithResolver(
-  resolver: Resolver,
+  resolver: Resolver | undefined,
   dialPath: (endpoint: { readonly path: string }, options: DialOptions) => Promise<Socket>,
 ): Dial {
   const dial: Dial = async (endpoint, options) => {
     if ('path' in endpoint) return dialPath(endpoint, options);
-    const { signal, ...tcpOptions } = options;
-    const open = (host: string): Socket => connect({ host, port: endpoint.port, ...tcpOptions });
-    return connectToHost(endpoint.ip ?? endpoint.host, resolver, open, signal);
+    const { needsCurrentAddress, signal, ...tcpOptions } = options;
+    const { host, ip, port } = endpoint;
+    const open = (to: string): Socket => connect({ host: to, port, ...tcpOptions });
+    if (resolver === undefined) return whenReady(open(ip ?? host), signal);
+    const current = needsCurrentAddress ? await resolver.resolveNow(host, signal) : undefined;
+    if (ip !== undefined && current?.includes(ip) === false)
+      throw failedAt('lookup', lookupError(host, 'ENOTFOUND'));
+    return connectToHost(ip ?? host, resolver, open, signal);
   };
   return Object.assign(dial, { resolver });
 }
 
+/** Deno's `--allow-net=NAME` covers only a connection that is made by that name. */
+const { Deno } = globalThis as {
+  Deno?: { permissions: { querySync(permission: object): { state: string } } };
+};
+const mayDialIps =
+  Deno === undefined || Deno.permissions.querySync({ name: 'net' }).state === 'granted';
+const ownResolver = mayDialIps ? new Resolver(systemLookup) : undefined;
+
 /** Connects without TLS, and without the addon. */
-export const dialWithNode = dialWithResolver(new Resolver(systemLookup()), (endpoint, options) => {
+export const dialWithNode = dialWithResolver(ownResolver, (endpoint, options) => {
   const { onread, signal } = options;
   if (!changesNames) return whenReady(connect({ ...endpoint, onread }), signal);
   if (abstractDial !== undefined) return abstractDial(endpoint, options);
@@ -146,14 +164,14 @@ function readInto(received: Receive): OnReadOpts {
 }
 
 /**
- * Connects to a server, with Nagle's algorithm disabled.
+ * Connects to a server, with Nagle's algorithm disabled. Nothing checks which cluster responds.
  * @param dial opens the socket. The default uses no TLS
  * @param received receives data unless the socket is paused. If omitted, the socket emits `data`
  * events
  * @throws ClientError, which is retryable if the server refused the connection. `dialErrorOf`
  * finds the step that failed or timed out
  */
-export async function openSocket(
+export async function dialSocket(
   address: string,
   signal?: AbortSignal,
   dial: Dial = dialWithNode,

@@ -1,13 +1,14 @@
 import type { Socket } from 'node:net';
 import { baseCode } from '../../../src/base/sqlite-code-names.ts';
+import { openSocket } from './cluster-guard.ts';
 import { errorOfSignal, pause } from './deadline.ts';
 import { ClientError, SubscriptionError } from './errors.ts';
-import { connectionError, type Dial, openSocket, refusalOf } from './socket.ts';
+import { connectionError, type Dial, refusalOf } from './socket.ts';
 
 /** The cluster and database that a subscription reads from. */
 export interface Source {
   /** Returns the server addresses in the order to try them. */
-  addresses(): Iterable<string> | AsyncIterable<string>;
+  addresses(): Iterable<string>;
   readonly dial: Dial;
   readonly database: string;
   /** How long to keep retrying while no server is available. */
@@ -68,7 +69,7 @@ export async function* linesOf(
   const failures = new Map<string, ClientError>();
   let failsSince = performance.now();
   for (;;) {
-    for await (const address of source.addresses()) {
+    for (const address of source.addresses()) {
       let hasServed = false;
       try {
         for await (const line of linesFrom(address, source, subject)) {

@@ -108,7 +108,7 @@ async function sourceOf(database: string, options: WatchOptions, signal: AbortSi
   const list = new ServerList(servers, dial);
   (await connectToLeader(list, AbortSignal.timeout(timeout), refusedForMs)).close();
   const addresses = () => list.inTurn();
-  return { addresses, database, dial, signal, timeoutMs: timeout } satisfies Source;
+  return { addresses, database, dial: list.dial, signal, timeoutMs: timeout } satisfies Source;
 }
 
 /** Wraps a source so that it reports lost servers on stderr. */

@@ -1,25 +1,19 @@
 import type { Socket } from 'node:net';
-import { ClientError, type Dial, openSocket } from '../../../packages/client/src/internal.ts';
+import {
+  ClientError,
+  Connection,
+  type Dial,
+  dialWithLogin,
+} from '../../../packages/client/src/internal.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import { anybody, type Identity } from '../../gateway/ports/access.ts';
-import { type Frame, Framer } from '../../protocol/framer.ts';
-import { requests } from '../../protocol/requests.ts';
-import { decodeResponse } from '../../protocol/responses.ts';
-import { Writer } from '../../protocol/words.ts';
 import type { Link, LinkUser } from './link.ts';
-import { handshakeWord } from './local-link.ts';
 
 /** The timeout for connecting to another server. */
 const connectMs = 3000;
 
 /** The socket is paused while more than this many bytes are unread. */
 const readAheadBytes = 256 * 1024;
-
-/**
- * The maximum size of the remote server's response when `introduce` tells it which user the link
- * acts for. A valid response is always short.
- */
-const maxResponseBytes = 4096;
 
 /** The destination of a link, and the client on whose behalf it is opened. */
 export interface RemoteLinkOptions {
@@ -54,22 +48,16 @@ export class RemoteLink implements Link {
   /**
    * Connects to a server and tells it which user the requests are for, since it would otherwise see
    * only this server's certificate.
-   * @throws ClientError if the server is unreachable, DqliteError if it rejects the user
+   * @throws ClientError if the server is unreachable or foreign, DqliteError if it rejects the user
    */
-  static async open(
-    { address, admit, dial, identity, isDeposed, reserve, whenSilent }: RemoteLinkOptions,
-    user: LinkUser,
-  ): Promise<RemoteLink> {
-    const socket = await connect(address, dial, whenSilent);
+  static async open(options: RemoteLinkOptions, user: LinkUser): Promise<RemoteLink> {
+    const { admit, isDeposed, reserve, whenSilent } = options;
+    const socket = await connect(options);
     socket.once(
       'close',
       whenSilent(() => socket.destroy()),
     );
-    // Errors are handled by the `close` event that follows.
-    socket.on('error', () => {});
     closeWhenDeposed(socket, isDeposed);
-    socket.write(handshakeWord);
-    if (identity !== anybody) await introduce(socket, identity);
     return new RemoteLink(socket, user, reserve, admit);
   }
 
@@ -88,7 +76,6 @@ export class RemoteLink implements Link {
       user.received(bytes);
       if (user.unreadBytes > readAheadBytes) socket.pause();
     });
-    socket.on('end', () => socket.destroy());
     socket.on('close', () => user.ended());
     socket.resume();
   }
@@ -106,56 +93,38 @@ export class RemoteLink implements Link {
   }
 }
 
-async function connect(
-  address: string,
-  dial: Dial,
-  whenSilent: RemoteLinkOptions['whenSilent'],
-): Promise<Socket> {
+async function connect({
+  address,
+  dial,
+  identity,
+  whenSilent,
+}: RemoteLinkOptions): Promise<Socket> {
   const attempt = new AbortController();
   const giveUp = (): void => attempt.abort(new DOMException('no response', 'TimeoutError'));
   const timer = setTimeout(giveUp, connectMs).unref();
   const cancel = whenSilent(giveUp);
   try {
-    return await openSocket(address, attempt.signal, dial);
+    return await Connection.openSession(address, attempt.signal, dialFor(identity, dial));
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.wire === undefined) throw error;
+    if (identity.grant === undefined || error.wire !== errorTable.unrecognizedSchema.wire)
+      throw DqliteError.fromSqlite(error.wire, error.message);
+    const advice = 'the leader runs a release that does not support tokens: upgrade it';
+    throw DqliteError.of('wrongToken', advice);
   } finally {
     clearTimeout(timer);
     cancel();
   }
 }
 
-/** Tells the remote server which user this link acts for, and waits for the acknowledgement. */
-async function introduce(socket: Socket, { grant, name }: Identity): Promise<void> {
-  const writer = new Writer();
-  requests.write(
-    writer,
-    grant === undefined ? { kind: 'actFor', user: name } : { kind: 'actForToken', grant },
+/** Returns a dialer that tells the remote server which user its connections act for. */
+export function dialFor(identity: Identity, dial: Dial): Dial {
+  const { grant, name: user } = identity;
+  if (identity === anybody) return dial;
+  return dialWithLogin(
+    dial,
+    grant === undefined ? { kind: 'actFor', user } : { kind: 'actForToken', grant },
   );
-  const framer = new Framer(maxResponseBytes);
-  const reply = await new Promise<Frame>((resolve, reject) => {
-    const receive = (bytes: Buffer): void => {
-      framer.push(bytes);
-      const frame = framer.next();
-      if (frame === undefined) return;
-      socket.off('data', receive).off('close', fail).pause();
-      resolve(frame);
-    };
-    const fail = (): void =>
-      reject(
-        new ClientError('connection', 'the leader closed the connection', { retryable: true }),
-      );
-    socket.on('data', receive).on('close', fail);
-    socket.write(writer.takeBytes());
-  });
-  const response = decodeResponse(reply);
-  if (response?.kind !== 'failure') return;
-  socket.destroy();
-  if (grant !== undefined && response.code === errorTable.unrecognizedSchema.wire) {
-    throw DqliteError.of(
-      'wrongToken',
-      'the leader runs a release that does not support tokens: upgrade it',
-    );
-  }
-  throw DqliteError.fromSqlite(response.code, response.message);
 }
 
 /**

@@ -1,10 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import {
-  ClientError,
-  type Dial,
-  dialWithLogin,
-  type Login,
-} from '../../../packages/client/src/internal.ts';
+import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
 import { DatabaseExists, Databases, NoSuchDatabase } from '../../admin/databases.ts';
 import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
 import { parseAddress } from '../../base/address.ts';
@@ -14,6 +9,7 @@ import { anybody } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../observe/audit.ts';
 import type { Links } from '../forwarding/links.ts';
 import { localSocket } from '../forwarding/local-socket.ts';
+import { dialFor } from '../forwarding/remote-link.ts';
 import { parseJson } from './body/json.ts';
 import { shown } from './body/values.ts';
 import type { Exchange } from './exchange.ts';
@@ -169,10 +165,7 @@ function databasesFor(
     isDeepStrictEqual(endpoint, own)
       ? Promise.resolve(localSocket(deps.links, anybody))
       : deps.dial(endpoint, how);
-  const { grant, name } = identity;
-  const login: Login =
-    grant === undefined ? { kind: 'actFor', user: name } : { kind: 'actForToken', grant };
-  const dial = identity === anybody ? asServer : dialWithLogin(asServer, login);
+  const dial = dialFor(identity, Object.assign(asServer, deps.dial));
   const members = gateway.shared.consensus.latest.configuration.servers.map((one) => one.address);
   return new Databases(new LeaderAccess([...new Set([address, ...members])], dial, signal));
 }

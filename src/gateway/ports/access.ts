@@ -222,6 +222,8 @@ const needs: {
   changes: 'raft',
   archiveHeartbeat: 'raft',
   logIn: 'nothing',
+  // A client asks this to decide whether the server may see its credentials.
+  clusterName: 'nothing',
   // This request has no response, so the client would take a refusal for that of its own request.
   endRelay: 'nothing',
 };

@@ -37,7 +37,14 @@ import { join } from './join.ts';
 import { list } from './list.ts';
 import { load } from './load.ts';
 import { query } from './query.ts';
-import { endRelay, relay, relayFor, serveOrRelay, standsInForLeader } from './relay.ts';
+import {
+  clusterName,
+  endRelay,
+  relay,
+  relayFor,
+  serveOrRelay,
+  standsInForLeader,
+} from './relay.ts';
 import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
 import { changeSetting, settings } from './settings.ts';
@@ -103,6 +110,7 @@ export const coreHandlers = {
   describeMember,
   weighMember,
   inquireMember,
+  clusterName,
 } satisfies Partial<Handlers>;
 
 /**

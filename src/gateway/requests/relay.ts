@@ -26,6 +26,13 @@ export function* relay(session: Session, { format }: RequestOf<'relay'>): Steps 
   if (start !== undefined) handOver(session, start, undefined);
 }
 
+export function clusterName(session: Session, { format }: RequestOf<'clusterName'>): undefined {
+  if (format !== 0n) throw DqliteError.of('badFormatVersion');
+  const { server } = session.shared;
+  const names = { cluster: server.clusterName?.() ?? '', lineage: server.lineage?.() ?? '' };
+  session.reply({ kind: 'route', id: 0n, address: '', self: 0n, ...names });
+}
+
 export function relayFor(session: Session, request: RequestOf<'relayFor'>): undefined {
   if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
   if (session.open !== undefined) throw DqliteError.of('alreadyOpen');

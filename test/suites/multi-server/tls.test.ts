@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { dialWithNode, openSocket } from '../../../packages/client/src/socket.ts';
+import { dialSocket, dialWithNode } from '../../../packages/client/src/socket.ts';
 import { dialWithTls } from '../../../packages/client/src/tls.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
@@ -62,7 +62,7 @@ t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
     t.teardown(() => load.close());
     for (let round = 0; round < 5; round++) {
       const sockets = await Promise.all(
-        Array.from({ length: 64 }, () => openSocket(leader.address, undefined, dial)),
+        Array.from({ length: 64 }, () => dialSocket(leader.address, undefined, dial)),
       );
       for (const socket of sockets) socket.destroy();
     }

@@ -36,7 +36,10 @@ t.test('a client gets past addresses that swallow its packets', async (t) => {
     t.strictSame(await search(servers), { address: leader.address, isRelayed: true });
     t.comment(`the ${turn} search took ${Math.round(performance.now() - startedAt)} ms`);
   }
-  t.strictSame(await servers.usable(), [follower.address]);
+  t.strictSame(
+    servers.addresses.filter((address) => !servers.isHidden(address)),
+    [follower.address],
+  );
 });
 
 t.test('a slow tunnel does not make the members look unreachable', async (t) => {

@@ -32,6 +32,8 @@ interface Name {
   /** Why the latest lookup failed, if it did. */
   failure?: DialError | undefined;
   answeredAt: number;
+  /** How long the latest lookup took. */
+  tookMs: number;
   /** When the lookup in progress started, if there is one. */
   askedAt?: number | undefined;
   readonly listeners: Set<() => void>;
@@ -58,26 +60,46 @@ export class Resolver {
    * Returns a host's current addresses or, if the lookup fails or is slow, its last good ones.
    * @throws DialError if the name has never resolved, and the lookup fails or `signal` aborts
    */
-  async resolve(host: string, signal?: AbortSignal): Promise<readonly string[]> {
+  resolve(host: string, signal?: AbortSignal): Promise<readonly string[]> {
+    return this.#resolve(host, true, signal);
+  }
+
+  /**
+   * Returns a host's addresses from a new lookup. The previous answer counts as new for as long as it
+   * took, so that attempts which are shorter than a lookup still get one.
+   * @throws DialError if that lookup fails, or `signal` aborts
+   */
+  resolveNow(host: string, signal?: AbortSignal): Promise<readonly string[]> {
+    return this.#resolve(host, false, signal);
+  }
+
+  async #resolve(
+    host: string,
+    mayBeOld: boolean,
+    signal?: AbortSignal,
+  ): Promise<readonly string[]> {
     if (isIP(host) !== 0) return [host];
-    this.refresh(host);
+    this.refresh(
+      host,
+      mayBeOld ? freshForMs : Math.min(this.#names.get(host)?.tookMs ?? 0, freshForMs),
+    );
     const name = this.#names.get(host);
     if (name === undefined) throw failedAt('lookup', lookupError(host, 'EAI_AGAIN'));
+    const hasFallback = (): boolean => mayBeOld && name.addresses.length > 0;
     if (name.askedAt !== undefined && !signal?.aborted) {
-      const leftMs = name.askedAt + patienceMs - this.clock.now();
       // A lookup does not keep the process alive, so even an unlimited wait needs a timer.
-      const waitMs = name.addresses.length === 0 ? maxTimerMs : leftMs;
+      const waitMs = hasFallback() ? name.askedAt + patienceMs - this.clock.now() : maxTimerMs;
       if (waitMs > 0) await this.#answer(host, waitMs, signal);
     }
-    if (name.addresses.length > 0) return name.addresses;
+    if (hasFallback() || (name.askedAt === undefined && !name.failure)) return name.addresses;
     throw name.failure ?? abandonedAt('lookup', `the lookup of ${host} has not been answered`);
   }
 
   /** Starts a lookup in the background, unless one is in progress or has just finished. */
-  refresh(host: string): void {
+  refresh(host: string, maxAgeMs = freshForMs): void {
     const name = isIP(host) === 0 ? this.#use(host) : undefined;
     if (name === undefined || name.askedAt !== undefined) return;
-    if (this.clock.now() - name.answeredAt >= freshForMs) void this.#ask(host, name);
+    if (this.clock.now() - name.answeredAt >= maxAgeMs) void this.#ask(host, name);
   }
 
   /** Returns a name's last good addresses, without a lookup. */
@@ -120,17 +142,19 @@ export class Resolver {
   }
 
   async #ask(host: string, name: Name): Promise<void> {
-    name.askedAt = this.clock.now();
+    const askedAt = this.clock.now();
+    name.askedAt = askedAt;
     try {
       this.learn(host, await this.#lookup(host));
       this.onAnswer?.(host, name.addresses);
     } catch (error) {
-      // Keep the addresses whatever the error: some systems report an outage as an unknown name.
+      // Keep the addresses as hints whatever the error: some systems report an outage as an unknown name.
       name.failure = failedAt('lookup', error as Error);
       notify(name);
     }
     name.askedAt = undefined;
     name.answeredAt = this.clock.now();
+    name.tookMs = name.answeredAt - askedAt;
   }
 
   #answer(host: string, waitMs: number, signal: AbortSignal | undefined): Promise<void> {
@@ -152,6 +176,7 @@ export class Resolver {
     const name = this.#names.get(host) ?? {
       addresses: [],
       answeredAt: Number.NEGATIVE_INFINITY,
+      tookMs: 0,
       listeners: new Set(),
     };
     this.#names.delete(host);

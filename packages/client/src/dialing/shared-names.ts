@@ -14,6 +14,11 @@ export function parsePinnedAddress(address: string): Endpoint | undefined {
   return endpoint && { ...endpoint, ip };
 }
 
+/** Returns an address without its pin. */
+export function unpinned(address: string): string {
+  return address.replace(/^([^@/]+)\/.+$/, '$1');
+}
+
 /** Returns a pinned address for each known IP address of a name, or none if there is only one. */
 export function knownServersBehind(address: string, resolver: Resolver | undefined): string[] {
   const host = hostOf(address);

@@ -1,28 +1,34 @@
 import dns from 'node:dns';
-import { isIP, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Asks the system for all IP addresses of a host, best first. Rejects if there are none. */
 export type Lookup = (host: string) => Promise<readonly string[]>;
 
-const getentPath = '/usr/bin/getent';
-/** The exit code of `getent` when the lookup fails, for whatever reason. */
-const getentFoundNothing = 2;
+/** How long a name waits for its turn before it tries to overtake the lookup in progress. */
+const overtakeAfterMs = 150;
+/** How long the name servers get to reply to a name that tries to overtake. */
+const replyMs = 5000;
+
+let queue: Promise<unknown> = Promise.resolve();
 
 /**
- * Returns a lookup that calls `getaddrinfo` outside Node's thread pool where possible. That pool
- * runs two lookups at a time for the whole process, and even `process.exit` waits for them.
- * @param detached runs a lookup elsewhere, or resolves to undefined if it cannot
+ * Looks up one name at a time with `dns.lookup`. Node.js has two threads for the lookups of the whole
+ * process, and cannot cancel one, so two names that DNS ignores would block all others. A name skips
+ * the queue once a name server has replied to it, which shows that its lookup will not hang.
  */
-export function systemLookup(
-  detached: (host: string) => Promise<readonly string[] | undefined> = lookUpWithGetent,
-): Lookup {
-  return async (host) => {
-    // The hosts file answers at once, whichever address families the machine's network has.
-    if (host === 'localhost') return lookUpWithNode(host, 0);
-    const found = hasOwnLookup() ? undefined : await detached(host);
-    return found ?? lookUpWithNode(host, dns.ADDRCONFIG);
-  };
-}
+export const systemLookup: Lookup = (host) => {
+  // The hosts file answers at once, whichever address families the machine's network has.
+  if (host === 'localhost') return lookUp(host, 0);
+  let started: Promise<readonly string[]> | undefined;
+  const start = (): Promise<readonly string[]> => (started ??= lookUp(host, dns.ADDRCONFIG));
+  const inTurn = queue.then(start);
+  // The timers let a process that has finished its work exit without the queued lookups.
+  queue = inTurn.catch(() => {}).then(() => sleep(0, undefined, { ref: false }));
+  const early = sleep(overtakeAfterMs, undefined, { ref: false }).then(async () =>
+    started === undefined && (await getsReply(host)) ? start() : inTurn,
+  );
+  return Promise.race([inTurn, early]);
+};
 
 /** Returns an error like those of `dns.lookup`. */
 export function lookupError(hostname: string, code: string): Error {
@@ -30,36 +36,15 @@ export function lookupError(hostname: string, code: string): Error {
   return Object.assign(new Error(`${syscall} ${code} ${hostname}`), { code, hostname, syscall });
 }
 
-/**
- * Runs a lookup in a child process, which does not keep this process alive. Resolves to undefined
- * if `getent` is missing or may not be started.
- */
-export async function lookUpWithGetent(host: string): Promise<readonly string[] | undefined> {
-  if (process.platform !== 'linux' || !/^\w[\w.-]*$/.test(host)) return undefined;
-  let output = '';
-  const exitCode = await new Promise((resolve, reject) => {
-    const { spawn } = process.getBuiltinModule('node:child_process');
-    const child = spawn(getentPath, ['ahosts', host], { stdio: ['ignore', 'pipe', 'ignore'] });
-    child.on('error', reject).on('close', resolve).unref();
-    (child.stdout as Socket).unref().on('data', (bytes) => {
-      output += bytes;
-    });
-  }).catch(() => undefined);
-  if (exitCode === getentFoundNothing) throw lookupError(host, 'ENOTFOUND');
-  const found = output.match(/^\S+/gm)?.filter((word) => isIP(word) !== 0) ?? [];
-  return exitCode === 0 && found.length > 0 ? found : undefined;
+/** Queries DNS without a thread. The answer is of no use, because it ignores the hosts file. */
+function getsReply(host: string): Promise<boolean> {
+  return new dns.promises.Resolver({ timeout: replyMs, tries: 1 }).resolve4(host).then(
+    () => true,
+    ({ code }) => code !== dns.TIMEOUT,
+  );
 }
 
-/**
- * Returns true if the runtime or the application has its own `dns.lookup`, which then decides what
- * names mean. Node's function is recognized by the symbol that it carries for `util.promisify`.
- */
-function hasOwnLookup(): boolean {
-  const isNode = !('bun' in process.versions || 'deno' in process.versions);
-  return !isNode || Object.getOwnPropertySymbols(dns.lookup).length === 0;
-}
-
-function lookUpWithNode(host: string, hints: number): Promise<readonly string[]> {
+function lookUp(host: string, hints: number): Promise<readonly string[]> {
   return new Promise((resolve, reject) => {
     dns.lookup(host, { all: true, hints }, (error, found) => {
       if (error) reject(error);

@@ -1,0 +1,187 @@
+import type { Socket } from 'node:net';
+import { hostOf } from '../../../src/base/address.ts';
+import type { Route } from '../../../src/protocol/relay.ts';
+import { Connection, type Guard, type GuardedDial } from './connection.ts';
+import { untilAborted } from './deadline.ts';
+import type { DialError } from './dialing/dial-error.ts';
+import { freshForMs } from './dialing/resolver.ts';
+import { knownServersBehind, unpinned } from './dialing/shared-names.ts';
+import { ClientError } from './errors.ts';
+import {
+  type ClusterIdentity,
+  identify,
+  isRecoveryOf,
+  isSameCluster,
+  type Sighting,
+} from './identity.ts';
+import type { Members, RouteQuery } from './route.ts';
+import { type Dial, dialSocket } from './socket.ts';
+
+/** How long a review waits for a server before it treats that server as down. */
+const reviewMs = 3000;
+
+/**
+ * Admits a connection only if its server proves that it belongs to the cluster, because any address
+ * may have passed to another cluster since it was last used.
+ *
+ * A server's cluster is its own. A client's cluster is the one behind the addresses that its user
+ * gave, as their names resolve now. While those disagree, the client keeps the cluster that it knows.
+ */
+export class ClusterGuard implements Guard {
+  /** Set by a server, whose cluster never changes. */
+  own: (() => ClusterIdentity) | undefined;
+  readonly #given: readonly string[];
+  #known: ClusterIdentity | undefined;
+  /** The admitted connections, which must not outlast a move to another cluster. */
+  readonly #sockets = new Set<Socket>();
+  #review: Promise<void> | undefined;
+  #reviewedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(given: readonly string[] = []) {
+    this.#given = given;
+  }
+
+  /** Undefined until a given server has named a leader. */
+  get cluster(): ClusterIdentity | undefined {
+    return this.own?.() ?? this.#known;
+  }
+
+  isGiven(address: string): boolean {
+    return this.#given.includes(address) || this.#given.includes(unpinned(address));
+  }
+
+  /** Connects, checks the server and logs in. Also returns that server's response to `query`. */
+  async admit(
+    address: string,
+    dial: Dial,
+    signal: AbortSignal | undefined,
+    connect = (how: Dial) => Connection.dial(address, signal, how),
+    query?: RouteQuery,
+  ): Promise<{ connection: Connection; route: Route }> {
+    const expected = this.cluster;
+    if (expected === undefined && !this.isGiven(address))
+      throw unusable(`${address} was not given`);
+    const connection = await connect(dialFor(expected, dial));
+    const seen = await identify(connection, dial.login, expected, signal, query);
+    if (expected === undefined && hasLeader(seen)) this.#known ??= seen;
+    const { cluster } = this;
+    if (!connection.closed && (cluster === undefined || isSameCluster(cluster, seen))) {
+      this.#keep(connection.socket);
+      return { connection, route: seen.route };
+    }
+    connection.close();
+    if (this.#known !== undefined) await untilAborted(this.#reviewSoon(dial), signal);
+    throw unusable(`the server at ${address} belongs to another cluster`);
+  }
+
+  /** See `openSocket`. A second connection to the same IP address gives the proof. */
+  async admitSocket(address: string, dial: Dial, signal: AbortSignal | undefined): Promise<Socket> {
+    const { cluster } = this;
+    const socket = await dialSocket(address, signal, dialFor(cluster, dial));
+    try {
+      // A client that only subscribes may have been given a port that speaks only HTTP.
+      if (cluster === undefined && this.isGiven(address)) return this.#keep(socket);
+      const { socket: proven } = (await this.admit(address, dial, signal)).connection;
+      const isSame = proven.remoteAddress === socket.remoteAddress && !socket.destroyed;
+      proven.destroy();
+      if (isSame) return this.#keep(socket);
+      throw unusable(`the server at ${address} changed between two connections`);
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
+  }
+
+  /** Records what the leader at the end of an admitted connection has reported. */
+  learn({ closed, isIndirect, route }: Connection, members: Members): void {
+    if (this.#known === undefined || closed) return;
+    // Beside a tunnel, a recovered copy of the cluster may run at a member's address.
+    const lineage = isIndirect ? undefined : route?.lineage;
+    this.#known = { name: route?.cluster || this.#known.name, lineage, members };
+  }
+
+  #keep(socket: Socket): Socket {
+    this.#sockets.add(socket);
+    return socket.once('close', () => this.#sockets.delete(socket));
+  }
+
+  #reviewSoon(dial: Dial): Promise<void> {
+    if (performance.now() - this.#reviewedAt < freshForMs) return Promise.resolve();
+    this.#review ??= this.#findSuccessor(dial, this.#known as ClusterIdentity).then((successor) => {
+      this.#review = undefined;
+      this.#reviewedAt = performance.now();
+      if (successor === undefined) return;
+      this.#known = successor;
+      for (const socket of this.#sockets) socket.destroy();
+    });
+    return this.#review;
+  }
+
+  /** Returns the cluster that has replaced `known` behind the given addresses, if there is one. */
+  async #findSuccessor(dial: Dial, known: ClusterIdentity): Promise<ClusterIdentity | undefined> {
+    const ending = new AbortController();
+    const { signal } = ending;
+    const timer = setTimeout(() => ending.abort(), reviewMs);
+    const isKnown = (seen: Sighting | undefined) =>
+      seen !== undefined && isSameCluster(known, seen);
+    const visit = async (address: string, expected?: ClusterIdentity) => {
+      const connection = await Connection.dial(address, signal, dialFor(expected, dial));
+      const seen = await identify(connection, dial.login, expected, signal);
+      connection.close();
+      if (expected === undefined && isKnown(seen)) ending.abort();
+      return seen;
+    };
+    const visitAll = (addresses: readonly string[], expected?: ClusterIdentity) =>
+      Promise.all(addresses.map((address) => visit(address, expected).catch(() => undefined)));
+    const visitGiven = async (entry: string) => {
+      const host = hostOf(entry);
+      if (host !== undefined) await dial.resolver?.resolveNow(host, signal);
+      return visitAll([entry, ...knownServersBehind(entry, dial.resolver)]);
+    };
+    // A deleted name has no say. A name that DNS does not answer is like a server that is down.
+    const unresolved = ({ code }: DialError) => (code === 'ENOTFOUND' ? [] : [undefined]);
+    const visits = this.#given.map((entry) => visitGiven(entry).catch(unresolved));
+    const members = visitAll(
+      known.members.map(({ address }) => address),
+      known,
+    );
+    try {
+      const given = (await Promise.all(visits)).flat();
+      if (given.some(isKnown)) return undefined;
+      const successor = given.find(hasLeader);
+      if (successor !== undefined && !given.includes(undefined)) return successor;
+      // A given server that is down may still belong to the known cluster, if that is running.
+      const others = await members;
+      if (others.some(isKnown)) return undefined;
+      return (
+        successor ?? others.find((seen) => seen && hasLeader(seen) && isRecoveryOf(known, seen))
+      );
+    } finally {
+      clearTimeout(timer);
+      ending.abort();
+    }
+  }
+}
+
+/** Connects for a protocol in which the server cannot prove its cluster, such as HTTP. */
+export function openSocket(
+  address: string,
+  signal?: AbortSignal,
+  dial?: GuardedDial,
+): Promise<Socket> {
+  return dial?.guard?.admitSocket(address, dial, signal) ?? dialSocket(address, signal, dial);
+}
+
+/** With no cluster to compare, only the current addresses of a name lead to the right servers. */
+function dialFor(expected: ClusterIdentity | undefined, dial: Dial): Dial {
+  if (expected !== undefined) return dial;
+  return (endpoint, options) => dial(endpoint, { ...options, needsCurrentAddress: true });
+}
+
+function hasLeader(seen: Sighting | undefined): boolean {
+  return seen !== undefined && seen.route.address !== '';
+}
+
+function unusable(message: string): ClientError {
+  return new ClientError('connection', message, { retryable: true });
+}
