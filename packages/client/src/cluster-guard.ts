@@ -70,6 +70,8 @@ export class ClusterGuard implements Guard {
       return { connection, route: seen.route };
     }
     connection.close();
+    if (seen.name === '' && seen.members.length === 0)
+      throw unusable(`the server at ${address} has not joined a cluster yet`);
     if (this.#known !== undefined) await untilAborted(this.#reviewSoon(dial), signal);
     throw unusable(`the server at ${address} belongs to another cluster`);
   }
