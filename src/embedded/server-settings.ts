@@ -199,7 +199,7 @@ export interface ServerSettings {
   readonly networkLatency?: number | string;
   /**
    * How often the servers compare their databases; 0 disables the comparison.
-   * Use the same value on every server. A comparison takes at least 2 s and is abandoned when the next one starts, so the interval must be longer than that.
+   * A comparison takes at least 2 s and is abandoned when the next one starts, so the interval must be longer than that.
    * Default: `3600000`
    */
   readonly fingerprintInterval?: number | string;
@@ -297,7 +297,7 @@ export interface ServerSettings {
   readonly changesMaxSize?: number | string;
   /**
    * Location of the backup archive, which allows a restore to any point in time.
-   * This is a directory or s3://BUCKET/PATH. Use the same value on every server. See [backups](../operations/backup.md).
+   * This is a directory or s3://BUCKET/PATH, and must be the same archive on every server. See [backups](../operations/backup.md).
    * Default: none; backups are off
    */
   readonly backupTo?: string;
@@ -493,7 +493,7 @@ export interface ServerSettings {
   readonly queryStallTimeout?: number | string;
   /**
    * SQLite build that executes statements.
-   * With wa-sqlite, clients do not receive the declared types of date and boolean columns.
+   * The wa-sqlite build lacks the declared types of columns, R*Tree, the math functions and all added functions: see [the differences](compatibility.md#sqlites-modules-and-functions).
    * Default: `sqlite-wasm`
    */
   readonly engine?: 'sqlite-wasm' | 'wa-sqlite';

@@ -47,6 +47,11 @@ export class LiveSettings {
     this.#setLogLevel = setLogLevel;
   }
 
+  /** The configuration, including the changes since the start. */
+  get current(): Config {
+    return this.#values as unknown as Config;
+  }
+
   list(): SettingStatus[] {
     return settingNames.map((name) => {
       const { doc, kind, live } = settingOf(name);

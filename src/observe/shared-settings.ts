@@ -1,41 +1,39 @@
 import { type Config, hasQuickFailover } from '../settings/config.ts';
+import { flagOf, type SettingName, settingNames, settingOf } from '../settings/options.ts';
 import { type Condition, condition } from './condition-table.ts';
 
 /** The values of settings, keyed by flag. */
 export type SharedSettings = { readonly [flag: string]: string };
 
-/**
- * Returns the settings that should be the same on all members, either because only the leader's
- * value applies or because any member may have to write the archive. Paths can legitimately differ,
- * so only their presence is compared.
- */
+/** Returns this server's values of the settings that all members should share. */
 export function sharedSettings(config: Config): SharedSettings {
-  const presence = (value: unknown): string => (value === undefined ? 'not set' : 'set');
-  const ofAll = {
-    '--network-latency': hasQuickFailover(config) ? 'not set' : String(config.networkLatency),
-    '--voters': String(config.voters),
-    '--standbys': String(config.standbys),
-    '--no-role-management': config.roleManagement ? 'not set' : 'set',
-  };
-  // Omit the remaining settings on a witness, which serves no clients and doesn't have to write the
-  // archive.
-  if (config.witness) return ofAll;
-  const { backupKeep, backupKeyFile, backupTo, maxDatabaseSize } = config;
-  return {
-    ...ofAll,
-    '--backup-to': backupTo?.startsWith('s3://')
-      ? backupTo.replace(/\/+$/, '')
-      : presence(backupTo),
-    ...(backupTo !== undefined && {
-      '--backup-keep': `${backupKeep} ms`,
-      '--backup-key-file': presence(backupKeyFile),
-    }),
-    '--client-address': presence(config.clientAddress),
-    '--access': presence(config.access),
-    '--jwt-key-file': presence(config.jwtKeyFile),
-    '--max-database-size': String(maxDatabaseSize ?? 'not set'),
-    '--no-double-quoted-strings': config.doubleQuotedStrings ? 'not set' : 'set',
-  };
+  const names = settingNames.filter((name) => isCompared(name, config));
+  return Object.fromEntries(
+    names.map((name) => [flagOf(name).replace(/ .*/, ''), comparedText(name, config)]),
+  );
+}
+
+function isCompared(name: SettingName, { backupTo, witness }: Config): boolean {
+  const { group, shares } = settingOf(name);
+  if (shares === 'nothing') return false;
+  // A witness serves no clients, and does not have to write the archive.
+  if (witness) return group === 'cluster';
+  return group !== 'backup' || name === 'backupTo' || backupTo !== undefined;
+}
+
+/** Members of different releases compare these texts, so a setting's text must never change. */
+function comparedText(name: SettingName, config: Config): string {
+  const { fallback, kind, shares } = settingOf(name);
+  const value: unknown = config[name];
+  if (name === 'networkLatency' && hasQuickFailover(config)) return 'not set';
+  if (name === 'backupTo' && config.backupTo?.startsWith('s3://'))
+    return config.backupTo.replace(/\/+$/, '');
+  if (value === undefined) return 'not set';
+  if (typeof value === 'boolean') return value === fallback ? 'not set' : 'set';
+  if (shares === 'presence') return 'set';
+  if (name === 'backupKeep') return `${value} ms`;
+  if (name === 'maxDatabaseSize') return String(value);
+  return kind.print(Array.isArray(value) ? value.toSorted() : value);
 }
 
 /** Returns one condition for each setting that differs among the members that reported theirs. */

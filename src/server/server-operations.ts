@@ -117,7 +117,9 @@ export class ServerOperations implements Operations {
   addTo(report: Report): Report {
     if (report.member === undefined) return report;
     const conditions = this.#ownConditions(report.member.hasSetAside === true);
-    const settings = sharedSettings(this.#deps.config);
+    // Without the flag, --moves is whatever the data directory has recorded.
+    const moves = report.isPinned ? 'manual' : 'auto';
+    const settings = sharedSettings({ ...this.#modules.settings.current, moves });
     const { encryption, isSoleWriter: writesArchive } = this.#modules.archive()?.status ?? {};
     const isOn = this.#deps.config.backupTo !== undefined;
     const archiving = isOn ? encryption && { isOn, keys: encryption.ownKeys } : { isOn, keys: [] };

@@ -9,6 +9,8 @@ import {
 } from './options.ts';
 import { settingGroups } from './setting-row.ts';
 
+const sharing = { value: ' *Shared.*', presence: ' *All or none.*', nothing: '' };
+
 /** Renders the settings tables of docs/reference/configuration.md. */
 export function describeSettings(): string {
   return Object.entries(settingGroups)
@@ -44,12 +46,12 @@ export function printSettingsType(): string {
 }
 
 function rowOf(name: SettingName): string {
-  const { kind, doc, fallback, note, live } = settingOf(name);
+  const { kind, doc, fallback, note, live, shares } = settingOf(name);
   const names = `\`${flagOf(name).replaceAll('|', '\\|')}\`<br>\`${variableOf(name)}\`<br>\`${fileKeyOf(name)}\``;
   const allowed = kind.brief ?? kind.allowed;
   const values = allowed === '' ? '' : ` Values: ${allowed}.`;
   const change = live ? ' *Live.*' : '';
-  const meaning = `${doc}.${note === undefined ? '' : ` ${note}`}${values}${change}`;
+  const meaning = `${doc}.${note === undefined ? '' : ` ${note}`}${values}${change}${sharing[shares]}`;
   const negation = fallback === true ? '; the flag sets it to `false`' : '';
   return `| ${names} | ${defaultOf(name)}${negation} | ${meaning} |`;
 }

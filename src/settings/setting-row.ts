@@ -25,6 +25,11 @@ export interface Setting<T = unknown> {
   /** The text shown as the default when there is no default value. */
   readonly unset?: string;
   readonly group: keyof typeof settingGroups;
+  /**
+   * What the members must have in common, so that a failover changes neither what SQL does nor how
+   * the cluster behaves. `presence` suits a path or an address, whose value may differ.
+   */
+  readonly shares: 'value' | 'presence' | 'nothing';
   /** Overrides the flag that would be derived from the setting's name. */
   readonly flag?: `--${string}`;
   /** A one-line summary without a final period, shown by `--help` and in the reference. */

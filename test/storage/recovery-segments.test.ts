@@ -149,6 +149,17 @@ t.test('a crash between two repairs leaves a log that ends at the same entry', a
   }
 });
 
+t.test('a power cut leaves a prefix of the repairs', async (t) => {
+  const names = ['tmp-1', 'tmp-2', 'tmp-3'];
+  const disk = await diskWith(names.map((name) => ({ [name]: Buffer.alloc(8) })));
+  const repairs = names.map((name) => ({ kind: 'remove', path: `${directory}/${name}` }));
+  const states = await disk.powerCutsDuring(directory, () =>
+    applyRepairs({ clock: steppingClock(), directory, disk }, undefined, repairs),
+  );
+  const left = new Set(states.map((files) => Object.keys(files).sort().join(' ')));
+  t.strictSame([...left].sort(), ['', 'tmp-1 tmp-2 tmp-3', 'tmp-2 tmp-3', 'tmp-3']);
+});
+
 /** The only finding for each directory, and what `--auto-recovery` would do about it. */
 const refused = {
   'a log that starts too late': {

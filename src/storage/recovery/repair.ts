@@ -25,6 +25,6 @@ export async function applyRepairs(
       if (kind === 'salvage') await copyAside(disk, directory, path, nanoseconds);
       await closeSegmentFile(disk, directory, path, repair.usedBytes, repair.segment);
     }
+    await disk.syncDirectory(directory);
   }
-  if (repairs.length > 0) await disk.syncDirectory(directory);
 }
