@@ -27,8 +27,9 @@ t.test('a server may die at each step of its work for the archive', async (t) =>
     const moments = /^(get|list)/.test(kind) ? ['before'] : ['before', 'after'];
     return moments.map((when) => ({ kind, when, chosen: random.int(1, count) }));
   });
-  // Writes come last in the alphabet, and first in the sample.
-  for (const { chosen, kind, when } of sampleOf('ARCHIVE_DEATHS', deaths.toReversed(), 6)) {
+  // CI's sample comes from the end of the list, where the writes are.
+  const sample = sampleOf('ARCHIVE_DEATHS', deaths.toReversed(), 6).toReversed();
+  for (const { chosen, kind, when } of sample) {
     let at = 0;
     const deathAt = (step: Step) => (step === kind && ++at === chosen ? when : undefined);
     try {

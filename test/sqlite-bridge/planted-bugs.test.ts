@@ -115,11 +115,7 @@ for (const bug of sampleOf('PLANTED_BUGS', serverBugs, 1)) {
   });
 }
 
-// A bug in the extension needs a build of its crates, so CI plants one in TypeScript.
-const cheapestFirst = clientBugs.toSorted(
-  (a, b) => +(a.file === extension) - +(b.file === extension),
-);
-for (const bug of sampleOf('PLANTED_BUGS', cheapestFirst, 1)) {
+for (const bug of sampleOf('PLANTED_BUGS', clientBugs, 1)) {
   t.test(bug.why, async (t) => {
     const variable = `TEST_PROGRAM=${await programWith(t, bug)}`;
     const test = [process.execPath, '--import=tsx', 'test/sqlite-bridge/commit-point.test.ts'];
