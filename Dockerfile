@@ -2,6 +2,8 @@
 # Other base images have to be as new as Debian 12, with Node.js 20.19 or newer and npm, and with cargo and a C compiler.
 ARG NODE=docker.io/library/node:26-trixie-slim
 ARG RUST=docker.io/library/rust:1-slim-trixie
+# Debian 12 has the compiler and C library with which releases build SQLite.
+ARG SQLITE_BUILDER=docker.io/library/rust:1-slim-bookworm
 
 FROM ${NODE} AS node
 
@@ -11,6 +13,17 @@ COPY --from=node /usr/local/bin/node /usr/local/bin/node
 WORKDIR /build/native-aio
 COPY native-aio .
 RUN node build.mjs
+
+# Builds the engine sqlite-full.
+FROM ${SQLITE_BUILDER} AS sqlite
+RUN apt-get update \
+ && apt-get install --yes --no-install-recommends clang-19 lld-19 wasi-libc libclang-rt-19-dev-wasm32 libatomic1
+COPY --from=node /usr/local/bin/node /usr/local/bin/node
+WORKDIR /build
+COPY scripts/sqlite.mjs scripts/
+COPY scripts/build/sqlite-full.mjs scripts/build/
+COPY sqlite-full sqlite-full
+RUN node scripts/sqlite.mjs
 
 # Compiles the program, and installs the packages that it needs at run time.
 FROM node AS program
@@ -34,6 +47,7 @@ COPY --from=program /build/dist dist
 COPY --from=program /build/packages/console/dist packages/console/dist
 COPY --from=addon /build/native-aio/index.js /build/native-aio/package.json /build/native-aio/LICENSES native-aio/
 COPY --from=addon /build/native-aio/*.node /build/native-aio/*.so /build/native-aio/*.bin native-aio/
+COPY --from=sqlite /build/sqlite-full/sqlite-full.wasm /build/sqlite-full/LICENSES sqlite-full/
 COPY LICENSE ./
 COPY bin bin
 # A volume takes its owner from the folder in the image. 1000 is the user "node" of the base image.

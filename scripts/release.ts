@@ -7,7 +7,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { architectures, parseArchitecture } from './packages/architectures.ts';
@@ -42,6 +42,19 @@ function canBuild(artifact: string, tools: string[], isRequired: boolean): boole
   return false;
 }
 
+/** Builds `sqlite-full`, which every package then includes. Without the tools, acts like `canBuild`. */
+async function buildEngine(isRequired: boolean): Promise<void> {
+  const { buildSqlite, missingTools } = await import(join(root, 'scripts/build/sqlite-full.mjs'));
+  const needs = missingTools().join(', ');
+  if (needs === '') return void buildSqlite();
+  if (isRequired) throw new Error(`the engine sqlite-full needs ${needs}`);
+  // An earlier build may be out of date.
+  for (const name of ['sqlite-full.wasm', 'LICENSES']) {
+    rmSync(join(root, 'sqlite-full', name), { force: true });
+  }
+  process.stderr.write(`dqlited: the release has no engine sqlite-full, which needs ${needs}\n`);
+}
+
 interface Options {
   readonly arch?: string[] | undefined;
   readonly node?: string | undefined;
@@ -56,6 +69,7 @@ async function buildAll(out: string, { arch, complete = false, node }: Options):
   const isRequired = complete || targets !== undefined;
   const hasDebian = canBuild('Debian package', ['dpkg-deb'], complete);
   const hasArchive = canBuild('Linux archive', ['cargo', 'micromamba'], isRequired);
+  await buildEngine(complete);
   const names = npmPackages(out);
   if (!hasDebian && !hasArchive) return names;
   for (const target of new Set(targets ?? [undefined])) {

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import loadWabt from 'wabt';
+import { flags, offsets } from '../src/sql/engines/private-structs.ts';
 
 const directory = join(import.meta.dirname, '../src/sql/engines');
 
@@ -15,7 +16,7 @@ export async function printedModules(): Promise<string> {
   const wabt = await loadWabt();
   const files = readdirSync(directory).filter((file) => file.endsWith('.wat'));
   const lines = files.sort().map((file) => {
-    const module = wabt.parseWat(file, readFileSync(join(directory, file), 'utf8'));
+    const module = wabt.parseWat(file, withValues(readFileSync(join(directory, file), 'utf8')));
     module.validate();
     const { buffer } = module.toBinary({});
     return `  ${nameOf(file)}:\n    '${Buffer.from(buffer).toString('base64')}',\n`;
@@ -27,6 +28,19 @@ export async function printedModules(): Promise<string> {
 export const smallModules = {
 ${lines.join('')}} as const;
 `;
+}
+
+/** Replaces `{offsets.Mem.n}` or `{flags.MEM_Int|flags.MEM_Real}` with its value. */
+function withValues(source: string): string {
+  const entryAt = (path: string): number => {
+    let entry: unknown = { flags, offsets };
+    for (const key of path.split('.')) entry = Reflect.get(Object(entry), key);
+    if (typeof entry !== 'number') throw new Error(`private-structs.ts has no ${path}`);
+    return entry;
+  };
+  return source.replace(/\{([\w.|]+)\}/g, (_, paths: string) =>
+    String(paths.split('|').reduce((bits, path) => bits | entryAt(path), 0)),
+  );
 }
 
 /** Converts a file name such as `row-packer.wat` to `rowPacker`. */

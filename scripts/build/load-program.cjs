@@ -42,6 +42,9 @@ load.holdAll = () => {
   held.descriptor ??= openSync(join(__dirname, 'main.parts'));
 };
 
+/** Lets the chunks import ES modules, which a `Script` can only do experimentally. */
+load.import = (url) => import(url);
+
 /** A chunk's name contains a hash, so a file of that name is never from a different build. */
 function sourceOf(file) {
   try {

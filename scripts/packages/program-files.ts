@@ -32,7 +32,7 @@ export interface Program {
 export function addProgram(home: string, { arch, version, node, execNode }: Program): void {
   const report = run('npm', 'pack', '--json', '--dry-run', '--ignore-scripts');
   const [{ files }] = JSON.parse(report.slice(report.indexOf('[')));
-  const program = /^(bin|dist|native-aio|packages)\//;
+  const program = /^(bin|dist|native-aio|packages|sqlite-full)\//;
   const isNeeded = ({ path }: { path: string }): boolean =>
     program.test(path) && !/\.(map|d\.ts|rs)$|\/Cargo\.|\/build\./.test(path);
   for (const { path } of files.filter(isNeeded)) copy(join(root, path), join(home, path));
@@ -67,11 +67,13 @@ export function licenses(node: string, others: Readonly<Record<string, string>> 
   }
   // A package that is built without cargo has no native code.
   const crates = join(root, 'native-aio/LICENSES');
+  const engine = join(root, 'sqlite-full/LICENSES');
   const files = {
     dqlited: join(root, 'LICENSE'),
     'npm packages in dqlited': join(root, 'dist/js/LICENSES'),
     'npm packages in the console': join(root, 'packages/console/dist/LICENSES'),
     ...(existsSync(crates) ? { 'Rust crates in the native code': crates } : {}),
+    ...(existsSync(engine) ? { 'The engine sqlite-full': engine } : {}),
     'Node.js': nodeLicense,
     ...others,
   };

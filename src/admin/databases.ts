@@ -11,6 +11,7 @@ import { asStandaloneFile } from './dump.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { type LoadedFile, loadFile } from './load.ts';
 import { integerOf, LockedDatabase } from './locked-database.ts';
+import { askForSqlFeatures, type SqlFeatures } from './sql-features.ts';
 
 /** Receives the number of bytes copied so far, and the size of the database. */
 export type CopyProgress = (doneBytes: number, totalBytes: number) => void;
@@ -53,6 +54,11 @@ export class Databases {
     };
     await Promise.all(Array.from({ length: maxConcurrentCounts }, count));
     return listed;
+  }
+
+  /** See `askForSqlFeatures`. */
+  sqlFeatures(name: string): Promise<SqlFeatures> {
+    return askForSqlFeatures(this.#leader, name);
   }
 
   /** Creates an empty database. */

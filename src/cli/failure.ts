@@ -5,6 +5,7 @@ import {
   NoServerError,
 } from '../../packages/client/src/internal.ts';
 import { errorTable, isExpected, stackVariable, UsageError } from '../base/errors.ts';
+import { missingSqlHint } from '../base/missing-sql.ts';
 import type { Terminal } from './output/terminal.ts';
 
 /** Introduces an error that no command expects. */
@@ -62,7 +63,10 @@ export function explain(error: unknown, environment: Terminal['environment']): E
   if (error instanceof UsageError) return { line: error.message, code: exitCode.misused };
   if (error instanceof ClientError) {
     const next = nextStep(error);
-    const line = next === undefined ? error.message : `${error.message}; ${next}`;
+    const line =
+      next === undefined
+        ? error.message + missingSqlHint(error.message)
+        : `${error.message}; ${next}`;
     return { line, code: error.code === 'misuse' ? exitCode.misused : exitCode.failed };
   }
   const line = isExpected(error) ? expectedText(error) : bugText(error, environment);

@@ -493,10 +493,16 @@ export interface ServerSettings {
   readonly queryStallTimeout?: number | string;
   /**
    * SQLite build that executes statements.
-   * The wa-sqlite build lacks the declared types of columns, R*Tree, the math functions and all added functions: see [the differences](compatibility.md#sqlites-modules-and-functions).
+   * sqlite-full adds FTS3, FTS4, Geopoly and sqlite-vec, and FILE.wasm your own [C extensions](../guides/extensions.md#c-extensions). The wa-sqlite build lacks the declared types of columns, R*Tree, the math functions and all added functions: see [the differences](compatibility.md#sqlites-modules-and-functions).
    * Default: `sqlite-wasm`
    */
-  readonly engine?: 'sqlite-wasm' | 'wa-sqlite';
+  readonly engine?: 'sqlite-wasm' | 'sqlite-full' | 'wa-sqlite' | `${string}.wasm`;
+  /**
+   * JavaScript module that adds SQL functions and collations; can be repeated.
+   * The module runs with all the rights of the server. See [extensions](../guides/extensions.md).
+   * Default: none
+   */
+  readonly extensions?: string | readonly string[];
   /**
    * I/O backend for writing the log; auto picks the fastest one available.
    * Default: `auto`

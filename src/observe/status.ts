@@ -22,6 +22,8 @@ export type Status = {
   readonly dataDir: string;
   /** The SQLite build in use. */
   readonly engine: string;
+  /** The modules of `--extension`. Absent if there are none. */
+  readonly extensions?: readonly ExtensionStatus[];
   /** The I/O backend that writes the Raft log. See --disk-backend. */
   readonly disk: string;
   /** Why a faster disk I/O backend is not in use. Empty if the one in use is the fastest. */
@@ -224,4 +226,14 @@ export type ServerStatus = {
    * doesn't know.
    */
   readonly problem: string | undefined;
+};
+
+/** A module that `--extension` has loaded. */
+export type ExtensionStatus = {
+  /** The file's name, and a short hash of its content. */
+  readonly name: string;
+  readonly digest: string;
+  /** Includes the aggregates. */
+  readonly functions: readonly string[];
+  readonly collations: readonly string[];
 };

@@ -28,6 +28,7 @@ import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { sessionLimits } from './daemon-options.ts';
 import { FrontEnds } from './front-ends.ts';
 import { guardMemory } from './guard-memory.ts';
+import { loadSql } from './load-sql.ts';
 import { PageDeltas } from './page-deltas.ts';
 import { repairFiles, withSalvageAdvice } from './repair-files.ts';
 import { createReplication, type Replication, stopReplication } from './replication.ts';
@@ -72,6 +73,7 @@ export class Daemon {
    * @throws UsageError, StartFailure, or a storage error
    */
   static async start(given: DaemonDependencies): Promise<Daemon> {
+    const loaded = await loadSql(given.config);
     const address = await awaitOwnName(given, undefined, (signal) =>
       ownAddress(given.config, resolveWithin(signal)),
     );
@@ -91,7 +93,7 @@ export class Daemon {
         members: consensus.latest.configuration.servers,
       });
       // Compile SQLite while the Raft thread loads its log.
-      const sql: StartedSql = startSql(deps, replication.store, resources.directory.path);
+      const sql: StartedSql = startSql(deps, loaded, replication.store, resources.directory.path);
       await entry.loaded;
       daemon = new Daemon(deps, resources, replication, entry, sql);
       await daemon.#serve();

@@ -50,6 +50,7 @@ import type { ClusterEntry } from './cluster-entry.ts';
 import { contendedDatabases } from './contended-databases.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { LeaderProbe } from './leader-probe.ts';
+import { extensionStatuses, sharedSql } from './load-sql.ts';
 import type { Replication } from './replication.ts';
 import { requestSnapshot } from './request-snapshot.ts';
 import type { Resources } from './resources.ts';
@@ -119,7 +120,10 @@ export class ServerOperations implements Operations {
     const conditions = this.#ownConditions(report.member.hasSetAside === true);
     // Without the flag, --moves is whatever the data directory has recorded.
     const moves = report.isPinned ? 'manual' : 'auto';
-    const settings = sharedSettings({ ...this.#modules.settings.current, moves });
+    const settings = {
+      ...sharedSettings({ ...this.#modules.settings.current, moves }),
+      ...(this.#deps.config.witness ? {} : sharedSql(this.#modules.sql.loaded)),
+    };
     const { encryption, isSoleWriter: writesArchive } = this.#modules.archive()?.status ?? {};
     const isOn = this.#deps.config.backupTo !== undefined;
     const archiving = isOn ? encryption && { isOn, keys: encryption.ownKeys } : { isOn, keys: [] };
@@ -460,6 +464,7 @@ export class ServerOperations implements Operations {
       tls: tls?.status(),
       dataDir: directory.path,
       engine: sql.engine.build,
+      ...(sql.loaded.modules.length > 0 && { extensions: extensionStatuses(sql.loaded) }),
       disk: disk.backend,
       diskReason: disk.reason,
       fallbacks: fallbacksInUse(),

@@ -15,9 +15,11 @@ import { newUse } from '../vfs/files/temporary-space.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { memoryForData } from './create-page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import type { LoadedSql } from './load-sql.ts';
 
 /** The SQLite engines and SQL threads of one server. */
 export interface StartedSql {
+  readonly loaded: LoadedSql;
   /** Runs statements on the main thread. */
   readonly engine: Engine;
   /** Creates a replacement for an engine that has failed. */
@@ -37,11 +39,12 @@ export interface StartedSql {
  */
 export function startSql(
   deps: DaemonDependencies,
+  loaded: LoadedSql,
   store: PageStore,
   directory: string,
 ): StartedSql {
   const { config, logger } = deps;
-  const compiled = compileEngine(config.engine);
+  const compiled = loaded.engine ?? compileEngine(config.engine);
   const limits = engineLimits(config);
   const budget = memoryBudget(config);
   const enforcedBytes = enforcedMemoryLimit(deps);
@@ -63,9 +66,11 @@ export function startSql(
     { ...limits, mayGrow, now: nodeClock.now },
     undefined,
     onQuotedString,
+    loaded.definitions,
   );
   let engine = newEngine();
   return {
+    loaded,
     engine,
     createEngine: () => {
       engine = newEngine();
@@ -75,7 +80,14 @@ export function startSql(
     headroom,
     threads: new ThreadPool({
       createThread: sqlThreadCreator(
-        { engine: compiled, limits, pageLimits: store.limits, directory, headroom },
+        {
+          engine: compiled,
+          extensions: loaded.modules,
+          limits,
+          pageLimits: store.limits,
+          directory,
+          headroom,
+        },
         logger,
       ),
       clock: nodeClock,

@@ -329,6 +329,24 @@ export function choice<const Word extends string>(
   };
 }
 
+const builtEngines = choice(['sqlite-wasm', 'sqlite-full', 'wa-sqlite']);
+
+/** The name of a build of SQLite, or the path of a user's own. */
+export const engineBuild: SettingKind<
+  'sqlite-wasm' | 'sqlite-full' | 'wa-sqlite' | `${string}.wasm`
+> = {
+  placeholder: `${builtEngines.placeholder}|FILE.wasm`,
+  allowed: `${builtEngines.allowed}, or a file whose name ends with .wasm`,
+  brief: '',
+  type: `${builtEngines.type} | \`\${string}.wasm\``,
+  read(text) {
+    if (/^[^\0]+\.wasm$/.test(text)) return { value: readPath(text).value as `${string}.wasm` };
+    const reading = builtEngines.read(text);
+    return 'value' in reading ? reading : { expected: this.allowed };
+  },
+  print: String,
+};
+
 /** A boolean. On the command line, the flag takes no value. */
 export const flag: SettingKind<boolean> = {
   placeholder: '',

@@ -36,6 +36,8 @@ export interface Setting<T = unknown> {
   readonly doc: string;
   /** Further details, shown only in the reference. */
   readonly note?: string;
+  /** Set if the flag of a list may be given several times, which adds to the list. */
+  readonly repeatable?: true;
   /** Set if `dqlited settings` can change the value in a running server. */
   readonly live?: true;
 }

@@ -91,6 +91,8 @@ export class ConnectionUses {
    * because it uses the clock or random numbers.
    */
   volatile = false;
+  /** The non-deterministic functions that an operator has added, in lower case and Latin-1. */
+  addedVolatileFunctions: ReadonlySet<string> | undefined;
   /** True if the current statement collects statistics for the query planner. */
   analyzes = false;
   /** True if the current statement sets a value and merely echoes it in its result row. */
@@ -301,7 +303,8 @@ export class ConnectionUses {
 
   #noteFunction(name: string): void {
     this.bound ||= ownFunctions.has(name);
-    this.volatile ||= volatileFunctions.has(name);
+    this.volatile ||=
+      volatileFunctions.has(name) || this.addedVolatileFunctions?.has(name) === true;
     this.namesVectorIndex ||= name === 'libsql_vector_idx';
   }
 

@@ -648,6 +648,9 @@ export class SqliteConnection implements CoreConnection {
 
   /** Returns the error from the last call into SQLite. */
   failure(doing: FailurePhase = 'run'): DqliteError {
+    const { collationFailure } = this.core;
+    this.core.collationFailure = undefined;
+    if (collationFailure !== undefined) return collationFailure;
     const code = this.core.build.api.sqlite3_extended_errcode(this.pointer);
     if (code === resultCode.notLeader) return DqliteError.of('notLeader');
     if (code === resultCode.leadershipLost) return DqliteError.of('leadershipLost');

@@ -1,8 +1,10 @@
+import { once } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
+import type { SqlFeatures } from '../admin/sql-features.ts';
 import { Failure, isExpected, UsageError } from '../base/errors.ts';
-import { ExaminedFile } from './examined-file.ts';
+import { DamagedFile, ExaminedFile } from './examined-file.ts';
 import type { ExaminationData, FromExamination } from './messages.ts';
-import { describeMissing } from './missing-features.ts';
+import { describeMissing, flagsFor, type MissingFeature } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import { OverlaySqlite } from './overlay-sqlite.ts';
 
@@ -11,25 +13,56 @@ import { OverlaySqlite } from './overlay-sqlite.ts';
 const { force, isQuick, name, path } = workerData as ExaminationData;
 const tell = (message: FromExamination): void => parentPort?.postMessage(message);
 
+let answer: Promise<SqlFeatures | undefined> | undefined;
+
+function serverFeatures(): Promise<SqlFeatures | undefined> {
+  if (answer === undefined && parentPort !== null) {
+    answer = once(parentPort, 'message').then(([features]) => features);
+    tell({ type: 'ask' });
+  }
+  return Promise.resolve(answer);
+}
+
+async function missingOnServer(missing: MissingFeature[]): Promise<MissingFeature[]> {
+  if (missing.length === 0) return missing;
+  const features = await serverFeatures();
+  return missing.filter(
+    ({ kind, name }) => kind === 'tokenizer' || !features?.[kind].includes(name.toLowerCase()),
+  );
+}
+
+/** An index on a built-in function that the server replaces, such as `lower`, only looks corrupt. */
+async function check(examined: ExaminedFile): Promise<void> {
+  try {
+    examined.check(isQuick);
+  } catch (error) {
+    if (!(error instanceof DamagedFile && error.concernsIndexEntry)) throw error;
+    const { replaced = [] } = (await serverFeatures()) ?? {};
+    if (!examined.storesResultsOf(replaced)) throw error;
+    examined.check(true);
+  }
+}
+
 async function examine(): Promise<void> {
   const sqlite = await OverlaySqlite.load();
   let given: OverlayFile | undefined;
   try {
     const examined = new ExaminedFile(sqlite, path, name, true);
-    const { conversions, image, isDump, missing } = examined;
+    const { conversions, image, isDump } = examined;
+    const missing = await missingOnServer(examined.missing);
     // A dump has already been used in a cluster without these features.
     if (!(force || isDump || missing.every(({ isVirtualTable }) => isVirtualTable))) {
       throw new Failure(
-        `${name} needs ${describeMissing(missing)}, which dqlited lacks: \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it, except in a program that provides it under \`dqlited run\``,
+        `${name} needs ${describeMissing(missing)}, which dqlited lacks: start the servers with ${flagsFor(missing)}. \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it, except in a program that provides it under \`dqlited run\``,
       );
     }
     // If the file has to be rebuilt with a different page size (`image` is undefined), run the
     // integrity check first, because a rebuild could mask corruption.
-    if (image === undefined) examined.check(isQuick);
+    if (image === undefined) await check(examined);
     const { file, pageCount } = image ?? examined.rebuild();
     given = file;
     tell({ type: 'image', image: { overlay: file.state, pageCount, missing, conversions } });
-    if (image !== undefined) examined.check(isQuick);
+    if (image !== undefined) await check(examined);
   } finally {
     sqlite.close(given);
   }

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../base/errors.ts';
+import { SqlLexer } from '../base/sql-lexer.ts';
 import { quotedName } from '../formats/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { looksLikeDump } from '../protocol/library-version.ts';
@@ -36,6 +37,13 @@ export class DamagedFile extends Failure {
       `SQLite cannot read ${name}, which is damaged (${finding}): copy it again, or save its rows with \`sqlite3 ${name} .recover\`${orSkip}`,
     );
     this.finding = finding;
+  }
+
+  /** True if a wrong result of a function could explain the finding. */
+  get concernsIndexEntry(): boolean {
+    return /missing from index|non-unique entry in index|wrong # of entries in index/.test(
+      this.finding,
+    );
   }
 }
 
@@ -90,7 +98,19 @@ export class ExaminedFile {
     });
   }
 
-  /** The features that the schema needs and the servers lack. */
+  /** Returns true if a table or an index calls one of the functions, which are in lower case. */
+  storesResultsOf(functions: readonly string[]): boolean {
+    const query = "SELECT sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL";
+    return this.#database.selectValues(query).some((sql) => {
+      const lexer = new SqlLexer(String(sql));
+      for (let name = ''; lexer.next(); name = lexer.unquoted().toLowerCase()) {
+        if (lexer.is('(') && functions.includes(name)) return true;
+      }
+      return false;
+    });
+  }
+
+  /** The features that the schema needs, and that a server lacks unless its operator adds them. */
   get missing(): MissingFeature[] {
     return this.#features.all.filter((feature) => !isAddedByServers(feature));
   }

@@ -5,10 +5,11 @@ import { DamagedFile } from './examined-file.ts';
 /**
  * Runs SQLite's integrity check on a file of any size, on the current thread. Returns the first
  * problem found, or undefined if the file is intact.
+ * @param isQuick see `ExaminedFile.check`
  */
-export async function findDamage(path: string): Promise<string | undefined> {
+export async function findDamage(path: string, isQuick = false): Promise<string | undefined> {
   try {
-    await examine(path, (file) => file.check(false));
+    await examine(path, (file) => file.check(isQuick));
     return undefined;
   } catch (error) {
     if (error instanceof DamagedFile) return error.finding;

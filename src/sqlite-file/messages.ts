@@ -25,11 +25,13 @@ export interface ExaminedImage {
 
 /**
  * The messages that the validating worker thread sends:
+ * - `ask`: a request for the server's `SqlFeatures`, which the parent sends back, or `undefined`.
  * - `image`: the file in the form that a server accepts, sent as early as possible.
  * - `sound`: the integrity check has passed.
  * - `refused`: the file was rejected. No message follows this one.
  */
 export type FromExamination =
   | { readonly type: 'image'; readonly image: ExaminedImage }
+  | { readonly type: 'ask' }
   | { readonly type: 'sound' }
   | { readonly type: 'refused'; readonly message: string; readonly isUsage: boolean };

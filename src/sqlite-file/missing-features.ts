@@ -1,4 +1,5 @@
 import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
+import { flagFor } from '../base/missing-sql.ts';
 import { quotedName } from '../formats/sql-names.ts';
 
 /** A feature that a schema needs and plain SQLite lacks. */
@@ -142,4 +143,9 @@ export class MissingFeatures {
 /** Formats the features for a message, as in "the module fts4 (for notes) and …". */
 export function describeMissing(missing: readonly MissingFeature[]): string {
   return missing.map(({ kind, name, table }) => `the ${kind} ${name} (for ${table})`).join(' and ');
+}
+
+/** Names the flags of `dqlited start` that supply the features. */
+export function flagsFor(missing: readonly MissingFeature[]): string {
+  return [...new Set(missing.map(({ kind, name }) => flagFor(kind, name)))].join(' and ');
 }

@@ -3,10 +3,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { untilAborted } from '../../packages/client/src/internal.ts';
 import type { LoadedFile } from '../admin/load.ts';
+import type { SqlFeatures } from '../admin/sql-features.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import type { ExaminationData, ExaminedImage, FromExamination } from './messages.ts';
-import { describeMissing } from './missing-features.ts';
+import { describeMissing, flagsFor } from './missing-features.ts';
 import { OverlayFile } from './overlay-file.ts';
 
 /** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
@@ -23,6 +24,8 @@ export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
   /** The name to use for the file in messages, instead of its path. */
   readonly name?: string;
   readonly signal: AbortSignal | undefined;
+  /** Called at most once, and only if plain SQLite cannot vouch for the file. */
+  readonly askServer?: () => Promise<SqlFeatures>;
 };
 
 /**
@@ -44,7 +47,7 @@ export interface SqliteFile extends LoadedFile {
  */
 export async function withSqliteFile<T>(
   given: string,
-  { force, isQuick, name = given, signal }: SqliteFileOptions,
+  { askServer, force, isQuick, name = given, signal }: SqliteFileOptions,
   work: (file: SqliteFile) => Promise<T>,
 ): Promise<T> {
   const path = await regularFile(given);
@@ -56,7 +59,7 @@ export async function withSqliteFile<T>(
       await refuseChanges();
       throw error;
     });
-  const examination = new Examination({ path, name, force, isQuick });
+  const examination = new Examination({ path, name, force, isQuick }, askServer);
   let file: OverlayFile | undefined;
   try {
     const { conversions, missing, overlay, pageCount } = await explained(examination.image);
@@ -78,7 +81,7 @@ export async function withSqliteFile<T>(
       ...(missing.length === 0
         ? []
         : [
-            `${database} needs ${describeMissing(missing)}, which dqlited lacks: statements that use this fail until you drop it, except in a program that provides it under \`dqlited run\``,
+            `${database} needs ${describeMissing(missing)}, which dqlited lacks: statements that use this fail until you drop it or start the servers with ${flagsFor(missing)}, except in a program that provides it under \`dqlited run\``,
           ]),
     ];
     return await work({ pageCount, pages, warnings, sound });
@@ -95,13 +98,16 @@ class Examination {
   hasFailed = false;
   readonly #worker: Worker;
 
-  constructor(workerData: ExaminationData) {
+  constructor(workerData: ExaminationData, askServer: SqliteFileOptions['askServer']) {
     // Disable descriptor tracking, because the files that the worker opens must stay open after it
     // exits.
     const worker = new Worker(workerEntry, { workerData, trackUnmanagedFds: false });
     this.#worker = worker;
     this.sound = new Promise((resolve, reject) => {
       worker.on('error', reject).on('message', (message: FromExamination) => {
+        if (message.type === 'ask') {
+          Promise.resolve(askServer?.()).then((features) => worker.postMessage(features), reject);
+        }
         if (message.type === 'sound') resolve();
         if (message.type !== 'refused') return;
         reject(message.isUsage ? new UsageError(message.message) : new Failure(message.message));

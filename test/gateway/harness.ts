@@ -27,15 +27,16 @@ import { ServerStatistics } from '../../src/statistics/server-statistics.ts';
 import { serveStatistics } from '../../src/statistics/statistics-request.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
+import { usualEngine } from '../support/engines.ts';
 import { FakeConsensus, selfId } from '../support/fake-consensus.ts';
 import { inlineSqlThreads } from '../support/inline-sql-threads.ts';
 import { plainReport } from '../support/plain-report.ts';
 import { handshake, type Parameter, request } from '../support/wire.ts';
 
-const makeEngine = loadEngine('sqlite-wasm');
+const makeEngine = loadEngine(usualEngine);
 const makeOtherEngine = loadEngine('wa-sqlite');
 /** An engine that checks after every step whether the statement must stop. */
-const makeImpatientEngine = loadEngine('sqlite-wasm', { stepsPerCheck: 1 });
+const makeImpatientEngine = loadEngine(usualEngine, { stepsPerCheck: 1 });
 
 // biome-ignore lint/style/noProcessEnv: chooses how the tests run, as SIM_SEEDS does
 const movingByDefault = process.env.SQL_MOVES === 'all' ? 'all' : 'none';
@@ -64,6 +65,8 @@ export interface HarnessOptions {
   readonly configuration?: Configuration;
   /** Wraps the engine, so that a test can count its calls or make them fail. */
   readonly wrapEngine?: (engine: Engine) => Engine;
+  /** Replaces the engines of all threads. `impatient` must check for a stop after every step. */
+  readonly engines?: Readonly<Record<'usual' | 'impatient', () => Engine>>;
   readonly failureDomain?: bigint;
   /**
    * Returns the identity of a user on whose behalf another server is acting. This option and the
@@ -145,7 +148,8 @@ export class Harness {
     const wrap = options.wrapEngine ?? ((engine) => engine);
     const moving = options.moving ?? movingByDefault;
     const isImpatient = moving === 'all' || moving === 'some';
-    const newEngine = isImpatient ? makeImpatientEngine : makeEngine;
+    const { impatient = makeImpatientEngine, usual = makeEngine } = options.engines ?? {};
+    const newEngine = isImpatient ? impatient : usual;
     // Set the main thread's time budget to 0, because the virtual clock does not advance while a
     // statement runs. Only the number of calls to SQLite's progress handler (`minBudgetChecks`)
     // then decides when a statement moves to an SQL thread.
@@ -159,7 +163,7 @@ export class Harness {
         : new ThreadPool({
             createThread: inlineSqlThreads(
               delayed(this.clock, options.threadDelayMs ?? 0),
-              options.otherEngine === true ? makeOtherEngine : makeEngine,
+              options.otherEngine === true ? makeOtherEngine : usual,
             ),
             clock: this.clock,
             store: this.store,

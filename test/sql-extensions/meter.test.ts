@@ -10,6 +10,7 @@ import { chunkBytes, newUse } from '../../src/vfs/files/temporary-space.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { Harness } from '../gateway/harness.ts';
+import { usualEngine } from '../support/engines.ts';
 import { costlyCalls, costlySchema, thousandCalls } from './costly-calls.ts';
 
 /**
@@ -17,7 +18,7 @@ import { costlyCalls, costlySchema, thousandCalls } from './costly-calls.ts';
  * runs only when dqlited's SQL functions call it.
  */
 function open(limits = {}) {
-  const engine = loadEngine('sqlite-wasm', { stepsPerCheck: 2 ** 30, ...limits })();
+  const engine = loadEngine(usualEngine, { stepsPerCheck: 2 ** 30, ...limits })();
   const store = new PageStore();
   store.leading = true;
   const database = new Database(store, 'test');

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { compileEngine, engineNames } from '../../src/runtime/sql-threads/engine-loader.ts';
+import { compileEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { SqliteConnection } from '../../src/sql/connection.ts';
 import { walkerLayouts } from '../../src/sql/engines/compile-hooks.ts';
 import { SqliteCore } from '../../src/sql/engines/core.ts';
@@ -9,6 +9,7 @@ import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../src/sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import { scratchDatabase } from '../../src/sql/schema-queries.ts';
+import { builtEngines } from '../support/engines.ts';
 
 const host = { wallClockMs: () => 0, randomBytes: (target) => target.fill(7) };
 const many = (count, item) => Array.from({ length: count }, (_, i) => item(i));
@@ -45,16 +46,16 @@ function findLayout(build) {
   return { expandSelect, resolveExpression, hasHeights };
 }
 
-for (const name of engineNames) {
+for (const name of builtEngines) {
   const { module, glue } = compileEngine(name);
   const newBuild = () =>
     glue === undefined
-      ? instantiateSqliteWasm(module, host)
+      ? instantiateSqliteWasm(module, host, name)
       : instantiateWaSqlite(module, glue, host);
 
   t.test(`${name}: the recorded layout is that of the build`, async (t) => {
     const build = newBuild();
-    t.strictSame(walkerLayouts[build.name], findLayout(build), build.name);
+    t.strictSame(build.walkers ?? walkerLayouts[build.name], findLayout(build), build.name);
   });
 
   t.test(`${name}: deep expressions and huge joins are left to an SQL thread`, async (t) => {

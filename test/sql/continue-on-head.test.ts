@@ -3,6 +3,7 @@ import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import type { Connection } from '../../src/sql/engine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
+import { usualEngine } from '../support/engines.ts';
 
 /** Runs one statement, and returns the first value of its first row. */
 function run(connection: Connection, sql: string): bigint | undefined {
@@ -16,7 +17,7 @@ t.test('SQLite does not take the cache of a moved transaction for another versio
   const store = new PageStore();
   store.leading = true;
   const database = new Database(store, 'test.db');
-  const engine = loadEngine('sqlite-wasm')();
+  const engine = loadEngine(usualEngine)();
   const [concurrent, other] = [engine.connect(database), engine.connect(database)];
   for (const table of ['mine', 'theirs']) run(other, `CREATE TABLE ${table} AS SELECT 0 AS n`);
   while (database.speculativeCount > 0) database.commitOldest();

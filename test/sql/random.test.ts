@@ -1,7 +1,8 @@
 // Plan: long
 
 import t from 'tap';
-import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
+import { builtEngines } from '../support/engines.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { RandomRound } from './random-round.ts';
 
@@ -10,7 +11,7 @@ const operations = numberSetting('RANDOM_OPERATIONS', 400);
 
 t.setTimeout(rounds * 20_000);
 
-for (const name of engineNames) {
+for (const name of builtEngines) {
   t.test(`with ${name}, random transactions read what a model predicts`, (t) => {
     const make = loadEngine(name);
     const totals: Record<string, number> = {};

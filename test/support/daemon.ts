@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { freePort, type ServerCommand, type ServerProcess, startServer } from './server-process.ts';
-import { textSetting } from './settings.ts';
+import { testEngine, textSetting } from './settings.ts';
 
 export interface DaemonOptions {
   /** The port to listen on. Defaults to a free port. */
@@ -31,6 +31,7 @@ export function daemonCommand(options: DaemonOptions & { readonly port: number }
   const args = [
     ...['start', '--address', `${host}:${port}`],
     ...(id === 'generated' ? [] : ['--id', String(id ?? 1)]),
+    ...(testEngine === '' ? [] : ['--engine', testEngine]),
     ...['--data-dir', directory, ...(flags ?? [])],
   ];
   const { command = program, preload } = options;

@@ -22,6 +22,9 @@ export const isNightly = runsInFull && Boolean(setting('NIGHTLY'));
  */
 export const testSeed = Number(setting('TEST_SEED') || 1);
 
+/** The `--engine` of the servers that name none, or '' for the default. */
+export const testEngine = textSetting('TEST_ENGINE', '');
+
 /** Options for a test that runs only if CI is set. */
 export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
 

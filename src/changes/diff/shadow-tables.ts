@@ -3,6 +3,12 @@ import { mentions } from '../../base/table-text.ts';
 
 const ftsSuffixes = ['content', 'docsize', 'segdir', 'segments', 'stat'];
 const rtreeSuffixes = ['node', 'parent', 'rowid'];
+/** sqlite-vec has tables for each of up to 16 vector columns and 16 metadata columns. */
+const vectorSuffixes = ['auxiliary', 'chunks', 'info', 'rowids'].concat(
+  ['metadatachunks', 'metadatatext', 'vector_chunks'].flatMap((suffix) =>
+    Array.from({ length: 16 }, (_, column) => suffix + String(column).padStart(2, '0')),
+  ),
+);
 
 /**
  * The virtual table modules that store their data in shadow tables, with the name suffixes of those
@@ -15,6 +21,7 @@ const suffixesByModule = new Map([
   ['geopoly', rtreeSuffixes],
   ['rtree', rtreeSuffixes],
   ['rtree_i32', rtreeSuffixes],
+  ['vec0', vectorSuffixes],
 ]);
 
 /** Maps the case-folded name of each shadow table to the virtual table that owns it. */

@@ -25,6 +25,7 @@ import { addSnapshotCommand } from './backup-snapshot.ts';
 
 interface VerifyOptions extends ArchiveOptions {
   readonly all?: boolean;
+  readonly quickCheck?: boolean;
   readonly timeline?: number;
 }
 
@@ -44,6 +45,7 @@ export function addBackupCommands(program: Command, terminal: Terminal): void {
     .command('verify')
     .description('verify the archive by restoring it into a temporary directory')
     .option('--all', 'check every timeline and every snapshot, not only the newest ones')
+    .option('--quick-check', 'skip checking indexes against their tables')
     .addOption(timelineOption('the newest'))
     .addHelpText(
       'after',
@@ -56,7 +58,8 @@ Example:
     );
   withArchive(verify).action(async (options: VerifyOptions) => {
     const { verifyArchive } = await import('../../admin/offline/verification.ts');
-    const { findDamage } = await import('../../sqlite-file/find-damage.ts');
+    const damage = await import('../../sqlite-file/find-damage.ts');
+    const findDamage = (path: string) => damage.findDamage(path, options.quickCheck);
     const { all = false, cluster, timeline } = options;
     const location = archiveLocationOf(options, terminal);
     let problem: string | undefined;

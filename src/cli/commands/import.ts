@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import { DatabaseConnection, signalOf } from '../../../packages/client/src/internal.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { type LoadedFile, loadFile } from '../../admin/load.ts';
+import { askForSqlFeatures } from '../../admin/sql-features.ts';
 import { UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
@@ -39,7 +40,7 @@ export function addImportCommand(program: Command, terminal: Terminal): void {
     .addOption(
       new Option(
         '--force',
-        'load the file even if its schema needs a module, function or collation that dqlited lacks',
+        'load the file even if its schema needs a module, function or collation that the server lacks',
       ).conflicts('table'),
     )
     .addOption(
@@ -149,7 +150,8 @@ export async function importFile(
     if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');
   };
   if (skipCheck) return upload(await uncheckedFile(path));
-  await withSqliteFile(path, { force, isQuick: quickCheck, signal }, async (file) => {
+  const askServer = () => askForSqlFeatures(leader, database);
+  await withSqliteFile(path, { askServer, force, isQuick: quickCheck, signal }, async (file) => {
     await upload(file);
     for (const warning of file.warnings(database)) say(terminal, warning);
   });

@@ -48,11 +48,13 @@ Examples:
 }
 
 function optionOf(name: SettingName): Option {
-  const { doc, group, kind } = settingOf(name);
+  const { doc, group, kind, repeatable } = settingOf(name);
   const words = kind.placeholder === '' ? '' : ` (${defaultOf(name).replaceAll('`', '')})`;
   const option = new Option(flagOf(name), `${doc}${words} [${variableOf(name)}]`);
   // Make Commander store the value under the setting's name. By default it would treat `--no-http`
   // as the negation of `--http`.
   option.attributeName = () => name;
+  if (repeatable)
+    option.argParser((text, earlier?: string) => (earlier ? `${earlier},${text}` : text));
   return option.helpGroup(`${settingGroups[group]}:`);
 }

@@ -3,7 +3,7 @@ import { toJson } from '../../base/json.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { encryptionStatusText } from '../../observe/encryption-status.ts';
-import type { AsideStatus } from '../../observe/status.ts';
+import type { AsideStatus, ExtensionStatus } from '../../observe/status.ts';
 import { fallbacks } from '../../runtime/process/fallbacks.ts';
 import { duration } from '../duration.ts';
 import { clusterText } from '../output/cluster-text.ts';
@@ -64,6 +64,7 @@ function statusText(status: AnyStatus): string {
     ['listens on', status.listen === status.address ? undefined : status.listen],
     ['port', portText(status)],
     ['version', `${status.version}, ${status.engine}`],
+    ...(status.extensions ?? []).map((one) => ['extension', extensionText(one)] as const),
     ['disk', diskText(status)],
     ['fallbacks', fallbacksText(status)],
     ['process', `${status.processId}, up ${duration(status.uptimeMs)}`],
@@ -116,6 +117,17 @@ function fallbacksText({ fallbacks: names = [] }: AnyStatus): string | undefined
   // A newer server may report a name that this program does not know.
   const effects: Readonly<Record<string, string>> = fallbacks;
   return `slower on this Node.js: ${names.map((name) => effects[name] ?? name).join('; ')}`;
+}
+
+function extensionText({ collations, digest, functions, name }: ExtensionStatus): string {
+  const added = [
+    ...functions.map((one) => `${one}()`),
+    ...collations.map((one) => `COLLATE ${one}`),
+  ];
+  const more = added.length > itemsShown ? `, and ${added.length - itemsShown} more` : '';
+  return escaped(
+    `${name} (${digest}): ${added.slice(0, itemsShown).join(', ') || 'nothing'}${more}`,
+  );
 }
 
 /** Describes who can use the port. */

@@ -112,8 +112,9 @@ async function explained(
     throw new HttpError(503, 'BUSY', message);
   }
   const limits = { doubleQuotedStrings: config.doubleQuotedStrings };
+  const engine = config.engine.endsWith('.wasm') ? config.engine : undefined;
   try {
-    return await explainOnThread({ schema, sql, heapBytes, limits }, query, signal);
+    return await explainOnThread({ engine, schema, sql, heapBytes, limits }, query, signal);
   } catch (error) {
     if (error instanceof UsageError) throw malformed(error.message);
     throw error instanceof Failure ? new HttpError(400, 'SQLITE_ERROR', error.message) : error;

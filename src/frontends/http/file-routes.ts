@@ -6,7 +6,11 @@ import { pipeline } from 'node:stream/promises';
 import { DqliteError, Failure } from '../../base/errors.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
-import { type SqliteFile, withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
+import {
+  type SqliteFile,
+  type SqliteFileOptions,
+  withSqliteFile,
+} from '../../sqlite-file/sqlite-file.ts';
 import { type DatabaseRoutesDependencies, recordChange, withDatabases } from './database-routes.ts';
 import type { Exchange } from './exchange.ts';
 import { HttpError, malformed } from './http-error.ts';
@@ -81,7 +85,7 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
   let warnings: string[] = [];
   await withUpload(exchange, deps.maxFileBytes, (path) =>
     withDatabases(exchange, deps, (databases, signal) =>
-      withSoundFile(path, signal, (file) => {
+      withSoundFile(path, { signal, askServer: () => databases.sqlFeatures(database) }, (file) => {
         warnings = file.warnings(database);
         return databases.load(database, file, onlyNew);
       }),
@@ -130,14 +134,14 @@ async function withUpload(
  */
 async function withSoundFile(
   path: string,
-  signal: AbortSignal,
+  options: Pick<SqliteFileOptions, 'askServer' | 'signal'>,
   work: (file: SqliteFile) => Promise<void>,
 ): Promise<void> {
   let isSound = false;
   try {
     await withSqliteFile(
       path,
-      { force: false, isQuick: false, name: 'FILE', signal },
+      { force: false, isQuick: false, name: 'FILE', ...options },
       async (file) => {
         await file.sound;
         isSound = true;

@@ -1,7 +1,12 @@
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
+import { needsFullEngine } from '../../base/missing-sql.ts';
 import { system } from '../../runtime/native/system.ts';
-import { loadEngine } from '../../runtime/sql-threads/engine-loader.ts';
+import {
+  type EngineName,
+  hasFullEngine,
+  loadEngine,
+} from '../../runtime/sql-threads/engine-loader.ts';
 import { statementPriority } from '../../runtime/sql-threads/statement-priority.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { explain } from './explain.ts';
@@ -14,6 +19,8 @@ import type { Schema } from './schema.ts';
 export interface ExplainJob {
   readonly schema: Schema;
   readonly sql: string;
+  /** A user's build of SQLite, if the server runs one. */
+  readonly engine?: EngineName | undefined;
   /** The size to which SQLite's memory may grow. */
   readonly heapBytes: number;
   readonly limits: Partial<Pick<EngineLimits, 'doubleQuotedStrings' | 'statementBytes'>>;
@@ -37,14 +44,26 @@ function measure(queries: readonly string[]): readonly (readonly number[])[] {
   return receiveMessageOnPort(parentPort)?.message;
 }
 
-function outcomeOf({ heapBytes, limits, schema, sql }: ExplainJob): ExplainOutcome {
+/** Returns the build that has the virtual tables, which no stub can stand in for. */
+function engineFor({ engine, schema, sql }: ExplainJob): EngineName {
+  if (engine !== undefined) return engine;
+  const texts = [sql, ...schema.objects.map((object) => object.sql)];
+  const modules = texts.flatMap((text) => [
+    ...text.matchAll(/\b(?:using|from|join)\s+["'`[]?(\w+)/gi),
+  ]);
+  const isFull = modules.some(([, name = '']) => needsFullEngine(name)) && hasFullEngine();
+  return isFull ? 'sqlite-full' : 'sqlite-wasm';
+}
+
+function outcomeOf(job: ExplainJob): ExplainOutcome {
+  const { heapBytes, limits, schema, sql } = job;
   let lacksMemory = false;
   const mayGrow = (_: number, sizeBytes: number): boolean => {
     lacksMemory = sizeBytes > heapBytes;
     return !lacksMemory;
   };
   try {
-    const engine = loadEngine('sqlite-wasm', { ...limits, mayGrow })();
+    const engine = loadEngine(engineFor(job), { ...limits, mayGrow })();
     return { explanation: explain(engine, schema, sql, measure) };
   } catch (error) {
     if (lacksMemory) return { problem: 'the statement is too complex to explain', isUsage: false };

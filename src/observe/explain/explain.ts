@@ -9,6 +9,7 @@ import type { Explanation, PlanStep, Suggestion } from './explanation.ts';
 import { objectsFor, type Schema, type SchemaObject } from './schema.ts';
 import { createIndexSql, type Index, SchemaCopy } from './schema-copy.ts';
 import { probeOf, selectivityOf } from './selectivity.ts';
+import type { Measure } from './stubs.ts';
 import { folded, isLiteral, type Token, tokensOf } from './tokens.ts';
 
 /**
@@ -19,9 +20,6 @@ const unplanned =
   /^(ALTER|ANALYZE|ATTACH|BEGIN|COMMIT|CREATE|DETACH|DROP|END|PRAGMA|REINDEX|RELEASE|ROLLBACK|SAVEPOINT|VACUUM)$/;
 
 const maxNameLength = 60;
-
-/** Runs queries that return one row of numbers each. A query that fails returns none. */
-export type Measure = (queries: readonly string[]) => readonly (readonly number[])[];
 
 /**
  * Plans a statement on an empty copy of a schema, and suggests indexes for it.
@@ -47,7 +45,7 @@ export function explain(
     ({ word }, at) => word === 'REPLACE' && tokens[at + 1]?.word === 'INTO',
   );
   const onlyInserts = keyword === 'INSERT' && !replaces;
-  const copy = new SchemaCopy(engine, { ...schema, objects }, !onlyInserts);
+  const copy = new SchemaCopy(engine, { ...schema, objects }, !onlyInserts, measure);
   const bodies = objects.filter(({ type }) => type === 'view' || type === 'trigger');
   if (planOf(copy, given, bodies).length === 0)
     return { ...nothing, summary: 'The statement searches no table.' };

@@ -6,7 +6,7 @@ import { ownRows, quotedName, runOwn, type SqlValue } from '../../sql/own-sql.ts
 import { scratchDatabase } from '../../sql/schema-queries.ts';
 import type { PlanStep } from './explanation.ts';
 import type { Schema } from './schema.ts';
-import { Stubs } from './stubs.ts';
+import { type Measure, Stubs } from './stubs.ts';
 import { folded } from './tokens.ts';
 
 /** One column or expression of an index. */
@@ -53,11 +53,16 @@ export class SchemaCopy {
   readonly stubs: Stubs;
   readonly #connection: SqliteConnection;
 
-  constructor(engine: Engine, { objects, statistics }: Schema, foreignKeys: boolean) {
+  constructor(
+    engine: Engine,
+    { objects, statistics }: Schema,
+    foreignKeys: boolean,
+    measure: Measure = () => [],
+  ) {
     const connection = engine.connect(scratchDatabase());
     assert(connection instanceof SqliteConnection, 'an engine has one kind of connection');
     this.#connection = connection;
-    this.stubs = new Stubs(connection);
+    this.stubs = new Stubs(connection, measure);
     connection.core.build.configure(connection.pointer, triggerPlans, 1);
     this.#run(`PRAGMA foreign_keys=${foreignKeys}`);
     this.#run('BEGIN');

@@ -3,7 +3,12 @@
  * running from source.
  */
 declare const keepCompiled: (() => void) | undefined;
-declare const loadPart: { holdAll(): void } | undefined;
+declare const loadPart: { holdAll(): void; import: typeof importModule } | undefined;
+
+/** Imports a module from outside dqlited. Cached code cannot use `import()` itself. */
+export function importModule(url: string): Promise<Record<string, unknown>> {
+  return typeof loadPart === 'undefined' ? import(url) : loadPart.import(url);
+}
 
 /**
  * Ensures that this program's code can be imported later, even if an upgrade replaces its files.

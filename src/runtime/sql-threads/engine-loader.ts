@@ -1,6 +1,7 @@
 import { createHash, randomFillSync } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { basename } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import type { Engine } from '../../sql/engine.ts';
 import type { SqliteBuild } from '../../sql/engines/build.ts';
@@ -10,14 +11,25 @@ import { instantiateSqliteWasm } from '../../sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../sql/engines/wasm-engine.ts';
 import { extensions } from '../../sql-extensions/extensions.ts';
+import type { Definition } from '../../sql-extensions/user/definitions.ts';
+import { withDefinitions } from '../../sql-extensions/user/user-functions.ts';
 import { fingerprintOf } from '../../statistics/normalize/fingerprint.ts';
 import { undoRecorder as recorder } from '../../undo/recording/recorder.ts';
 import { localZone } from '../process/local-zone.ts';
 import { wallClockMs } from '../process/wall-clock.ts';
+import { shortDigest } from './extension-modules.ts';
 
-/** The available builds of SQLite. */
+/** The builds of SQLite that every installation has. */
 export const engineNames = ['sqlite-wasm', 'wa-sqlite'] as const;
-export type EngineName = (typeof engineNames)[number];
+/** A value of `--engine`. */
+export type EngineName = (typeof engineNames)[number] | 'sqlite-full' | `${string}.wasm`;
+
+/** Where `npm run sqlite` puts the engine `sqlite-full`, relative to this file or to dist/js/. */
+const fullEngineFile = (): URL =>
+  new URL(
+    `${import.meta.url.endsWith('.ts') ? '../../..' : '../..'}/sqlite-full/sqlite-full.wasm`,
+    import.meta.url,
+  );
 
 const host: EngineHost = {
   wallClockMs,
@@ -35,25 +47,58 @@ const host: EngineHost = {
  * A compiled SQLite build. It can be passed between threads, so it needs to be compiled only once.
  */
 export interface CompiledEngine {
+  /** The engine's name or, for a user's build, the name and digest of its file. */
+  readonly label: string;
   readonly module: WebAssembly.Module;
-  /** The JavaScript glue code of wa-sqlite. Undefined for the official build. */
+  /** The JavaScript glue code of wa-sqlite. Undefined for the other builds. */
   readonly glue: string | undefined;
 }
 
 /**
  * Reads and compiles a SQLite build.
- * @throws UsageError if the package is not installed
+ * @throws UsageError if it is not installed, or is not a build of SQLite
  */
 export function compileEngine(name: EngineName): CompiledEngine {
+  if (name === 'sqlite-full') {
+    if (hasFullEngine()) return compileOwn(name, readFileSync(fullEngineFile()));
+    throw new UsageError(
+      '--engine sqlite-full is not in this installation: build it with `npm run sqlite` in a checkout, or install a release package',
+    );
+  }
+  if (name !== 'sqlite-wasm' && name !== 'wa-sqlite') return compileFile(name);
   if (name === 'sqlite-wasm') {
     // When running from source, sqlite3.wasm is loaded from its npm package. dqlited's build copies
     // it next to the compiled program.
     const directory = import.meta.url.endsWith('.ts') ? '@sqlite.org/sqlite-wasm' : '.';
-    return { module: compile(`${directory}/sqlite3.wasm`), glue: undefined };
+    return { label: name, module: compile(`${directory}/sqlite3.wasm`), glue: undefined };
   }
   const directory = '@journeyapps/wa-sqlite/dist';
   const glue = installed(`${directory}/wa-sqlite.mjs`).toString();
-  return { module: compile(`${directory}/wa-sqlite.wasm`), glue };
+  return { label: name, module: compile(`${directory}/wa-sqlite.wasm`), glue };
+}
+
+export function hasFullEngine(): boolean {
+  return existsSync(fullEngineFile());
+}
+
+function compileFile(path: string): CompiledEngine {
+  try {
+    const bytes = readFileSync(path);
+    return compileOwn(`${basename(path)} (${shortDigest(bytes)})`, bytes);
+  } catch (error) {
+    const [reason] = (error as Error).message.split(',');
+    throw new UsageError(
+      `--engine ${path} cannot be loaded (${reason}): build it with \`npm run sqlite -- --with EXTENSION.c --out FILE.wasm\``,
+    );
+  }
+}
+
+function compileOwn(label: string, bytes: Buffer): CompiledEngine {
+  const module = new WebAssembly.Module(bytes);
+  if (WebAssembly.Module.exports(module).some(({ name }) => name === 'dqlited_static_end')) {
+    return { label, module, glue: undefined };
+  }
+  throw new Error('it is not a build of SQLite for dqlited');
 }
 
 /**
@@ -63,6 +108,7 @@ export function compileEngine(name: EngineName): CompiledEngine {
  *
  * @param openScratchFile creates a file for temporary data that does not fit in memory. If
  * undefined, all temporary data stays in memory
+ * @param definitions the functions and collations of the operator's extensions
  * @throws UsageError if the package of the SQLite build is not installed
  */
 export function loadEngine(
@@ -70,15 +116,23 @@ export function loadEngine(
   limits: Partial<EngineLimits> = {},
   openScratchFile?: EngineHost['openScratchFile'],
   onQuotedString?: EngineHost['onQuotedString'],
+  definitions: readonly Definition[] = [],
 ): () => Engine {
-  const { module, glue } = typeof engine === 'string' ? compileEngine(engine) : engine;
+  const { glue, label, module } = typeof engine === 'string' ? compileEngine(engine) : engine;
   const whole = { ...host, openScratchFile, zoneOffsetSeconds: localZone() };
   const instantiate = (): SqliteBuild =>
     glue === undefined
-      ? instantiateSqliteWasm(module, { ...whole, onQuotedString })
+      ? instantiateSqliteWasm(module, { ...whole, onQuotedString }, label)
       : instantiateWaSqlite(module, glue, whole);
+  const added = withDefinitions(extensions, definitions, () => performance.now());
   return () =>
-    new WasmEngine(instantiate(), { host: whole, limits, extensions, fingerprintOf, recorder });
+    new WasmEngine(instantiate(), {
+      host: whole,
+      limits,
+      extensions: added,
+      fingerprintOf,
+      recorder,
+    });
 }
 
 function compile(file: string): WebAssembly.Module {

@@ -4,6 +4,7 @@ import type { EngineLimits } from '../../sql/engines/limits.ts';
 import type { FromSqlThread, ToSqlThread } from '../../sql/thread/messages.ts';
 import { transferListOf } from '../../sql/thread/running-statement.ts';
 import { StatementRunner } from '../../sql/thread/statement-runner.ts';
+import type { Definition } from '../../sql-extensions/user/definitions.ts';
 import { crc } from '../../storage/disk/crc.ts';
 import { NodeScratchFile } from '../../storage/disk/scratch-file.ts';
 import { logReading } from '../../storage/log/log-access.ts';
@@ -15,12 +16,14 @@ import { collectWhenIdle } from '../process/idle-garbage.ts';
 import { LargeHeapTurn } from '../process/large-heap-turn.ts';
 import { headroomWaiter, type SharedHeadroom } from '../process/shared-headroom.ts';
 import { type CompiledEngine, loadEngine } from './engine-loader.ts';
+import { type ExtensionModule, reloadExtensions } from './extension-modules.ts';
 import { SliceGate } from './slice-gate.ts';
 import { statementPriority } from './statement-priority.ts';
 
 /** The startup parameters of an SQL thread. */
 export interface SqlThreadData {
   readonly engine: CompiledEngine;
+  readonly extensions?: readonly ExtensionModule[];
   readonly limits: Partial<EngineLimits>;
   readonly pageLimits: PageStoreLimits;
   /** Undefined if the process has no memory limit to enforce. */
@@ -44,7 +47,7 @@ export type SqlWorkerMessage =
 const cachePages = 2048;
 
 /** The entry point of an SQL thread. */
-function run(port: MessagePort, data: SqlThreadData): void {
+function run(port: MessagePort, data: SqlThreadData, definitions: readonly Definition[]): void {
   const { directory, engine, headroom, limits, pageLimits } = data;
   system.setThreadPriority(statementPriority);
   const post = (message: SqlWorkerMessage): void => port.postMessage(message);
@@ -55,7 +58,7 @@ function run(port: MessagePort, data: SqlThreadData): void {
   const mayGrow = headroom && turn && headroomWaiter(headroom, turn, block, () => requestBytes);
   const all = { ...limits, mayGrow, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
-    engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
+    engine: loadEngine(engine, all, () => new NodeScratchFile(directory), undefined, definitions)(),
     store: threadStore(pageLimits, crc),
     now: () => performance.now(),
     pages: new SharedPages({
@@ -81,4 +84,6 @@ function run(port: MessagePort, data: SqlThreadData): void {
 }
 
 assert(parentPort !== null, 'this file runs as a thread');
-run(parentPort, workerData as SqlThreadData);
+const port = parentPort;
+const data = workerData as SqlThreadData;
+void reloadExtensions(data.extensions ?? []).then((definitions) => run(port, data, definitions));

@@ -114,6 +114,15 @@ export interface PreupdateApi {
   sqlite3_preupdate_new(connection: number, column: number, result: number): number;
 }
 
+/** Where a build has the callbacks that compile-hooks.ts wraps. */
+export interface WalkerLayout {
+  /** The indexes of `selectExpander` and `resolveExprStep` in the function table. */
+  readonly expandSelect: number;
+  readonly resolveExpression: number;
+  /** Whether an expression records its height. It does if the build limits that height. */
+  readonly hasHeights: boolean;
+}
+
 /**
  * A running WebAssembly instance of SQLite. This interface hides the differences between builds.
  */
@@ -130,6 +139,10 @@ export interface SqliteBuild {
   /** The table through which SQLite calls function pointers. */
   readonly table: WebAssembly.Table;
   readonly stackGuard: StackGuard;
+  /** Absent unless `npm run sqlite` has made the build. */
+  readonly walkers?: WalkerLayout;
+  /** An upper bound on the addresses of static data. Absent in the same builds as `walkers`. */
+  readonly staticEnd?: number;
   /** Absent if the build has no pre-update hook. */
   readonly preupdate?: PreupdateApi;
   /**

@@ -1,19 +1,12 @@
-import type { SqliteBuild } from './build.ts';
+import type { SqliteBuild, WalkerLayout } from './build.ts';
 import { type CompileBudget, maxDepth } from './compile-budget.ts';
 import { unsupportedBuild } from './function-locations.ts';
+import { flags, offsets, sizes } from './private-structs.ts';
 import { instantiate } from './small-modules.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
-interface WalkerLayout {
-  /** The indexes of `selectExpander` and `resolveExprStep` in the function table. */
-  readonly expandSelect: number;
-  readonly resolveExpression: number;
-  /** Whether an expression records its height. It does if the build limits that height. */
-  readonly hasHeights: boolean;
-}
-
 /**
- * The layout of each build. Finding it at startup would be slow, so
+ * The layout of each build that does not export its own. Finding it at startup would be slow, so
  * `test/sql/compile-hooks.test.ts` finds it, and reports the values for a new build.
  */
 export const walkerLayouts: Readonly<Record<string, WalkerLayout>> = {
@@ -21,18 +14,8 @@ export const walkerLayouts: Readonly<Record<string, WalkerLayout>> = {
   'wa-sqlite 3.53.0': { expandSelect: 215, resolveExpression: 225, hasHeights: false },
 };
 
-// Offsets in SQLite's private structures: Walker, Expr, Select, SrcList, SrcItem and Mem.
-const walkerAt = { scope: 24 } as const;
-const expressionAt = { flags: 4, left: 12, list: 20, height: 24 } as const;
-const selectAt = { from: 24 } as const;
-const fromAt = { items: 8 } as const;
-const itemAt = { flags: 12, using: 40, end: 48 } as const;
-const valueAt = { connection: 20 } as const;
-const itemFlag = { natural: 0x4, using: 0x8_0000 } as const;
-/** EP_TokenOnly and EP_Leaf */
-const leafFlags = 0x81_0000;
-/** Enough for a `sqlite3_context` or a `Mem`. */
-const structBytes = 64;
+const { Expr, IdList, Mem, Parse, Select, SrcItem, SrcList, Walker } = offsets;
+const leafFlags = flags.EP_TokenOnly | flags.EP_Leaf;
 
 /** SQLITE_MAX_COLUMN */
 const maxColumns = 2000;
@@ -50,13 +33,12 @@ export function hookCompiler(
   refuses: (connection: number) => boolean,
 ): void {
   const { memory, table } = build;
-  const layout = walkerLayouts[build.name];
+  const layout = build.walkers ?? walkerLayouts[build.name];
   if (layout === undefined) throw unsupportedBuild('its compiler has an unknown layout');
   const failAllocation = allocationFailure(build);
   const hook = (index: number, isRefused: (walker: number, node: number) => boolean): void => {
     const aborts = (walker: number, node: number): boolean => {
-      // A walker starts with its parser, and a parser with its connection.
-      const connection = memory.readUint32(memory.readUint32(walker));
+      const connection = memory.readUint32(memory.readUint32(walker + Walker.pParse) + Parse.db);
       if (!(refuses(connection) || isRefused(walker, node))) return false;
       failAllocation(connection);
       return true;
@@ -67,9 +49,9 @@ export function hookCompiler(
   hook(layout.resolveExpression, (walker, expression) => {
     if (isLeaf(memory, expression)) return false;
     return budget.refusesExpression(
-      memory.readUint32(walker + walkerAt.scope),
+      memory.readUint32(walker + Walker.u),
       layout.hasHeights
-        ? memory.readUint32(expression + expressionAt.height)
+        ? memory.readUint32(expression + Expr.nHeight)
         : chainHeight(memory, expression),
     );
   });
@@ -79,20 +61,20 @@ export function hookCompiler(
  * Returns a function that makes a connection act as if an allocation had failed, which SQLite can
  * handle at any point. The API only offers that to SQL functions, so this imitates a call to one.
  */
-function allocationFailure({ api, memory }: SqliteBuild): (connection: number) => void {
-  const context = memory.allocate(2 * structBytes);
-  const result = context + structBytes;
-  memory.bytes.fill(0, context, result + structBytes);
-  memory.writeInt32(context, result);
+export function allocationFailure({ api, memory }: SqliteBuild): (connection: number) => void {
+  const result = memory.allocate(sizes.Mem + sizes.sqlite3_context);
+  const context = result + sizes.Mem;
+  memory.bytes.fill(0, result, context + sizes.sqlite3_context);
+  memory.writeInt32(context + offsets.sqlite3_context.pOut, result);
   return (connection) => {
-    memory.writeInt32(result + valueAt.connection, connection);
+    memory.writeInt32(result + Mem.db, connection);
     api.sqlite3_result_error_nomem(context);
   };
 }
 
 function isLeaf(memory: WasmMemory, expression: number): boolean {
-  if ((memory.readUint32(expression + expressionAt.flags) & leafFlags) !== 0) return true;
-  const { left, list } = expressionAt;
+  if ((memory.readUint32(expression + Expr.flags) & leafFlags) !== 0) return true;
+  const { pLeft: left, x: list } = Expr;
   return memory.readUint32(expression + left) === 0 && memory.readUint32(expression + list) === 0;
 }
 
@@ -101,7 +83,7 @@ function chainHeight(memory: WasmMemory, expression: number): number {
   let height = 1;
   let node = expression;
   while (node !== 0 && !isLeaf(memory, node) && height <= maxDepth.anyThread + 1) {
-    node = memory.readUint32(node + expressionAt.left);
+    node = memory.readUint32(node + Expr.pLeft);
     height++;
   }
   return height;
@@ -112,16 +94,16 @@ function chainHeight(memory: WasmMemory, expression: number): number {
  * SQLite looks for each name in all tables to its left, in one uninterruptible pass.
  */
 function joinComparisons(memory: WasmMemory, select: number): number {
-  const from = memory.readUint32(select + selectAt.from);
-  // Each list starts with its length.
-  const lengthOf = (list: number): number => (list === 0 ? 0 : memory.readUint32(list));
+  const from = memory.readUint32(select + Select.pSrc);
+  const lengthAt = (list: number, offset: number): number =>
+    list === 0 ? 0 : memory.readUint32(list + offset);
   let lookups = 0;
-  for (let i = 1; i < lengthOf(from); i++) {
-    const item = from + fromAt.items + i * itemAt.end;
-    const flags = memory.readUint32(item + itemAt.flags);
-    if ((flags & itemFlag.natural) !== 0) lookups += i * maxColumns;
-    else if ((flags & itemFlag.using) !== 0)
-      lookups += i * lengthOf(memory.readUint32(item + itemAt.using));
+  for (let i = 1; i < lengthAt(from, SrcList.nSrc); i++) {
+    const item = from + SrcList.a + i * sizes.SrcItem;
+    const join = memory.readUint32(item + SrcItem.fg);
+    if ((join & flags.isNatural) !== 0) lookups += i * maxColumns;
+    else if ((join & flags.isUsing) !== 0)
+      lookups += i * lengthAt(memory.readUint32(item + SrcItem.u3), IdList.nId);
   }
   return lookups * maxColumns;
 }

@@ -1,8 +1,12 @@
 import type { Counts } from '../engine.ts';
 import type { SqliteBuild } from './build.ts';
+import { offsets } from './private-structs.ts';
 
 /** An upper bound on the size of `struct sqlite3`. */
 const structBytes = 1024;
+
+/** The distance from the counter behind `changes()` to the one behind `total_changes()`. */
+const toTotal = offsets.sqlite3.nTotalChange - offsets.sqlite3.nChange;
 
 /** A sentinel value that no real counter reaches. */
 const probe = 0x6d61_726b_6564_2121n;
@@ -11,8 +15,7 @@ const probe = 0x6d61_726b_6564_2121n;
  * Reads and writes a connection's change counters. A session must see the counts of its last
  * statement even if another connection ran it. SQLite has no API to set them, so each counter's
  * offset in `struct sqlite3` is found once, by writing a sentinel at each candidate offset and
- * checking whether SQLite's getter returns it. The counter behind `total_changes()` is stored
- * directly after the one behind `changes()`.
+ * checking whether SQLite's getter returns it.
  */
 export class ConnectionCounts {
   readonly #build: SqliteBuild;
@@ -25,7 +28,7 @@ export class ConnectionCounts {
 
   read(connection: number): Counts {
     const { changes, lastInsertRowid, memory } = this.#build;
-    const at = connection + this.#findChanges(connection) + 8;
+    const at = connection + this.#findChanges(connection) + toTotal;
     return {
       changes: changes(connection),
       totalChanges: memory.view.getBigInt64(at, true),
@@ -38,7 +41,7 @@ export class ConnectionCounts {
     const changesAt = connection + this.#findChanges(connection);
     this.#rowidAt ??= this.#find(connection, this.#build.lastInsertRowid);
     view.setBigInt64(changesAt, changes, true);
-    view.setBigInt64(changesAt + 8, totalChanges, true);
+    view.setBigInt64(changesAt + toTotal, totalChanges, true);
     view.setBigInt64(connection + this.#rowidAt, lastInsertRowid, true);
   }
 

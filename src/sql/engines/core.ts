@@ -185,6 +185,8 @@ export class SqliteCore {
    */
   functionMemory: FunctionMemory | undefined;
   extensions: SqlExtensions | undefined;
+  /** Set by a collation that has made SQLite fail, until `CoreConnection.failure` takes it. */
+  collationFailure: DqliteError | undefined;
   fingerprintOf: Fingerprinter = () => uncounted;
   readonly compileBudget: CompileBudget;
   readonly checks: StopChecks;
@@ -422,7 +424,7 @@ export class SqliteCore {
     checks.programBytes = 0;
     checks.track(on, statement);
     try {
-      return this.build.api.sqlite3_step(statement);
+      return this.#unlessCollationFailed(statement, this.build.api.sqlite3_step(statement));
     } catch (error) {
       throw this.#brokenBy(error);
     } finally {
@@ -447,13 +449,23 @@ export class SqliteCore {
     checks.programBytes = 0;
     checks.track(on, statement);
     try {
-      return packer.run(statement, shape, onRow, limitBytes);
+      return this.#unlessCollationFailed(
+        statement,
+        packer.run(statement, shape, onRow, limitBytes),
+      );
     } catch (error) {
       throw this.#brokenBy(error);
     } finally {
       checks.track(undefined, 0);
       this.compileBudget.end();
     }
+  }
+
+  /** SQLite may return one more row after a failed comparison, and that row may be wrong. */
+  #unlessCollationFailed(statement: number, code: number): number {
+    if (this.collationFailure === undefined) return code;
+    this.build.api.sqlite3_reset(statement);
+    return resultCode.noMemory;
   }
 
   reset(statement: number): void {

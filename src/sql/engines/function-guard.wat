@@ -19,7 +19,7 @@
         (local.set $value
           (i32.load (i32.add (local.get $values) (i32.shl (local.get $argument) (i32.const 2)))))
         ;; A value's length is at offset 12. See value-layout.ts.
-        (if (i32.gt_u (i32.load offset=12 (local.get $value)) (global.get $shortBytes))
+        (if (i32.gt_u (i32.load offset={offsets.Mem.n} (local.get $value)) (global.get $shortBytes))
           (then
             (if (call $refuses (local.get $context) (local.get $value))
               (then (return)))))

@@ -1,17 +1,28 @@
 import { Failure } from '../../base/errors.ts';
 import { latin1At } from '../../vfs/files/linear-memory.ts';
 import type { SqliteBuild } from './build.ts';
+import { offsets, sizes, flags as sqliteFlags } from './private-structs.ts';
+
+const { Fts5Auxiliary, FuncDef } = offsets;
 
 /**
  * The fields of `FuncDef`, SQLite's descriptor of an SQL function, and of `Fts5Auxiliary`, as
- * offsets in 32-bit words. Like the layout of values, they are not part of any public API.
+ * offsets in 32-bit words.
  */
-const functionLayout = { flagsAt: 1, functionAt: 4, nameAt: 8, words: 10 } as const;
-const auxiliaryLayout = { nameAt: 1, functionAt: 3, words: 6 } as const;
-const builtInFlag = 0x80_0000;
+const functionLayout = {
+  flagsAt: FuncDef.funcFlags / 4,
+  functionAt: FuncDef.xSFunc / 4,
+  nameAt: FuncDef.zName / 4,
+  words: sizes.FuncDef / 4,
+};
+const auxiliaryLayout = {
+  nameAt: Fts5Auxiliary.zFunc / 4,
+  functionAt: Fts5Auxiliary.xFunc / 4,
+  words: sizes.Fts5Auxiliary / 4,
+};
 
 /** Upper bounds on the addresses of SQLite's static data, and of its first connection. */
-const constantsEnd = 256 * 1024;
+const usualStaticEnd = 256 * 1024;
 const firstConnectionBytes = 256 * 1024;
 
 /** Where the C implementation of an SQL function is in the WebAssembly function table. */
@@ -44,7 +55,7 @@ export function unsupportedBuild(reason: string): Failure {
  * @throws Failure if one of them is not found
  */
 export function findFunctions(
-  { memory, table }: SqliteBuild,
+  { memory, staticEnd = usualStaticEnd, table }: SqliteBuild,
   connection: number,
   listed: ReadonlySet<string>,
 ): FunctionLocation[] {
@@ -61,9 +72,9 @@ export function findFunctions(
       locations.push({ name, index, isAuxiliary });
     }
   };
-  for (let start = 0; start < constantsEnd / 4; start++) {
+  for (let start = 0; start < staticEnd / 4; start++) {
     const flags = words[start + functionLayout.flagsAt] ?? 0;
-    if ((flags & builtInFlag) !== 0) add(start, functionLayout);
+    if ((flags & sqliteFlags.SQLITE_FUNC_BUILTIN) !== 0) add(start, functionLayout);
   }
   // Extensions register their functions on each connection. Such a descriptor is on the heap, which
   // is aligned to two words, and is directly followed by its name.
@@ -83,10 +94,10 @@ export function findFunctions(
  * Returns the index in the function table of the function that runs ATTACH, which is not registered.
  * @throws Failure if it is not found
  */
-export function findAttach({ memory, table }: SqliteBuild): number {
+export function findAttach({ memory, staticEnd = usualStaticEnd, table }: SqliteBuild): number {
   const { buffer } = memory.bytes;
-  const words = new Uint32Array(buffer, 0, constantsEnd / 4);
-  const name = Buffer.from(buffer, 0, constantsEnd).indexOf('sqlite_attach\0');
+  const words = new Uint32Array(buffer, 0, staticEnd / 4);
+  const name = Buffer.from(buffer, 0, staticEnd).indexOf('sqlite_attach\0');
   const index = words[words.indexOf(name) - functionLayout.nameAt + functionLayout.functionAt];
   if (index !== undefined && index < table.length && table.get(index)?.length === 3) return index;
   throw unsupportedBuild('its ATTACH was not found');

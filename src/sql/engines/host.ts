@@ -20,6 +20,17 @@ export interface EngineHost {
   readonly onQuotedString?: ((quoted: string) => void) | undefined;
 }
 
+type RecordedValue = null | bigint | number | string | Uint8Array;
+
+/** A call to an operator's non-deterministic function. */
+export interface RecordedCall {
+  readonly name: string;
+  readonly values: readonly RecordedValue[];
+  readonly result: RecordedValue;
+  /** The memory of this call and of the statement's earlier ones. */
+  readonly usedBytes: number;
+}
+
 /**
  * The time and the random seed that one statement saw. Replaying the statement with them, on any
  * thread, makes functions such as `datetime('now')` and `random()` return the same values.
@@ -30,6 +41,8 @@ export interface ReplaySeed {
   readonly key: Uint8Array;
   /** A number unique to the statement. */
   readonly number: number;
+  /** Filled in by the statement's first run. */
+  calls?: RecordedCall[];
 }
 
 const keyBytes = 32;
@@ -52,6 +65,7 @@ export class RepeatableHost implements EngineHost {
   #repeated: ReplaySeed | undefined;
   /** How many times the running statement has called a random function. */
   #draws = 0;
+  #calls = 0;
   #key: Uint8Array | undefined;
   #number = 0;
 
@@ -82,6 +96,7 @@ export class RepeatableHost implements EngineHost {
     const hasDrawn = this.#draws > 0;
     this.#repeated = seed;
     this.#draws = 0;
+    this.#calls = 0;
     return hasDrawn;
   }
 
@@ -93,6 +108,11 @@ export class RepeatableHost implements EngineHost {
     if (this.#repeated === undefined) return false;
     this.#draws++;
     return true;
+  }
+
+  /** Returns the position of the running statement's next call in its seed's `calls`. */
+  nextCall(): number {
+    return this.#calls++;
   }
 
   sha256(pieces: Iterable<Uint8Array>): Uint8Array {

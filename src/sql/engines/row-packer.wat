@@ -1,10 +1,7 @@
 ;; Steps a statement and encodes its rows in the format of ROWS messages, inside SQLite's own
-;; memory. row-packer.ts calls this module and defines the area, and value-layout.ts defines the
-;; fields of a value. The constants here must match theirs:
+;; memory. row-packer.ts calls this module and defines the area, whose constants these must match:
 ;;
-;;   area    0 number of rows, 4 their bytes, 8 type codes, 16008 the rows; it ends at 48776
-;;   value   0 number, 8 pointer, 12 length, 16 flags (16 bits), 18 encoding (1 is UTF-8)
-;;   flags   1 NULL, 2 text, 4 integer, 8 float, 16 blob; 0x43f has every flag that says what a value is
+;;   0 number of rows, 4 their bytes, 8 type codes, 16008 the rows; it ends at 48776
 (module
   (import "js" "memory" (memory 0))
   (import "js" "step" (func $step (param $statement i32) (result i32)))
@@ -70,10 +67,12 @@
 
       ;; Require exactly one flag, of a known type.
       (local.set $flags
-        (i32.and (i32.load16_u offset=16 (local.get $value)) (i32.const 0x43f)))
+        (i32.and
+          (i32.load16_u offset={offsets.Mem.flags} (local.get $value))
+          (i32.const {flags.MEM_AffMask|flags.MEM_Zero})))
       (if (i32.ne (i32.popcnt (local.get $flags)) (i32.const 1))
         (then (return (i32.const 0))))
-      (if (i32.gt_u (local.get $flags) (i32.const 16))
+      (if (i32.gt_u (local.get $flags) (i32.const {flags.MEM_Blob}))
         (then (return (i32.const 0))))
 
       ;; Look up the column's type code, which for flag 1 << n is in byte n. Shift counts wrap
@@ -95,30 +94,30 @@
 
       (block $packed
         ;; An integer or a float is copied as one word.
-        (if (i32.and (local.get $flags) (i32.const 12))
+        (if (i32.and (local.get $flags) (i32.const {flags.MEM_Int|flags.MEM_Real}))
           (then
-            (i64.store (local.get $at) (i64.load offset=0 (local.get $value)))
+            (i64.store (local.get $at) (i64.load offset={offsets.Mem.u} (local.get $value)))
             (local.set $at (i32.add (local.get $at) (i32.const 8)))
             (br $packed)))
 
         ;; NULL, or its substitute (an empty string or false), is a word of zeros.
-        (if (i32.and (local.get $flags) (i32.const 1))
+        (if (i32.and (local.get $flags) (i32.const {flags.MEM_Null}))
           (then
             (i64.store (local.get $at) (i64.const 0))
             (local.set $at (i32.add (local.get $at) (i32.const 8)))
             (br $packed)))
 
-        (local.set $length (i32.load offset=12 (local.get $value)))
+        (local.set $length (i32.load offset={offsets.Mem.n} (local.get $value)))
         (if (i32.gt_u (local.get $length) (i32.sub (local.get $last) (local.get $at)))
           (then (return (i32.const 0))))
 
         ;; A string is NUL-terminated and padded with zeros to a whole word. Readers stop at the
         ;; first NUL, so a string that contains one cannot be packed.
-        (if (i32.and (local.get $flags) (i32.const 2))
+        (if (i32.and (local.get $flags) (i32.const {flags.MEM_Str}))
           (then
-            (if (i32.ne (i32.load8_u offset=18 (local.get $value)) (i32.const 1))
+            (if (i32.ne (i32.load8_u offset={offsets.Mem.enc} (local.get $value)) (i32.const 1))
               (then (return (i32.const 0))))
-            (if (call $copy (i32.load offset=8 (local.get $value)) (local.get $at) (local.get $length))
+            (if (call $copy (i32.load offset={offsets.Mem.z} (local.get $value)) (local.get $at) (local.get $length))
               (then (return (i32.const 0))))
             (local.set $at
               (i32.add
@@ -129,7 +128,7 @@
         ;; A blob is a length word followed by its bytes, padded with zeros to a whole word.
         (i64.store (local.get $at) (i64.extend_i32_u (local.get $length)))
         (local.set $at (i32.add (local.get $at) (i32.const 8)))
-        (drop (call $copy (i32.load offset=8 (local.get $value)) (local.get $at) (local.get $length)))
+        (drop (call $copy (i32.load offset={offsets.Mem.z} (local.get $value)) (local.get $at) (local.get $length)))
         (local.set $at
           (i32.add
             (local.get $at)

@@ -36,14 +36,22 @@ const lookasideCount = 32;
  */
 const configMemoryStatus = 9;
 
+/** EBADF in WASI. */
+const badDescriptor = 8;
+
 /** SQLITE_CONFIG_LOG sets the callback for SQLite's error log. */
 const configLog = 16;
 
 /**
  * Instantiates the official build from sqlite.org, the npm package `@sqlite.org/sqlite-wasm`. It
- * passes 64-bit integers as BigInts.
+ * passes 64-bit integers as BigInts. The builds of `npm run sqlite` have the same interface.
+ * @param label tells this build from all others
  */
-export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHost): SqliteBuild {
+export function instantiateSqliteWasm(
+  module: WebAssembly.Module,
+  host: EngineHost,
+  label = 'sqlite-wasm',
+): SqliteBuild {
   const wasm = new WebAssembly.Memory({ initial: initialPages, maximum: maximumPages });
   const memory = new WasmMemory(wasm, maximumPages * 65_536);
   const { exports } = new WebAssembly.Instance(module, importsFor(module, wasm, memory, host));
@@ -73,7 +81,8 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
   }
   assert(call.sqlite3_initialize() === 0, 'SQLite initializes');
   return {
-    name: `sqlite-wasm ${latin1At(memory.bytes, call.sqlite3_libversion())}`,
+    ...ownLayoutOf(exports),
+    name: `${label} ${latin1At(memory.bytes, call.sqlite3_libversion())}`,
     api: call,
     extensions: functionsOf(exports, extensionNames) as ExtensionApi,
     memory,
@@ -98,6 +107,22 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
     lastInsertRowid: (connection) => call.sqlite3_last_insert_rowid(connection),
     changes: (connection) => call.sqlite3_changes64(connection),
     columnDeclaredType: (statement, column) => call.sqlite3_column_decltype(statement, column),
+  };
+}
+
+/** Returns what the builds of `npm run sqlite` say about themselves (see sqlite-full/). */
+function ownLayoutOf(
+  exports: WebAssembly.Instance['exports'],
+): Pick<SqliteBuild, 'staticEnd' | 'walkers'> {
+  if (exports.dqlited_static_end === undefined) return {};
+  const read = (name: string): number => (exports[`dqlited_${name}`] as () => number)();
+  return {
+    staticEnd: read('static_end'),
+    walkers: {
+      expandSelect: read('select_expander'),
+      resolveExpression: read('expression_resolver'),
+      hasHeights: true,
+    },
   };
 }
 
@@ -155,6 +180,13 @@ function importsFor(
       writeLocalTime(host, memory, Number(seconds), target),
     clock_time_get: (_clock: number, _precision: bigint, target: number) => {
       memory.view.setBigUint64(target, BigInt(host.wallClockMs()) * 1_000_000n, true);
+      return 0;
+    },
+    // Only users' extensions import these. At its start, the C library asks which directories it
+    // may open, and gives up on any answer but "no more".
+    fd_prestat_get: () => badDescriptor,
+    random_get: (target: number, length: number) => {
+      host.randomBytes(memory.bytes.subarray(target, target + length));
       return 0;
     },
   };

@@ -1,4 +1,5 @@
 import type { SqliteBuild } from './build.ts';
+import { offsets, flags as sqliteFlags } from './private-structs.ts';
 
 /**
  * The layout of a value in SQLite's memory, namely the leading fields of `struct Mem`
@@ -10,20 +11,26 @@ import type { SqliteBuild } from './build.ts';
  */
 export const valueLayout = {
   /** The offset of the numeric value, which is either an integer or a float. */
-  numberAt: 0,
-  pointerAt: 8,
-  lengthAt: 12,
-  flagsAt: 16,
-  encodingAt: 18,
+  numberAt: offsets.Mem.u,
+  pointerAt: offsets.Mem.z,
+  lengthAt: offsets.Mem.n,
+  flagsAt: offsets.Mem.flags,
+  encodingAt: offsets.Mem.enc,
 } as const;
 
 /** The type flags of a value. A value with more than one of them set is read through the API. */
-export const valueFlag = { null: 1, text: 2, integer: 4, float: 8, blob: 16 } as const;
+export const valueFlag = {
+  null: sqliteFlags.MEM_Null,
+  text: sqliteFlags.MEM_Str,
+  integer: sqliteFlags.MEM_Int,
+  float: sqliteFlags.MEM_Real,
+  blob: sqliteFlags.MEM_Blob,
+} as const;
 /**
  * A mask of all type flags, plus the flag for a blob whose trailing zeros have not been
  * materialized yet.
  */
-const valueFlagMask = 0x3f | 0x400;
+const valueFlagMask = sqliteFlags.MEM_AffMask | sqliteFlags.MEM_Zero;
 const utf8Encoding = 1;
 
 /** A query that returns one value of each type, for verifying the layout. */

@@ -93,17 +93,20 @@
       (then (return (i32.const 0))))
     (call $realloc (local.get $old) (local.get $sizeBytes)))
 
-  ;; The length of a text or blob, and 1 for other values. See value-layout.ts for the offsets.
+  ;; The length of a text or blob, and 1 for other values.
   (func $sizeOf (param $value i32) (result f64)
     (local $flags i32)
-    (local.set $flags (i32.load16_u offset=16 (local.get $value)))
-    (if (i32.eqz (i32.and (local.get $flags) (i32.const 0x12)))
+    (local.set $flags (i32.load16_u offset={offsets.Mem.flags} (local.get $value)))
+    (if (i32.eqz (i32.and (local.get $flags) (i32.const {flags.MEM_Str|flags.MEM_Blob})))
       (then (return (f64.const 1))))
     (f64.convert_i32_u
       (i32.add
-        (i32.load offset=12 (local.get $value))
+        (i32.load offset={offsets.Mem.n} (local.get $value))
         ;; A zeroblob stores the number of its zeros in place of a numeric value.
-        (select (i32.load (local.get $value)) (i32.const 0) (i32.and (local.get $flags) (i32.const 0x400))))))
+        (select
+          (i32.load offset={offsets.Mem.u} (local.get $value))
+          (i32.const 0)
+          (i32.and (local.get $flags) (i32.const {flags.MEM_Zero}))))))
 
   ;; Charges for a call in advance. Returns 1 if it may run, and 0 after reporting an interrupt.
   (func (export "admits")
@@ -146,8 +149,11 @@
     (global.set $unknownCalls (i32.sub (global.get $unknownCalls) (i32.const 1)))
     (drop (call $setLimit (call $connectionOf (local.get $context)) (i32.const 0) (local.get $limit)))
     (call $leave (local.get $context))
-    ;; The first field of a context points to the result. A zeroblob is large without allocating.
-    (if (f64.gt (call $sizeOf (i32.load (local.get $context))) (global.get $unknownValueBytes))
+    ;; A zeroblob is a large result without allocating.
+    (if
+      (f64.gt
+        (call $sizeOf (i32.load offset={offsets.sqlite3_context.pOut} (local.get $context)))
+        (global.get $unknownValueBytes))
       (then (drop (call $stopsCall (local.get $context) (i32.const 1))))))
 
   ;; Never trust the result of a function that was refused memory.

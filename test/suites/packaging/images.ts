@@ -123,7 +123,11 @@ async function archived(name: string, make: (tag: string) => Promise<void>): Pro
 async function buildDockerfile(tag: string, context: string): Promise<void> {
   if (!(await hasImage('localhost/rust'))) await buildBaseImages();
   const toolchain = (await command('rustc', '--print', 'sysroot')).trim();
-  const bases = ['--build-arg=NODE=localhost/node', '--build-arg=RUST=localhost/rust'];
+  const bases = [
+    '--build-arg=NODE=localhost/node',
+    '--build-arg=RUST=localhost/rust',
+    '--build-arg=SQLITE_BUILDER=localhost/rust',
+  ];
   await build(tag, context, ...bases, `--volume=${toolchain}:/opt/rust:ro`);
 }
 

@@ -1,0 +1,60 @@
+import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { internalHint } from '../base/sql-hints.ts';
+import type { LeaderAccess } from './leader-access.ts';
+
+/** The names, in lower case, of what a server's SQLite has. */
+export interface SqlFeatures {
+  readonly function: readonly string[];
+  readonly collation: readonly string[];
+  readonly module: readonly string[];
+  /** The built-in functions that an extension has replaced. */
+  readonly replaced: readonly string[];
+}
+
+/** Asks the leader with plain SQL, which every release and C dqlite answer. Creates no database. */
+export function askForSqlFeatures(leader: LeaderAccess, database: string): Promise<SqlFeatures> {
+  return leader.withRetries(() =>
+    leader.withConnection(async (connection) => {
+      const opened = await DatabaseConnection.open(connection, database, leader.signal);
+      const list = async (pragma: string): Promise<string[][]> => {
+        const found: string[][] = [];
+        try {
+          for await (const { rows } of opened.query(internalHint + pragma, [], leader.signal)) {
+            for (const row of rows) {
+              found.push(
+                row.map((one) => (one.type === 'null' ? '' : String(one.value).toLowerCase())),
+              );
+            }
+          }
+        } catch (error) {
+          // The database may be corrupt, or the server's SQLite may lack the pragma.
+          if (!(error instanceof ClientError && error.code === 'refused')) throw error;
+        }
+        return found;
+      };
+      const functions = await list('PRAGMA function_list');
+      const named = (isBuiltIn: string): string[] =>
+        functions.filter((row) => row[1] === isBuiltIn).map(([name = '']) => name);
+      const [builtIn, added] = [named('1'), named('0')];
+      return {
+        function: [...builtIn, ...added],
+        collation: await usableCollations(await list('PRAGMA collation_list'), list),
+        module: (await list('PRAGMA module_list')).map(([name = '']) => name),
+        replaced: added.filter((name) => builtIn.includes(name)),
+      };
+    }),
+  );
+}
+
+/** SQLite also lists the collations that the database's present schema merely mentions. */
+async function usableCollations(
+  rows: readonly string[][],
+  list: (sql: string) => Promise<string[][]>,
+): Promise<string[]> {
+  const usable: string[] = [];
+  for (const [, name = ''] of rows) {
+    const results = await list(`SELECT NULL = '' COLLATE "${name.replaceAll('"', '""')}"`);
+    if (results.length > 0) usable.push(name);
+  }
+  return usable;
+}

@@ -1,0 +1,8 @@
+;; Gives one JavaScript function each C signature through which SQLite may call an operator's code.
+;; See src/sql-extensions/user/user-functions.ts.
+(module
+  ;; https://www.sqlite.org/c3ref/create_function.html
+  (func (export "call") (import "js" "callback") (param i32 i32 i32))
+  (func (export "finish") (import "js" "callback") (param i32))
+  ;; https://www.sqlite.org/c3ref/create_collation.html
+  (func (export "compare") (import "js" "callback") (param i32 i32 i32 i32 i32) (result i32)))

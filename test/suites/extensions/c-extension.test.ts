@@ -1,0 +1,61 @@
+// Plan: long, downloads
+import { spawnSync } from 'node:child_process';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { missingTools } from '../../../scripts/build/sqlite-full.mjs';
+import { dqlited } from '../../support/command-line.ts';
+import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+import { noFullEngine } from '../../support/engines.ts';
+import { SqlConnection } from '../../support/sql-connection.ts';
+
+const script = join(import.meta.dirname, '../../../scripts/sqlite.mjs');
+const source = join(import.meta.dirname, 'sandbox.c');
+const missing = missingTools();
+const options = { skip: noFullEngine || (missing.length > 0 && `no ${missing}`), timeout: 600_000 };
+t.setTimeout(options.timeout);
+const directory = await temporaryDirectory(t);
+const engine = join(directory, 'own.wasm');
+
+const build = (...args: string[]) =>
+  spawnSync(process.execPath, [script, ...args], { encoding: 'utf8' });
+
+t.test('the build names the missing tools', async (t) => {
+  const result = spawnSync('env', ['PATH=/nonexistent', process.execPath, script], {
+    encoding: 'utf8',
+  });
+  t.match(result, { status: 1, stderr: /install cargo, clang-19, lld-19/ });
+});
+
+t.test('the build gives the same bytes from another directory', options, async (t) => {
+  t.match(build('--with', source, '--out', engine), { status: 0 });
+  const [copy, again] = [join(directory, 'sandbox.c'), join(directory, 'again.wasm')];
+  copyFileSync(source, copy);
+  t.match(build('--with', copy, '--out', again), { status: 0 });
+  t.ok(readFileSync(engine).equals(readFileSync(again)));
+  writeFileSync(copy, 'int unrelated;');
+  t.match(build('--with', copy, '--out', again), { status: 1, stderr: /no entry point/ });
+});
+
+t.test('the extension has no files, and a trap loses no committed row', options, async (t) => {
+  const { address, port } = await daemonFor(t, ['--engine', engine]);
+  const sql = (text: string) =>
+    dqlited(['sql', 'app', '.mode list', '.headers off', text, '-s', address]);
+  await sql('CREATE TABLE t (n); CREATE VIRTUAL TABLE f USING fts4(text)');
+  t.match(await sql(`SELECT plus_one(1), can_open('${source}')`), { out: '2|0\n' });
+  const counting = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 500000)';
+  const crashes = [
+    ...[1, 2, 3].map((how) => `INSERT INTO t SELECT crash(column1) FROM (VALUES (0), (${how}))`),
+    // This one has moved to an SQL thread by the time it traps.
+    `${counting} INSERT INTO t SELECT crash(x = 500000) FROM c`,
+  ];
+  for (const [before, crash] of crashes.entries()) {
+    const connection = await SqlConnection.open(port, 'app', 120_000);
+    await connection.exec("INSERT INTO t VALUES ('committed')");
+    await connection.exec("BEGIN; INSERT INTO t VALUES ('open')");
+    await t.rejects(connection.exec(crash), crash);
+    connection.close();
+    t.match(await sql('SELECT count(*), max(n) FROM t'), { out: `${before + 1}|committed\n` });
+  }
+  t.match(await sql('PRAGMA integrity_check'), { out: 'ok\n' });
+});
