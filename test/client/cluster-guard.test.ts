@@ -31,8 +31,8 @@ let delayMs = 0;
 const { lookup } = dns;
 t.capture(dns, 'lookup', async (host, options, done) => {
   if (!host.endsWith('.test')) return lookup(host, options, done);
-  await pause(delayMs);
   const found = zone.get(host) ?? 'ENOTFOUND';
+  await pause(delayMs);
   if (typeof found === 'string') done(lookupError(host, found));
   else
     done(
@@ -79,6 +79,16 @@ t.test('a new client waits for a slow lookup, and ignores the former address', a
   delayMs = 2 * patienceMs;
   await pause(freshForMs);
   t.equal(await reached(await open(t, [name])), 'theirs');
+});
+
+t.test('an address that changes hands during its lookup does not define the cluster', async (t) => {
+  const name = nameFor(ip1);
+  delayMs = patienceMs;
+  const opening = open(t, [name]);
+  await pause(delayMs / 2);
+  zone.set(name, [ip2]);
+  board.assign(ip1, theirs.port);
+  t.equal(await reached(await opening), 'ours');
 });
 
 for (const failure of ['ENOTFOUND', 'EAI_AGAIN']) {

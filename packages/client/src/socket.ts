@@ -82,12 +82,27 @@ export function dialWithResolver(
     if ('path' in endpoint) return dialPath(endpoint, options);
     const { needsCurrentAddress, signal, ...tcpOptions } = options;
     const { host, ip, port } = endpoint;
-    const open = (to: string): Socket => connect({ host: to, port, ...tcpOptions });
+    const targets = new Map<Socket, string>();
+    const open = (to: string): Socket => {
+      const socket = connect({ host: to, port, ...tcpOptions });
+      targets.set(socket, to);
+      return socket;
+    };
     if (resolver === undefined) return whenReady(open(ip ?? host), signal);
-    const current = needsCurrentAddress ? await resolver.resolveNow(host, signal) : undefined;
-    if (ip !== undefined && current?.includes(ip) === false)
+    if (!needsCurrentAddress) return connectToHost(ip ?? host, resolver, open, signal);
+    const current = await resolver.resolveNow(host, signal);
+    if (ip !== undefined && !current.includes(ip))
       throw failedAt('lookup', lookupError(host, 'ENOTFOUND'));
-    return connectToHost(ip ?? host, resolver, open, signal);
+    const socket = await connectToHost(ip ?? host, resolver, open, signal);
+    try {
+      // The address may have passed to another machine between the lookup and the connection.
+      const isCurrent = await resolver.confirm(host, targets.get(socket) as string, signal);
+      if (isCurrent && !socket.destroyed) return socket;
+      throw failedAt('connection', new Error('the server changed during the lookup of its name'));
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
   };
   return Object.assign(dial, { resolver });
 }

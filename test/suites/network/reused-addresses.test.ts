@@ -42,7 +42,8 @@ t.test('two clusters that share a CA', needsRoot, async (t) => {
         return attempt;
       });
     // An attempt that takes longer overlaps with the next change.
-    await Promise.race([Promise.all(attempts), pause(attemptMs / 2, 0, { ref: false })]);
+    const ended = Promise.all(attempts.length > 0 ? attempts : pending.values());
+    await Promise.race([ended, pause(attemptMs / 2, 0, { ref: false })]);
   };
   const heal = async () => {
     for (const one of production) one.isNamed = true;

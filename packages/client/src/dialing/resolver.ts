@@ -73,6 +73,18 @@ export class Resolver {
     return this.#resolve(host, false, signal);
   }
 
+  /**
+   * Returns true if a lookup that starts after this call still finds `ip`. If DNS is very slow, the
+   * previous answer has to do, because callers would time out during the second lookup.
+   */
+  async confirm(host: string, ip: string, signal?: AbortSignal): Promise<boolean> {
+    const name = this.#names.get(host);
+    if (name === undefined || name.tookMs >= freshForMs) return true;
+    if (name.askedAt !== undefined) await this.resolveNow(host, signal);
+    this.refresh(host, 0);
+    return (await this.resolveNow(host, signal)).includes(ip);
+  }
+
   async #resolve(
     host: string,
     mayBeOld: boolean,
