@@ -10,17 +10,19 @@ import { isInThisPart, numberSetting, testSeed } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { keyA, keyB, keyC, keyFileOf, untilArchived } from './key-files.ts';
+import { MockBucket, mockEnvironment } from './mock-bucket.ts';
 import { directoryPlace, restoredFiles, sqlite3 } from './restored.ts';
-import { S3Server, versitygw } from './s3-server.ts';
 
 t.setTimeout(1_200_000);
+// biome-ignore lint/style/noProcessEnv: the servers inherit the credentials for the mock
+Object.assign(process.env, mockEnvironment);
 
 const rotations = numberSetting('ROTATIONS', { short: 1, full: 1, nightly: 2 });
 const stores = numberSetting('ROTATION_STORES', { short: 1, full: 1, nightly: 2 });
 const moments = numberSetting('ROTATION_MOMENTS', { short: 4, full: 4, nightly: 100 });
 
 async function storeOf(t: Test, isBucket: boolean) {
-  const server = isBucket ? await S3Server.start(t) : undefined;
+  const server = isBucket ? await MockBucket.start(t) : undefined;
   const location = server?.location ?? directoryPlace(await temporaryDirectory(t));
   const endpoint = server ? ['--backup-endpoint', server.endpoint] : [];
   return { location, endpoint };
@@ -28,8 +30,7 @@ async function storeOf(t: Test, isBucket: boolean) {
 
 for (const [at, store] of ['a directory', 'a bucket'].slice(0, stores).entries()) {
   if (!isInThisPart(at)) continue;
-  const skip = at > 0 && versitygw.missing;
-  t.test(`every moment in ${store} stays restorable while the key changes`, { skip }, async (t) => {
+  t.test(`every moment in ${store} stays restorable while the key changes`, async (t) => {
     const { endpoint, location } = await storeOf(t, at > 0);
     const keys = [keyA];
     const file = await keyFileOf(t, ...keys);
