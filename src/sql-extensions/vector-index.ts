@@ -1,4 +1,4 @@
-import { SqlLexer } from '../base/sql-lexer.ts';
+import { type VectorIndexText, vectorIndexTextOf } from '../base/vector-index-text.ts';
 import type { CoreConnection } from '../sql/engines/core.ts';
 import { atomically, quotedName, runOwn, sqlError } from '../sql/own-sql.ts';
 
@@ -19,14 +19,7 @@ export interface IndexOptions {
 }
 
 /** A parsed CREATE INDEX statement that uses `libsql_vector_idx`. */
-export interface VectorIndex extends IndexOptions {
-  readonly table: string;
-  readonly column: string;
-  /** The offset in the SQL just past the function's last argument. */
-  readonly argumentsEnd: number;
-  /** The WHERE clause of a partial index. */
-  readonly condition: string | undefined;
-}
+export type VectorIndex = IndexOptions & VectorIndexText;
 
 /** @throws DqliteError */
 export function indexOptionsOf(options: readonly string[]): IndexOptions {
@@ -35,9 +28,9 @@ export function indexOptionsOf(options: readonly string[]): IndexOptions {
       .findLast((option) => option.toLowerCase().startsWith(`${name}=`))
       ?.slice(name.length + 1)
       .toLowerCase();
-  const metric = given('metric') ?? 'cosine';
-  if (metric !== 'cosine' && metric !== 'l2')
-    throw sqlError('vector index: the metric must be cosine or l2');
+  // libSQL accepts abbreviations, such as `cos`.
+  const metric = (['cosine', 'l2'] as const).find((one) => one.startsWith(given('metric') ?? ''));
+  if (metric === undefined) throw sqlError('vector index: the metric must be cosine or l2');
   const dimensions = given('dimensions');
   return { metric, dimensions: dimensions === undefined ? undefined : Number(dimensions) };
 }
@@ -48,20 +41,8 @@ export function indexOptionsOf(options: readonly string[]): IndexOptions {
  * @throws DqliteError
  */
 export function vectorIndexOf(sql: string): VectorIndex | undefined {
-  const lexer = new SqlLexer(sql);
-  while (lexer.next() && !lexer.is('ON'));
-  const next = (): string => (lexer.next() ? lexer.unquoted() : '');
-  const table = next();
-  if (next() !== '(' || next().toLowerCase() !== 'libsql_vector_idx' || next() !== '(')
-    return undefined;
-  const column = next();
-  const options: string[] = [];
-  while (next() === ',') options.push(next());
-  if (!lexer.is(')')) return undefined;
-  const argumentsEnd = lexer.start;
-  while (lexer.next() && !lexer.is('WHERE'));
-  const condition = lexer.is('WHERE') ? sql.slice(lexer.end) : undefined;
-  return { ...indexOptionsOf(options), table, column, argumentsEnd, condition };
+  const text = vectorIndexTextOf(sql);
+  return text && { ...text, ...indexOptionsOf(text.options) };
 }
 
 /**
@@ -98,7 +79,7 @@ export function resizeVectorIndexes(
     const sql = String(create);
     const index = vectorIndexOf(sql);
     if (index?.column.toLowerCase() !== column.toLowerCase()) continue;
-    const dimensions = declaredDimensions(connection, index);
+    const dimensions = declaredDimensions(connection, { ...index, schema: 'main' });
     if (dimensions === undefined || Number(dimensions) === index.dimensions) continue;
     const start = sql.slice(0, index.argumentsEnd).replace(/,\s*'dimensions=[^']*'/gi, '');
     runOwn(connection, `DROP INDEX main.${quotedName(String(name))}`);
@@ -108,9 +89,10 @@ export function resizeVectorIndexes(
 
 function declaredDimensions(
   connection: CoreConnection,
-  { column, table }: VectorIndex,
+  { column, schema, table }: VectorIndex,
 ): string | undefined {
-  const query = "SELECT type FROM pragma_table_info(?, 'main') WHERE name = ? COLLATE NOCASE";
-  const type = runOwn(connection, query, table, column)[0]?.[0];
+  const query =
+    "SELECT type FROM pragma_table_xinfo(?, nullif(?, '')) WHERE name = ? COLLATE NOCASE";
+  const type = runOwn(connection, query, table, schema ?? '', column)[0]?.[0];
   return /^(?:F32_BLOB|FLOAT32)\s*\(\s*(\d+)\s*\)$/i.exec(String(type))?.[1];
 }

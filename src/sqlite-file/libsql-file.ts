@@ -1,5 +1,5 @@
 import type { Database } from '@sqlite.org/sqlite-wasm';
-import { SqlLexer } from '../base/sql-lexer.ts';
+import { vectorIndexTextOf } from '../base/vector-index-text.ts';
 import { quotedName } from '../formats/sql-names.ts';
 
 /**
@@ -73,19 +73,16 @@ function vectorIndexIn(
   table: string,
   sql: string,
 ): { type: string; creation: string } | undefined {
-  const lexer = new SqlLexer(sql);
-  while (lexer.next() && !lexer.is('('));
-  if (!(lexer.next() && lexer.is('LIBSQL_VECTOR_IDX') && lexer.next() && lexer.next())) {
-    return undefined;
-  }
+  const index = vectorIndexTextOf(sql);
+  if (index === undefined) return undefined;
+  const { argumentsEnd, column } = index;
   const type = database.selectValue(
     'SELECT type FROM pragma_table_xinfo(?) WHERE name = ? COLLATE NOCASE',
-    [table, lexer.unquoted()],
+    [table, column],
   );
   const dimensions = /\(\s*(\d+)\s*\)$/.exec(String(type))?.[1];
-  while (lexer.next() && !lexer.is(')'));
   const option =
     dimensions === undefined || /'dimensions=/i.test(sql) ? '' : `, 'dimensions=${dimensions}'`;
-  const creation = `${sql.slice(0, lexer.start)}${option}${sql.slice(lexer.start)}`;
+  const creation = `${sql.slice(0, argumentsEnd)}${option}${sql.slice(argumentsEnd)}`;
   return { type: String(type), creation };
 }

@@ -26,6 +26,7 @@ export const pragmaFunctions: readonly TableFunction[] = Object.entries(emulated
       if (schema === undefined) throw sqlError(`unknown database '${given}'`);
       const row = emulatedRow(connection, name, schema);
       const values = row.map((value) => (typeof value === 'number' ? BigInt(value) : value));
-      return { rows: values.values(), hidden: args };
+      // In SQLite, the column `schema` of these functions is always NULL.
+      return { rows: values.values(), hidden: [] };
     },
   }));

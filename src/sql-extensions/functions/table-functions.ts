@@ -14,17 +14,23 @@ export interface TableFunction {
   /** The number of leading parameters that are required. */
   readonly required: number;
   /**
-   * The index of the parameter without which a scan is practically endless. If it is set, `scan` is
-   * told the range of values that the query can use.
+   * True if the first two parameters are the ends of a sequence, which may be practically endless.
+   * `scan` is then told which values the query can use, and in which order. A lower bound on the
+   * column can take the place of the first argument.
    */
-  readonly endParameter?: number;
+  readonly isRange?: boolean;
   /** Reads a supplied argument as the type that the function expects. */
   argument(call: Call, index: number): SqlValue;
   /**
    * Starts a scan. Omitted arguments are undefined.
    * @throws DqliteError
    */
-  scan(args: readonly (SqlValue | undefined)[], call: Call, range: ColumnRange): Scan;
+  scan(args: readonly (SqlValue | undefined)[], call: Call, wanted: Wanted): Scan;
+}
+
+/** The values that a query can use, and the order in which the scan must return them. */
+interface Wanted extends ColumnRange {
+  readonly order: (typeof orders)[number];
 }
 
 /** The result of a table-valued function. */
@@ -33,10 +39,8 @@ interface Scan {
   readonly rows: Iterator<SqlValue>;
   /** The values of the hidden columns. */
   readonly hidden: readonly (SqlValue | undefined)[];
-  /** The number of rows before the range. They count toward the rowid. */
-  readonly skipped?: bigint;
-  /** True if the values are integers that also serve as the rowids. */
-  readonly hasRowids?: boolean;
+  /** Returns the rowid of a row, given its position from 0. The default counts from 1. */
+  rowidOf?(value: SqlValue, position: bigint): bigint;
 }
 
 // The layouts of the structures in https://www.sqlite.org/vtab.html, with 4-byte pointers.
@@ -60,15 +64,22 @@ const cursorBytes = 4;
 const planLayout = {
   constraintCountAt: 0,
   constraintsAt: 4,
+  orderCountAt: 8,
+  ordersAt: 12,
   usagesAt: 16,
   numberAt: 20,
+  isOrderedAt: 32,
   costAt: 40,
 } as const;
 const constraintLayout = { bytes: 12, columnAt: 0, operatorAt: 4, usableAt: 5 } as const;
+const orderLayout = { columnAt: 0, descendsAt: 4 } as const;
 const usageLayout = { bytes: 8, argumentAt: 0, omitAt: 4 } as const;
 const equals = 2;
 /** The plan number has room for this many conditions on the column. */
 const maxBounds = 12;
+const orders = [undefined, 'ascending', 'descending'] as const;
+/** The plan number has an index into `orders` from this bit on. */
+const orderShift = 28;
 const endlessCost = 2 ** 32;
 /** SQLITE_VTAB_INNOCUOUS lets views and triggers use the function even without `trusted_schema`. */
 const innocuous = 2;
@@ -139,7 +150,7 @@ export class TableFunctions {
       },
       xRowid: (cursor, target) => {
         const { row, rowNumber, scan } = found(this.#cursors, cursor);
-        const rowid = scan.hasRowids ? row.value : BigInt(rowNumber) + (scan.skipped ?? 0n);
+        const rowid = scan.rowidOf?.(row.value, BigInt(rowNumber - 1)) ?? BigInt(rowNumber);
         memory.view.setBigInt64(target, rowid, true);
         return resultCode.ok;
       },
@@ -185,7 +196,7 @@ export class TableFunctions {
    */
   #plan(table: Table, plan: number): number {
     const { view } = this.#calls.core.build.memory;
-    const { endParameter, name, parameters, required } = table.source;
+    const { isRange = false, name, parameters, required } = table.source;
     const constraints = view.getUint32(plan + planLayout.constraintsAt, true);
     const usages = view.getUint32(plan + planLayout.usagesAt, true);
     const offers = Array.from(
@@ -201,13 +212,19 @@ export class TableFunctions {
         };
       },
     );
+    const bounds = offers.filter(
+      ({ parameter, sides }) => isRange && parameter === -1 && sides !== 0,
+    );
+    const usableBounds = bounds.filter(({ isUsable }) => isUsable).slice(0, maxBounds);
+    const isLower = ({ sides }: { sides: number }): boolean => (sides & side.lower) !== 0;
     let given = 0;
     let count = 0;
     for (const [parameter, missing] of parameters.entries()) {
       const own = offers.filter((offer) => offer.parameter === parameter && offer.isEquality);
       const usable = own.find(({ isUsable }) => isUsable);
       if (usable === undefined && own.length > 0) return unusablePlan;
-      if (usable === undefined && parameter < required) {
+      if (usable === undefined && parameter < required && !usableBounds.some(isLower)) {
+        if (bounds.some(isLower)) return unusablePlan;
         return this.#fail(table, resultCode.error, `${name}() needs its argument "${missing}"`);
       }
       if (usable === undefined) continue;
@@ -215,19 +232,16 @@ export class TableFunctions {
       view.setInt32(usable.usage + usageLayout.argumentAt, ++count, true);
       view.setUint8(usable.usage + usageLayout.omitAt, 1);
     }
-    const bounds = offers.filter(
-      ({ parameter, sides }) => endParameter !== undefined && parameter === -1 && sides !== 0,
-    );
-    const usableBounds = bounds.filter(({ isUsable }) => isUsable).slice(0, maxBounds);
     for (const [i, { sides, usage }] of usableBounds.entries()) {
       given |= sides << (parameters.length + i * side.bitCount);
       view.setInt32(usage + usageLayout.argumentAt, ++count, true);
     }
+    if (isRange) given |= claimOrder(view, plan) << orderShift;
     view.setInt32(plan + planLayout.numberAt, given, true);
     // A low cost makes the function the outer loop of a join, where it runs once. The exception is
     // a scan that only a value from another table can end.
     const ends = bounds.filter(({ sides }) => sides & side.upper);
-    const hasEnd = given & (1 << (endParameter ?? 0)) || ends.some(({ isUsable }) => isUsable);
+    const hasEnd = given & (1 << 1) || ends.some(({ isUsable }) => isUsable);
     view.setFloat64(plan + planLayout.costAt, ends.length > 0 && !hasEnd ? endlessCost : 1, true);
     return resultCode.ok;
   }
@@ -252,7 +266,8 @@ export class TableFunctions {
       const args = source.parameters.map((_, i) =>
         (given & (1 << i)) === 0 ? undefined : source.argument(call, next++),
       );
-      cursor.scan = source.scan(args, call, rangeOf(call, next, given >> args.length));
+      const range = rangeOf(call, next, given >> args.length);
+      cursor.scan = source.scan(args, call, { ...range, order: orders[given >> orderShift] });
     } catch (error) {
       const { code, message } = this.#calls.failureFor(error);
       return this.#fail(cursor.table, code, message);
@@ -275,6 +290,15 @@ export class TableFunctions {
     if (pointer !== 0) memory.bytes.fill(0, pointer, pointer + sizeBytes);
     return pointer;
   }
+}
+
+/** Takes over an ORDER BY that begins with the column, and returns its index into `orders`. */
+function claimOrder(view: DataView, plan: number): number {
+  if (view.getInt32(plan + planLayout.orderCountAt, true) === 0) return 0;
+  const first = view.getUint32(plan + planLayout.ordersAt, true);
+  if (view.getInt32(first + orderLayout.columnAt, true) !== 0) return 0;
+  view.setInt32(plan + planLayout.isOrderedAt, 1, true);
+  return orders.indexOf(view.getUint8(first + orderLayout.descendsAt) ? 'descending' : 'ascending');
 }
 
 function advance(cursor: Cursor): number {

@@ -1,8 +1,11 @@
+import { schemaNamed } from '../../sql/emulated-pragmas.ts';
 import type { CoreConnection } from '../../sql/engines/core.ts';
 import { ownRows, quotedName, runOwn, type SqlValue, sqlError } from '../../sql/own-sql.ts';
 import { rowidNameOf } from '../../sql/table-rowid.ts';
-import { vectorIndexOf } from '../vector-index.ts';
+import { type VectorIndex, vectorIndexOf } from '../vector-index.ts';
+import type { Call } from './call.ts';
 import type { TableFunction } from './table-functions.ts';
+import { floatBytes } from './vector-values.ts';
 
 const distanceFunctions = { cosine: 'vector_distance_cos', l2: 'vector_distance_l2' } as const;
 
@@ -33,27 +36,47 @@ export const vectorTopK: TableFunction = {
     if (typeof count !== 'bigint' || count < 0n) throw refusal('k must be a non-negative integer');
     if (typeof vector !== 'string' && !(vector instanceof Uint8Array))
       throw refusal('the vector must be text or a blob');
-    const lookUp =
-      "SELECT sql FROM main.sqlite_master WHERE type = 'index' AND name = ? COLLATE NOCASE";
-    const sql = runOwn(connection, lookUp, name.replace(/^main\./i, ''))[0]?.[0];
-    call.spend(lengthOf(sql) * work.schemaCharacter);
-    const index = typeof sql === 'string' ? vectorIndexOf(sql) : undefined;
-    if (index === undefined) throw refusal(`index not found: ${name.slice(0, 100)}`);
+    const { index, schema } = findIndex(name, call);
+    const floats = runOwn(connection, 'SELECT vector32(?)', vector)[0]?.[0] as Uint8Array;
+    const dimensions = floats.length / floatBytes;
+    if (dimensions !== (index.dimensions ?? dimensions))
+      throw refusal(`dimensions are different: ${dimensions} != ${index.dimensions}`);
     const column = quotedName(index.column);
+    const { isRowid, key } = keyOf(connection, schema, index.table);
     // The newline is needed because the condition may end with a comment.
-    const search = `SELECT ${keyOf(connection, index.table)} FROM main.${quotedName(index.table)}
+    const search = `SELECT ${key} FROM ${quotedName(schema)}.${quotedName(index.table)}
       WHERE ${column} IS NOT NULL AND (${index.condition ?? '1'}\n)
-      ORDER BY ${distanceFunctions[index.metric]}(${column}, vector32(?)) NULLS LAST LIMIT ?`;
+      ORDER BY ${distanceFunctions[index.metric]}(${column}, ?) NULLS LAST LIMIT ?`;
     const keys: SqlValue[] = [];
-    ownRows(connection, search, [vector, count], ([key = null]) => {
-      call.spend(work.key + lengthOf(key) * work.keyByte);
-      call.memory.add(bytesPerKey + 2 * lengthOf(key));
-      keys.push(key);
+    ownRows(connection, search, [floats, count], ([value = null]) => {
+      call.spend(work.key + lengthOf(value) * work.keyByte);
+      call.memory.add(bytesPerKey + 2 * lengthOf(value));
+      keys.push(value);
     });
-    const hasRowids = keys.every((key) => typeof key === 'bigint');
-    return { rows: keys.values(), hidden: args, hasRowids };
+    return {
+      rows: keys.values(),
+      hidden: args,
+      rowidOf: (value, position) => (isRowid && typeof value === 'bigint' ? value : position),
+    };
   },
 };
+
+/**
+ * Looks up `[schema.]index`, which is in the main database by default.
+ * @throws DqliteError
+ */
+function findIndex(name: string, call: Call): { index: VectorIndex; schema: string } {
+  const connection = call.connection();
+  const dot = name.indexOf('.');
+  const given = dot < 0 ? undefined : schemaNamed(connection, name.slice(0, dot));
+  const schema = given ?? 'main';
+  const lookUp = `SELECT sql FROM ${quotedName(schema)}.sqlite_master WHERE type = 'index' AND name = ? COLLATE NOCASE`;
+  const sql = runOwn(connection, lookUp, given === undefined ? name : name.slice(dot + 1))[0]?.[0];
+  call.spend(lengthOf(sql) * work.schemaCharacter);
+  const index = typeof sql === 'string' ? vectorIndexOf(sql) : undefined;
+  if (index === undefined) throw refusal(`index not found: ${name.slice(0, 100)}`);
+  return { index, schema };
+}
 
 function lengthOf(value: SqlValue | undefined): number {
   return typeof value === 'string' || value instanceof Uint8Array ? value.length : 0;
@@ -61,17 +84,31 @@ function lengthOf(value: SqlValue | undefined): number {
 
 /**
  * Returns the column that identifies a row: the rowid, or the primary key of a table without one.
+ * As in libSQL, such a key also serves as the result's rowid if it has integer affinity and the
+ * default collation.
  * @throws DqliteError
  */
-function keyOf(connection: CoreConnection, table: string): string {
-  const withoutRowid = "SELECT 1 FROM pragma_table_list(?) WHERE schema = 'main' AND wr";
-  const columns = runOwn(connection, "SELECT name, pk FROM pragma_table_xinfo(?, 'main')", table);
-  const hasRowid = runOwn(connection, withoutRowid, table).length === 0;
+function keyOf(
+  connection: CoreConnection,
+  schema: string,
+  table: string,
+): { key: string; isRowid: boolean } {
+  const about = (query: string): SqlValue[][] => runOwn(connection, query, table, schema);
+  const columns = about('SELECT name, pk, type FROM pragma_table_xinfo(?, ?)');
+  const hasRowid =
+    about('SELECT 1 FROM pragma_table_list(?) WHERE schema = ? COLLATE NOCASE AND wr').length === 0;
   const rowid = hasRowid ? rowidNameOf(columns.map(([name]) => String(name))) : undefined;
-  if (rowid !== undefined) return rowid;
-  const keys = columns.filter(([, position]) => position !== 0n);
-  if (keys.length !== 1) throw refusal('the table needs a rowid, or a primary key of one column');
-  return quotedName(String(keys[0]?.[0]));
+  if (rowid !== undefined) return { key: rowid, isRowid: true };
+  const [key, ...others] = columns.filter(([, position]) => position !== 0n);
+  if (key === undefined || others.length > 0)
+    throw refusal('the table needs a rowid, or a primary key of one column');
+  const [name, , type] = key;
+  const collated =
+    "SELECT 1 FROM pragma_index_xinfo(?, ?) WHERE key AND coll <> 'BINARY' COLLATE NOCASE";
+  return {
+    key: quotedName(String(name)),
+    isRowid: /INT/i.test(String(type)) && about(collated).length === 0,
+  };
 }
 
 function refusal(reason: string) {

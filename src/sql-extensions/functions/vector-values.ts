@@ -41,45 +41,48 @@ export function floatsOfBlob(blob: Uint8Array): Uint8Array {
 export function floatsOfText(bytes: Uint8Array, call: Call): Uint8Array {
   if (bytes.length > maxTextLength) throw tooManyDimensions();
   call.spend(bytes.length * work.textByte);
-  const text = Buffer.from(bytes).toString().trim();
+  // libSQL stops at a NUL, and ignores whitespace even within a number.
+  const end = bytes.indexOf(0);
+  const text = Buffer.from(end < 0 ? bytes : bytes.subarray(0, end))
+    .toString()
+    .replace(/\s+/g, '');
   if (!text.startsWith('[') || !text.endsWith(']'))
     throw sqlError("vector: text must start with '[' and end with ']'");
-  const inner = text.slice(1, -1).trim();
+  const inner = text.slice(1, -1);
   const numbers = inner === '' ? [] : inner.split(',', maxDimensions + 1);
   if (numbers.length > maxDimensions) throw tooManyDimensions();
   const floats = Buffer.alloc(floatBytes * numbers.length);
-  for (const [position, given] of numbers.entries()) {
+  for (const [position, number] of numbers.entries()) {
     call.spend(work.parsedFloat);
-    const number = given.trim();
-    const value = Math.fround(Number(number));
-    if (!decimal.test(number) || !Number.isFinite(value)) {
+    if (!decimal.test(number)) {
       throw sqlError(`vector: invalid float at position ${position}: '${number.slice(0, 40)}'`);
     }
-    floats.writeFloatLE(value, floatBytes * position);
+    floats.writeFloatLE(Number(number), floatBytes * position);
   }
   return floats;
 }
 
-/** Formats floats as a string that `floatsOfText` parses back to the same values. */
+/** Formats floats as a string from which `floatsOfText` recovers every finite value. */
 export function textOfFloats({ buffer, byteOffset, length }: Uint8Array, call: Call): string {
   const view = new DataView(buffer, byteOffset, length);
   const numbers = Array.from({ length: length / floatBytes }, (_, i) => {
     call.spend(work.printedFloat);
-    return String(shortest(view.getFloat32(floatBytes * i, true)));
+    return textOfFloat(view.getFloat32(floatBytes * i, true));
   });
   return `[${numbers.join()}]`;
 }
 
 /**
- * Returns the number with the fewest digits that rounds to this 32-bit float. Nine digits are
- * always enough.
+ * Formats a float like libSQL, which uses `%g`, but with more than six digits if the float needs
+ * them. Nine digits are always enough.
  */
-function shortest(value: number): number {
-  for (let digits = 6; digits < 9; digits++) {
-    const rounded = Number(value.toPrecision(digits));
-    if (Math.fround(rounded) === value) return rounded;
-  }
-  return Number(value.toPrecision(9));
+function textOfFloat(value: number): string {
+  if (!Number.isFinite(value)) return String(value).replace('Infinity', 'Inf');
+  let digits = 6;
+  while (digits < 9 && Math.fround(Number(value.toPrecision(digits))) !== value) digits++;
+  const rounded = Number(value.toPrecision(digits));
+  const isPlain = rounded === 0 || (Math.abs(rounded) >= 1e-4 && Math.abs(rounded) < 10 ** digits);
+  return isPlain ? String(rounded) : rounded.toExponential().replace(/(?<=e[+-])\d$/, '0$&');
 }
 
 function tooManyDimensions() {
