@@ -199,6 +199,8 @@ function installPackages(source: string): Tool {
   if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return tool;
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, 'package.json'), wanted);
+  if (existsSync(join(source, '.npmrc')))
+    copyFileSync(join(source, '.npmrc'), join(directory, '.npmrc'));
   const failure = run('npm', ['install', '--prefix', directory, '--no-audit', '--no-fund'], {
     environment: { NODE_OPTIONS: '' },
   });
