@@ -1,5 +1,5 @@
 /** The virtual table modules and function prefixes that only the engine `sqlite-full` has. */
-const ofFullEngine = /^(fts[34]\w*|geopoly\w*|vec0|vec_\w+|matchinfo|offsets)$/i;
+const ofFullEngine = /^(fts[34]\w*|geopoly\w*|vec0|vec_\w+|matchinfo|offsets|optimize)$/i;
 
 /** Returns true if only the engine `sqlite-full` has a module or function of this name. */
 export function needsFullEngine(name: string): boolean {

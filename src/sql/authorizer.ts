@@ -5,7 +5,15 @@ import type { WasmMemory } from './engines/wasm-memory.ts';
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html. Return codes:
 // https://www.sqlite.org/c3ref/c_deny.html
-const action = { delete: 9, insert: 18, pragma: 19, select: 21, update: 23, attach: 24 } as const;
+const action = {
+  delete: 9,
+  insert: 18,
+  pragma: 19,
+  select: 21,
+  update: 23,
+  attach: 24,
+  function: 31,
+} as const;
 export const allow = 0;
 export const deny = 1;
 /** Compiles a pragma to a statement that does nothing. */
@@ -16,6 +24,9 @@ export const ignore = 2;
  * database.
  */
 const rawPageTable = 'sqlite_dbpage';
+
+/** A function of the engine `sqlite-full` that takes and returns addresses in SQLite's memory. */
+const pointerFunction = 'fts3_tokenizer';
 
 /**
  * The authorizer callback, which SQLite calls during compilation to check whether a client's
@@ -32,6 +43,8 @@ export function authorize(memory: WasmMemory, code: number, first: number, secon
     case action.update:
     case action.delete:
       return text(memory, first) === rawPageTable ? deny : allow;
+    case action.function:
+      return text(memory, second) === pointerFunction ? deny : allow;
     default:
       return allow;
   }

@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import t from 'tap';
+import { needsFullEngine } from '../../src/base/missing-sql.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { addedFunctionNames } from '../../src/sql-extensions/functions/added-functions.ts';
 import { testSeed } from '../support/settings.ts';
@@ -30,7 +31,7 @@ t.test('the list of added functions is what the engine has', async (t) => {
   );
   const ofFts5 = ['bm25', 'highlight', 'match', 'snippet'];
   t.strictSame(
-    names.split(' ').filter((name) => !ofFts5.includes(name)),
+    names.split(' ').filter((name) => !(ofFts5.includes(name) || needsFullEngine(name))),
     addedFunctionNames,
   );
 });

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { needsFullEngine } from '../../src/base/missing-sql.ts';
 import { request } from '../support/wire.ts';
 import type { Client } from './harness.ts';
 import { type Observed, observed } from './readers-harness.ts';
@@ -174,7 +175,7 @@ t.test(
     t.same(own.sort(), ['changes', 'last_insert_rowid', 'total_changes']);
     const modules = (await one.query('SELECT name FROM pragma_module_list')).split(' ');
     t.same(
-      modules.filter((name) => !name.startsWith('pragma_')).sort(),
+      modules.filter((name) => !(name.startsWith('pragma_') || needsFullEngine(name))).sort(),
       'bytecode dbstat fts5 fts5vocab generate_series rtree rtree_i32 sqlite_dbpage sqlite_stmt tables_used vector_top_k'.split(
         ' ',
       ),

@@ -1,7 +1,8 @@
 import t from 'tap';
+import { usualEngine } from '../support/engines.ts';
 import { Harness } from './harness.ts';
 
-const schema = `CREATE TABLE t (v); INSERT INTO t VALUES (1); CREATE TABLE copy (v);
+let schema = `CREATE TABLE t (v); INSERT INTO t VALUES (1); CREATE TABLE copy (v);
   CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('hello world');
   CREATE VIRTUAL TABLE v USING fts5vocab(f, 'row');
   CREATE VIRTUAL TABLE r USING rtree(id, a, b); INSERT INTO r VALUES (7, 0, 1);
@@ -27,6 +28,23 @@ const queries = {
   json_tree: ["SELECT count(*) FROM json_tree('[3]')", '2'],
   pragma_table_info: ["SELECT name FROM pragma_table_info('v')", 'term doc cnt'],
 };
+
+if (usualEngine === 'sqlite-full') {
+  schema += `; CREATE VIRTUAL TABLE f3 USING fts3(a); INSERT INTO f3 VALUES ('three');
+    CREATE VIRTUAL TABLE f4 USING fts4(a); INSERT INTO f4 VALUES ('four');
+    CREATE VIRTUAL TABLE terms USING fts4aux(f4); CREATE VIRTUAL TABLE words USING fts3tokenize;
+    CREATE VIRTUAL TABLE g USING geopoly; INSERT INTO g (_shape) VALUES (geopoly_regular(0, 0, 1, 4));
+    CREATE VIRTUAL TABLE points USING vec0(p float[1]); INSERT INTO points (p) VALUES ('[1]')`;
+  Object.assign(queries, {
+    fts3: ["SELECT a FROM f3 WHERE a MATCH 'three'", 'three'],
+    fts4: ["SELECT a FROM f4 WHERE a MATCH 'four'", 'four'],
+    fts4aux: ['SELECT DISTINCT term FROM terms', 'four'],
+    fts3tokenize: ["SELECT token FROM words WHERE input = 'A b'", 'a b'],
+    geopoly: ['SELECT rowid FROM g', '1'],
+    vec0: ["SELECT rowid FROM points WHERE p MATCH '[0]' AND k = 1", '1'],
+    vec_each: ["SELECT rowid FROM vec_each('[5]')", '0'],
+  });
+}
 
 for (const moving of ['none', 'all']) {
   t.test(

@@ -59,3 +59,10 @@ t.test('the extension has no files, and a trap loses no committed row', options,
   }
   t.match(await sql('PRAGMA integrity_check'), { out: 'ok\n' });
 });
+
+t.test('a client cannot install a tokenizer', options, async (t) => {
+  const { port } = await daemonFor(t, ['--engine', engine]);
+  const connection = await SqlConnection.open(port, 'app');
+  t.teardown(() => connection.close());
+  await t.rejects(connection.query("SELECT FTS3_tokenizer('own', ?)", [null]), /not authorized/);
+});
