@@ -112,7 +112,7 @@ t.test('the key does not change while a member lacks it, whichever member writes
 });
 
 t.test('a single server that is given a key writes no more plaintext', async (t) => {
-  const site = new SimulatedSite();
+  const site = new SimulatedSite({ otherAddresses: async () => [] });
   const { source, writer } = site.start();
   await site.write(10);
   await Promise.all([writer.stop(), site.run(5000)]);

@@ -161,11 +161,12 @@ export class TimelinePlanner {
 
   /**
    * Returns true if a plaintext timeline can end right here. A `KeyRotation` would add more plaintext
-   * to it, which a server that was just given a key should avoid.
+   * to it, which a server that was just given a key should avoid. With other members, the rotation
+   * is needed all the same, because a takeover during the first upload would leave a gap.
    */
   async #encryptsAtOnce(end: TimelineEnd): Promise<boolean> {
-    const { archive, obstacleToKey } = this.#deps;
-    if (archive.keyring.first === undefined || (await obstacleToKey()) !== undefined) return false;
+    const { archive, otherAddresses } = this.#deps;
+    if (archive.keyring.first === undefined || (await otherAddresses()).length > 0) return false;
     return !(await this.#isSnapshotAhead(end));
   }
 
