@@ -57,14 +57,17 @@ const commonFlags = [
   '-DSQLITE_CORE',
 ];
 
-/** The stack comes first in memory, so that an overflow traps instead of overwriting data. */
+/**
+ * The stack comes first in memory, so that an overflow traps instead of overwriting data. It is
+ * larger than that of sqlite.org's build, as src/sql/engines/stack-guard.ts expects.
+ */
 const linkerFlags = [
   '--no-entry',
   '--import-memory',
   '--export-table',
   '--growable-table',
   '--stack-first',
-  '-zstack-size=524288',
+  '-zstack-size=1048576',
   '--strip-all',
   '--export=__wasm_call_ctors',
 ];

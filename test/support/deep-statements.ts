@@ -39,8 +39,8 @@ export const deepStatements: readonly DeepStatement[] = [
     failure: exhausting,
   },
   {
-    name: '700 tables whose triggers write to the next one',
-    setUp: chain(700, 'CREATE TABLE r0 (a)', (i) => {
+    name: '950 tables whose triggers write to the next one',
+    setUp: chain(950, 'CREATE TABLE r0 (a)', (i) => {
       const trigger = `INSERT INTO r${i} VALUES (1)`;
       return `CREATE TABLE r${i} (a); CREATE TRIGGER g${i} AFTER INSERT ON r${i - 1} BEGIN ${trigger}; END`;
     }),

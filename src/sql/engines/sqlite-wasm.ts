@@ -61,7 +61,9 @@ export function instantiateSqliteWasm(
   memory.useAllocator(call.sqlite3_malloc, call.sqlite3_free);
   call.__wasm_call_ctors();
   const table = exports.__indirect_function_table as WebAssembly.Table;
+  const ownLayout = ownLayoutOf(exports);
   const stackGuard = new StackGuard({
+    isOwnBuild: ownLayout.staticEnd !== undefined,
     memory,
     table,
     configure: call.sqlite3__wasm_config_i,
@@ -81,7 +83,7 @@ export function instantiateSqliteWasm(
   }
   assert(call.sqlite3_initialize() === 0, 'SQLite initializes');
   return {
-    ...ownLayoutOf(exports),
+    ...ownLayout,
     name: `${label} ${latin1At(memory.bytes, call.sqlite3_libversion())}`,
     api: call,
     extensions: functionsOf(exports, extensionNames) as ExtensionApi,

@@ -20,6 +20,8 @@ const stackInMemory = {
    */
   stepBytes: 16 * 1024,
   maxBytes: 384 * 1024,
+  /** The builds of `npm run sqlite` inline more, which enlarges the frames. Their stack has 1 MiB. */
+  maxBytesOfOwnBuild: 512 * 1024,
 } as const;
 
 /**
@@ -41,6 +43,7 @@ export interface StackGuardDependencies {
   readonly table: WebAssembly.Table;
   /** Calls `sqlite3_config` with one pointer argument. */
   readonly configure: (option: number, pointer: number) => number;
+  readonly isOwnBuild?: boolean;
   // Emscripten's functions for the stack in linear memory.
   readonly stackPointer: () => number;
   readonly stackAllocate: (sizeBytes: number) => number;
@@ -59,6 +62,7 @@ export class StackGuard {
   readonly allocator: Readonly<Record<'malloc' | 'realloc', number>>;
   /** The stack pointer when the instance is idle. */
   readonly #top: number;
+  readonly #maxBytes: number;
   /**
    * As long as SQLite uses no more than this many bytes of its stack in linear memory, the
    * JavaScript stack is known to have enough room, and need not be measured again.
@@ -69,6 +73,7 @@ export class StackGuard {
   constructor(deps: StackGuardDependencies) {
     const { memory, table, stackPointer } = deps;
     this.#top = stackPointer();
+    this.#maxBytes = deps.isOwnBuild ? stackInMemory.maxBytesOfOwnBuild : stackInMemory.maxBytes;
     const methods = deps.stackAllocate(memoryMethodsBytes);
     const code = deps.configure(configGetMalloc, methods);
     assert(code === 0, 'SQLite tells its allocator');
@@ -96,14 +101,14 @@ export class StackGuard {
 
   #refuses(stackPointer: number): boolean {
     const usedBytes = this.#top - stackPointer;
-    const { stepBytes, uncheckedBytes, maxBytes } = stackInMemory;
+    const { stepBytes, uncheckedBytes } = stackInMemory;
     // Skip the measurement if the stack is close to the depth that was last checked. If it is much
     // shallower, SQLite may be working on a different statement whose calls use the JavaScript
     // stack differently, so measure again.
     const isChecked =
       usedBytes <= this.#checkedBytes && usedBytes > this.#checkedBytes - uncheckedBytes;
     if (isChecked) return false;
-    if (usedBytes <= maxBytes && hasReserve()) {
+    if (usedBytes <= this.#maxBytes && hasReserve()) {
       this.#checkedBytes = usedBytes + stepBytes;
       return false;
     }
