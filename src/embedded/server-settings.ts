@@ -176,7 +176,7 @@ export interface ServerSettings {
   readonly bootstrap?: boolean;
   /**
    * With manual, a data directory needs --confirm-move to run at a new address.
-   * Set it on every server before you [copy disks](../operations/members.md#make-a-staging-copy).
+   * Set it on every server before you [copy disks](../operations/copies.md#make-a-staging-copy).
    * Default: as at the previous start, and at first auto
    */
   readonly moves?: 'auto' | 'manual';

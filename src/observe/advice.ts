@@ -75,6 +75,11 @@ function adviceForMajority(missing: readonly MemberOverview[], lacking: number):
   const withData = missing
     .filter(({ awaitsAdmission, isEmpty }) => !isEmpty && !awaitsAdmission)
     .map(({ address }) => address);
+  const outdated = missing.filter(({ isOutdated }) => isOutdated).map(({ address }) => address);
+  if (withData.length < lacking && withData.length + outdated.length === missing.length) {
+    const next = withData.length > 0 ? `start ${withData.join(' and ')}` : 'check again shortly';
+    return `nothing can be written, because the data of ${outdated.join(' and ')} is an outdated copy: the newest data wins once every voter is present, so ${next}`;
+  }
   if (withData.length < lacking) {
     return 'nothing can be written, because too many voters have lost their data: `dqlited recover --help` explains how to continue with the others';
   }

@@ -13,6 +13,8 @@ export type MemberOverview = {
   readonly hasSetAside?: true;
   /** Set if the member is a voter that has lost state, and does not vote yet. */
   readonly awaitsAdmission?: true;
+  /** Set if the reason is an outdated data directory. */
+  readonly isOutdated?: true;
   /**
    * The Raft state, such as `leader` or `follower`. Undefined if the member doesn't respond or is a
    * C server.

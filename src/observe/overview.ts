@@ -192,6 +192,7 @@ function memberOf(
     role,
     ...(report?.isWitness && { isWitness: true }),
     ...(role === 'voter' && report?.member?.awaitsAdmission && { awaitsAdmission: true }),
+    ...(role === 'voter' && report?.member?.isOutdated && { isOutdated: true }),
     ...(report?.member?.hasSetAside && { hasSetAside: true }),
     answers: report !== undefined,
     ...(failure && { failure }),

@@ -59,6 +59,9 @@ export function reasonForNoLeader(
   const { raft, peers } = node;
   if (transition.leader !== undefined) return undefined;
   if (raft === undefined) return 'this server is still loading its log';
+  if (transition.isOutdated) {
+    return 'this server runs on an outdated copy of its data, and waits for a leader or for all voters: start the other voters';
+  }
   if (transition.awaitsAdmission) {
     return `this server is not a member yet, or has lost data, and does not vote until a leader admits it: start the other voters, and run \`dqlited status\` there; if it is new, run \`dqlited cluster add ${self} ADDRESS\` on a member`;
   }

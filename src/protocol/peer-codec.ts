@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import { WireError } from '../base/errors.ts';
 import type { Index, ServerId, Term } from '../base/ids.ts';
 import { decodeConfiguration, encodeConfiguration } from './configuration.ts';
-import { blob, count64, type Kind, listOf, optional, uint32, uint64 } from './kinds.ts';
+import { blob, count64, type Kind, listOf, optional, text, uint32, uint64 } from './kinds.ts';
 import type { Entry } from './log.ts';
 import type {
   AppendEntries,
@@ -155,7 +155,7 @@ export const peerTable = {
   requestVote: {
     type: 3,
     schemas: [0],
-    doc: 'A candidate asks for a vote. Flags: 1 = the leader requested this election, 2 = pre-vote. The upper 32 bits hold the number of a [leader probe](#leader-probes), or 0. Old servers send no flags.',
+    doc: 'A candidate asks for a vote. Flags: 1 = the leader requested this election, 2 = pre-vote, 4 = the term is drawn at random. The upper 32 bits hold the number of a [leader probe](#leader-probes), or 0. Old servers send no flags.',
     fields: {
       term: count64,
       candidate: uint64,
@@ -167,7 +167,7 @@ export const peerTable = {
   requestVoteResult: {
     type: 4,
     schemas: [0],
-    doc: 'Answers RequestVote. `granted` is 1 or 0. Flags: 1 = this answers a pre-vote. If the sender is not the leader, the upper 32 bits echo the number of the leader probe. C servers send 0 there.',
+    doc: 'Answers RequestVote. `granted` is 1 or 0. Flags: 1 = this answers a pre-vote, 2 = an outdated server consents, and the upper 32 bits hold its admission nonce. Otherwise, if the sender is not the leader, the upper 32 bits echo the number of the leader probe. C servers send 0 there.',
     fields: { term: count64, granted: uint64, flags: optional(uint64) },
   },
   appendEntries: {
@@ -217,6 +217,12 @@ export const peerTable = {
     fields: { term: count64, lastIndex: count64, lastTerm: count64 },
   },
   ...snapshotRows,
+  memory: {
+    type: 106,
+    schemas: [0],
+    doc: "Updates the `memory` of CONNECT, with all members' milestones. It is sent only to a server whose own CONNECT had one.",
+    fields: { memory: text },
+  },
 } as const;
 
 type PeerHeader = AnyMessageOf<typeof peerTable>;
@@ -224,8 +230,8 @@ type PeerHeader = AnyMessageOf<typeof peerTable>;
 /** The codec for peer message headers. */
 export const peerHeaders = codecOf(peerTable);
 
-const voteFlags = { disruptLeader: 1n, preVote: 2n };
-const voteResultFlags = { preVote: 1n };
+const voteFlags = { disruptLeader: 1n, preVote: 2n, skipsTerms: 4n };
+const voteResultFlags = { preVote: 1n, consents: 2n };
 /**
  * The upper 32 bits of the vote flags hold `RequestVote.inquiry`, the id with which a candidate
  * asks whether the receiver is the leader. A receiver that is not the leader echoes it in the same
@@ -294,8 +300,12 @@ export function messageOf(header: PeerHeader, payload: Buffer): WirePeerMessage 
         term: header.term as Term,
         granted: header.granted !== 0n,
         preVote: hasFlag(header.flags, voteResultFlags.preVote),
-        denial: inquiryIn(header.flags),
+        ...(hasFlag(header.flags, voteResultFlags.consents)
+          ? { denial: 0, consent: inquiryIn(header.flags) }
+          : { denial: inquiryIn(header.flags) }),
       };
+    case 'memory':
+      return header;
     case 'appendEntries':
       return appendEntriesOf(header, payload);
     case 'appendEntriesResult':
@@ -336,6 +346,7 @@ function requestVoteOf(header: HeaderOf<'requestVote'>): RequestVote {
     disruptLeader: hasFlag(header.flags, voteFlags.disruptLeader),
     preVote: hasFlag(header.flags, voteFlags.preVote),
     inquiry: inquiryIn(header.flags),
+    ...(hasFlag(header.flags, voteFlags.skipsTerms) && { skipsTerms: true }),
   };
 }
 
@@ -385,12 +396,14 @@ function headerOf(message: WirePeerMessage): PeerHeader {
       const disruptLeader = message.disruptLeader ? voteFlags.disruptLeader : 0n;
       const preVote = message.preVote ? voteFlags.preVote : 0n;
       const inquiry = BigInt(message.inquiry) << inquiryShift;
-      return { ...message, flags: disruptLeader | preVote | inquiry };
+      const skipsTerms = message.skipsTerms ? voteFlags.skipsTerms : 0n;
+      return { ...message, flags: disruptLeader | preVote | skipsTerms | inquiry };
     }
     case 'requestVoteResult': {
       const preVote = message.preVote ? voteResultFlags.preVote : 0n;
-      const denial = BigInt(message.denial) << inquiryShift;
-      return { ...message, granted: message.granted ? 1n : 0n, flags: preVote | denial };
+      const consents = message.consent === undefined ? 0n : voteResultFlags.consents;
+      const number = BigInt(message.consent ?? message.denial) << inquiryShift;
+      return { ...message, granted: message.granted ? 1n : 0n, flags: preVote | consents | number };
     }
     case 'appendEntries':
       return appendEntriesHeaderOf(message);
@@ -412,6 +425,7 @@ function headerOf(message: WirePeerMessage): PeerHeader {
         tail: undefined,
       };
     case 'timeoutNow':
+    case 'memory':
       return message;
     default:
       return snapshotRowOf(message);

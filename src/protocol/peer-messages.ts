@@ -10,7 +10,14 @@ export type WirePeerMessage =
   | AppendEntriesResult
   | InstallSnapshotHeader
   | TimeoutNow
-  | SnapshotMessage;
+  | SnapshotMessage
+  | MemoryMessage;
+
+/** The sender's `Memory`, as JSON. Only a server that has sent its own in CONNECT understands it. */
+export interface MemoryMessage {
+  readonly kind: 'memory';
+  readonly memory: string;
+}
 
 export interface RequestVote {
   readonly kind: 'requestVote';
@@ -32,6 +39,8 @@ export interface RequestVote {
    * identifies the inquiry (src/raft/inquiry.ts). C servers ignore it.
    */
   readonly inquiry: number;
+  /** Set if the term is, or after the pre-vote will be, drawn at random (src/raft/term-skip.ts). */
+  readonly skipsTerms?: true;
 }
 
 export interface RequestVoteResult {
@@ -45,6 +54,11 @@ export interface RequestVoteResult {
    * server, which ignores the question.
    */
   readonly denial: number;
+  /**
+   * The admission nonce of an outdated server that would have granted its vote (see
+   * src/raft/admission.ts). Other implementations see only a rejection.
+   */
+  readonly consent?: number;
 }
 
 export interface AppendEntries {

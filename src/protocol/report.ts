@@ -1,7 +1,7 @@
 import { WireError } from '../base/errors.ts';
-import type { ServerId } from '../base/ids.ts';
+import type { Index, ServerId, Term } from '../base/ids.ts';
 import type { Role, Server } from './log.ts';
-import type { Arrival, Milestone, Milestones, MoveRules } from './milestones.ts';
+import type { Memory, Milestone, Milestones, MoveRules, Start } from './milestones.ts';
 
 /** The id of a server and the address at which its peers reach it. */
 export interface ServerName {
@@ -65,8 +65,6 @@ export interface Report extends MoveRules {
   readonly run?: string | undefined;
   /** Whether the server stays out of its cluster because it runs on a copied data directory. */
   readonly isClone?: boolean | undefined;
-  /** The milestone at which the server's data directory came to its present address. */
-  readonly arrival?: Arrival | undefined;
   /** Details about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
   /**
@@ -124,6 +122,8 @@ export interface MemberReport {
   readonly refusedMove?: string | undefined;
   /** Whether the member withholds its vote because it may have lost state. */
   readonly awaitsAdmission?: boolean | undefined;
+  /** Whether the reason is an outdated data directory. Releases before 0.7.0 omit this. */
+  readonly isOutdated?: boolean | undefined;
   /** The member's current health problems. Releases before 0.3.0 omit this. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
   /** Whether the member is certain that it is the only writer of the archive that it sees. */
@@ -225,8 +225,7 @@ export function readReport(text: string): Report {
     ...(found.run !== undefined && { run: textOf(found.run) }),
     ...(found.isClone === true && { isClone: true }),
     ...(found.isPinned === true && { isPinned: true }),
-    ...(found.arrival !== undefined && { arrival: arrivalOf(found.arrival) }),
-    ...(found.milestones !== undefined && { milestones: milestonesOf(found.milestones) }),
+    ...memoryOf(found),
     ...(found.pageAccess === true && { pageAccess: true }),
     ...(found.leases === true && { leases: true }),
     ...(found.defaultSettings === true && { defaultSettings: true }),
@@ -253,6 +252,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),
     ...(hasSetAside === true && { hasSetAside }),
     ...(objectOf(value).awaitsAdmission === true && { awaitsAdmission: true }),
+    ...(objectOf(value).isOutdated === true && { isOutdated: true }),
     ...(conditions !== undefined && { conditions: arrayOf(conditions).map(conditionOf) }),
     ...(settings !== undefined && { settings: textsOf(settings) }),
     ...(deltas !== undefined && { deltas: deltaReportOf(deltas) }),
@@ -261,24 +261,38 @@ function memberReportOf(value: unknown): MemberReport {
   };
 }
 
+/** @throws WireError if `text` is not a `Memory` */
+export function readMemory(text: string): Memory {
+  return memoryOf(parseObject(text));
+}
+
+function memoryOf({ committed = {}, lineage, milestones }: Record<string, unknown>): Memory {
+  const { index, term } = objectOf(committed);
+  const isEntry = Number.isSafeInteger(index) && Number.isSafeInteger(term);
+  return {
+    ...(isEntry && { committed: { index: index as Index, term: term as Term } }),
+    ...(lineage !== undefined && { lineage: arrayOf(lineage).map(startOf) }),
+    ...(milestones !== undefined && { milestones: milestonesOf(milestones) }),
+  };
+}
+
 function milestonesOf(value: unknown): Milestones {
   const entries = Object.entries(objectOf(value));
   return Object.fromEntries(entries.map(([id, milestone]) => [id, milestoneOf(milestone)]));
 }
 
-function arrivalOf(value: unknown): Arrival {
-  const { departures = [] } = objectOf(value);
-  return { ...milestoneOf(value), departures: arrayOf(departures).map(milestoneOf) };
+function milestoneOf(value: unknown): Milestone {
+  const { index = 0, ...start } = startOf(value);
+  return { address: textOf(objectOf(value).address), ...start, index };
 }
 
-function milestoneOf(value: unknown): Milestone {
-  const { address, hasLostCount, index, starts } = objectOf(value);
-  if (typeof starts !== 'number' || typeof index !== 'number') throw malformed('milestone');
+function startOf(value: unknown): Start {
+  const { index, run, starts } = objectOf(value);
+  if (typeof starts !== 'number' || !Number.isSafeInteger(starts)) throw malformed('milestone');
   return {
-    address: textOf(address),
     starts,
-    index,
-    ...(hasLostCount === true && { hasLostCount }),
+    ...(typeof run === 'number' && { run }),
+    ...(typeof index === 'number' && { index }),
   };
 }
 

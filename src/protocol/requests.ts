@@ -76,6 +76,8 @@ interface ConnectTarget {
   readonly id?: bigint | undefined;
   /** The sender's capabilities, as a bit set of `peerAbilities`. */
   readonly abilities?: bigint | undefined;
+  /** The sender's `Memory` of itself and of the recipient, as JSON. */
+  readonly memory?: string | undefined;
 }
 
 /** The capability bits that a server advertises to its peers. C servers have none of them. */
@@ -90,22 +92,25 @@ export const peerAbilities = {
 };
 
 const connectTarget: Kind<ConnectTarget> = {
-  name: 'text cluster; [uint64] id; [uint64] abilities',
-  write(to, { abilities, cluster, id }, schema) {
+  name: 'text cluster; [uint64] id; [uint64] abilities; [text] memory',
+  write(to, { abilities, cluster, id, memory }, schema) {
     text.write(to, cluster, schema);
     if (id === undefined) return;
     uint64.write(to, id, schema);
     optional(uint64).write(to, abilities, schema);
+    optional(text).write(to, memory, schema);
   },
   read: (from, schema) => ({
     cluster: text.read(from, schema),
     id: optional(uint64).read(from, schema),
     abilities: optional(uint64).read(from, schema),
+    memory: optional(text).read(from, schema),
   }),
   sample: (random, schema) => ({
     cluster: text.sample(random, schema),
     id: optional(uint64).sample(random, schema),
     abilities: optional(uint64).sample(random, schema),
+    memory: optional(text).sample(random, schema),
   }),
 };
 
@@ -226,7 +231,7 @@ export const requestTable = {
   connect: {
     type: 11,
     schemas: [0],
-    doc: 'Sent by another server, with its own id and address. From then on, the connection carries messages between servers. dqlited appends the name of its cluster, the id of the intended recipient, and a bit mask of abilities (1: it compares the pages of snapshots; 2: it is a witness). C servers ignore these three fields.',
+    doc: 'Sent by another server, with its own id and address. From then on, the connection carries messages between servers. dqlited appends the name of its cluster, the id of the intended recipient, a bit mask of abilities (1: it compares the pages of snapshots; 2: it is a witness), and its [memory](design/membership.md#outdated-disks) of itself and the recipient, as JSON with the keys `lineage`, `milestones` and `committed`. C servers ignore these four fields.',
     fields: { id: uint64, address: text, meant: optional(connectTarget) },
   },
   add: {
@@ -322,7 +327,7 @@ export const requestTable = {
   inquire: {
     type: 18,
     schemas: [extensionSchema],
-    doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. From 0.6.0 on, format 1 omits the health. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
+    doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. Format 1, which 0.6.0 sends, means the same. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
     fields: { format: uint64, proposal: text },
   },
   statistics: {

@@ -1,8 +1,8 @@
 import type { Random } from '../base/random.ts';
-import { type Admission, type Core, currentTerm } from './core.ts';
+import { type Admission, becomeFollower, type Core, currentTerm } from './core.ts';
 import type { AppendEntries } from './messages.ts';
 import type { Progress } from './progress.ts';
-import type { Index } from './types.ts';
+import type { Index, ServerId } from './types.ts';
 
 /*
  * A server that has lost state may have forgotten votes, entries and its term. It could elect a
@@ -14,10 +14,41 @@ import type { Index } from './types.ts';
  *    is current. It also defeats any candidate that holds a forgotten vote, since that candidate
  *    lacks the barrier.
  * 3. Once the server has the barrier, and so every committed entry, the leader echoes the nonce.
+ *
+ * If so many servers run on outdated copies that no leader is left, as after a restore of all disks,
+ * the newest log wins. An outdated server answers a vote request with its *consent*, which counts
+ * only if every voter has voted or consented. No voter then has a newer log or a later term, so the
+ * winner needs no proof in step 2.
  */
 
-export function newAdmission(random: Random): Admission {
-  return { nonce: random.int(1, 2 ** 31 - 1), leader: undefined };
+export function newAdmission(random: Random, isOutdated = false): Admission {
+  return { nonce: random.int(1, 2 ** 31 - 1), isOutdated, leader: undefined };
+}
+
+/** Handles the news that this server's data directory is behind what another member remembers. */
+export function onOutdated(core: Core): void {
+  if (core.admission !== undefined) return;
+  // A leader that has committed an entry has nobody's admission to wait for.
+  if (core.state.kind === 'leader' && core.commitIndex >= core.state.barrierIndex) {
+    admit(core);
+    return;
+  }
+  core.admission = newAdmission(core.random, true);
+  if (core.state.kind !== 'follower') becomeFollower(core, currentTerm(core), undefined);
+}
+
+/**
+ * Must be called on a new leader, which the election itself has admitted.
+ * @param consents the nonces of the servers whose consent decided the election
+ */
+export function admitElectors(core: Core, consents: ReadonlyMap<ServerId, number>): void {
+  const { state } = core;
+  if (core.admission !== undefined) admit(core);
+  if (state.kind !== 'leader') return;
+  for (const [id, progress] of state.progress) {
+    progress.admissionNonce = consents.get(id) ?? 0;
+    if (consents.has(id)) progress.catchUpIndex = state.barrierIndex;
+  }
 }
 
 /** Must be called on a follower for each AppendEntries from the current leader. */
@@ -62,5 +93,6 @@ export function beginsAdmission({ log }: Core, progress: Progress, nonce: number
 
 /** Returns whether the leader's next message should admit this follower. */
 export function mayAdmit({ commitIndex }: Core, progress: Progress): boolean {
-  return progress.isEchoDue && Math.min(commitIndex, progress.match) >= progress.admissionIndex;
+  if (!progress.isEchoDue || progress.match < progress.catchUpIndex) return false;
+  return Math.min(commitIndex, progress.match) >= progress.admissionIndex;
 }

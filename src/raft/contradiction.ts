@@ -41,6 +41,22 @@ export function contradictionIn(
 }
 
 /**
+ * Handles the news that another member follows a leader which has committed `entry` in its own term.
+ * A returning server on another branch withdraws at once. Its term may be the higher one, with which
+ * it would otherwise replace the history of the running cluster.
+ */
+export function onLedElsewhere(core: Core, from: Sender, entry: EntryName): void {
+  const { log, state } = core;
+  if (state.kind === 'leader' || (state.kind === 'follower' && state.leader !== undefined)) return;
+  // A leader of a later term would have had that entry. C dqlite's recovery reuses term 1.
+  const own = log.termAt(Math.min(entry.index, log.lastIndex) as Index) ?? 0;
+  const isForked = own > entry.term || contradicts(core, knownCommitted(core), entry);
+  if (!isForked || entry.term < 2 || core.contradiction !== undefined) return;
+  const why = `its entry ${entry.index} of term ${entry.term} contradicts a committed one`;
+  withdraw(core, { leader: from.address, term: entry.term, why });
+}
+
+/**
  * Returns whether a server other than `leader` has already led the message's term. Two leaders in
  * one term are only possible if some voter has lost the record of its vote.
  */

@@ -29,6 +29,8 @@ export interface Core {
   formerPromiseUntil: Instant;
   /** Set while this server must not vote, because it may have lost state. */
   admission: Admission | undefined;
+  /** Set while this server may have voted in later terms than it knows of. */
+  doubt: Doubt | undefined;
   /** The current term and this server's vote in it, which may not be durable yet. */
   vote: Vote;
   state: Follower | Candidate | Leader;
@@ -107,8 +109,17 @@ export interface Core {
 export interface Admission {
   /** Distinguishes this request from those made before an earlier loss of state. */
   readonly nonce: number;
+  /** Whether the data directory is an intact but older copy, rather than empty or damaged. */
+  readonly isOutdated: boolean;
   /** The latest leader. `catchUpTo` is set if that leader does not support admission. */
   leader: { readonly term: Term; readonly catchUpTo: Index | undefined } | undefined;
+}
+
+/** A restarted server's search for elections that it has forgotten. See term-skip.ts. */
+export interface Doubt {
+  /** The servers that have shown no later term than this server's. */
+  readonly heard: Set<ServerId>;
+  askAt: Instant;
 }
 
 /** Tracks when this server heard from the most recent leader, for `hasFreshContact`. */
@@ -196,6 +207,10 @@ export interface Candidate {
   readonly term: Term;
   /** The servers that have granted their vote. */
   readonly granted: Set<ServerId>;
+  /** The outdated servers that have consented instead, with their admission nonces. */
+  readonly consents: Map<ServerId, number>;
+  /** Whether the term was drawn at random, or will be after the pre-vote. */
+  readonly skipsTerms: boolean;
   /** Whether the leader requested this election as part of a leadership transfer. */
   readonly disruptLeader: boolean;
   /**
@@ -380,7 +395,7 @@ export function isSoleVoter(core: Core): boolean {
  */
 export function mayCampaign(core: Core): boolean {
   const { commitIndex, log, options } = core;
-  if (core.admission !== undefined) return false;
+  if (core.admission?.isOutdated === false) return false;
   if (log.lastTerm < (options.minLastTerm ?? 0)) return false;
   if (isVoter(core)) return true;
   if (log.configuration.index <= commitIndex) return false;

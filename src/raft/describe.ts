@@ -96,6 +96,10 @@ export function describeEvent(event: Event): string {
       return `persisted ${event.write}`;
     case 'space':
       return event.lacking ? 'no space' : 'space again';
+    case 'outdated':
+      return 'the data directory is outdated';
+    case 'ledElsewhere':
+      return `${event.from.id} has committed ${event.entry.index}/${event.entry.term}`;
     case 'filesDamaged':
       return 'damaged files';
     case 'snapshotWanted':

@@ -19,7 +19,7 @@ import { loadInto } from './load.ts';
 import { firstOf } from './log.ts';
 import type { PeerMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';
-import type { RaftStore, StateMachine, Transport, TransportEvents } from './ports.ts';
+import type { Loaded, RaftStore, StateMachine, Transport, TransportEvents } from './ports.ts';
 import { Raft } from './raft.ts';
 import type { StateFormat } from './state-format.ts';
 import type { RaftStatus } from './status.ts';
@@ -126,10 +126,20 @@ export class Driver implements TransportEvents {
 
   /** Loads the log and the latest snapshot from disk, then starts participating in the cluster. */
   async start(): Promise<void> {
-    const { clock, format, machine, options, random, store } = this.#deps;
-    const loaded = await loadInto(machine, store, format);
+    this.begin(await this.load());
+  }
+
+  /** The first half of `start`, which neither sends nor accepts a message. */
+  load(): Promise<Loaded> {
+    const { format, machine, store } = this.#deps;
+    return loadInto(machine, store, format);
+  }
+
+  /** The second half of `start`. */
+  begin(loaded: Loaded, isOutdated = false): void {
+    const { clock, format, options, random, store } = this.#deps;
     if (this.#stopped) return;
-    this.#raft = new Raft(options, { now: clock.now(), ...loaded }, random, format);
+    this.#raft = new Raft(options, { now: clock.now(), ...loaded, isOutdated }, random, format);
     store.space?.onChange(() => this.#spaceChanged());
     // The first transition admits waiting peers, whose messages must not overtake it.
     this.#stepping = true;
@@ -187,6 +197,16 @@ export class Driver implements TransportEvents {
 
   snapshotKeepalive(peer: ServerId, term: Term): void {
     this.#handle({ type: 'snapshotKeepalive', peer, term });
+  }
+
+  /** Reports that the data directory is behind what another member remembers of it. */
+  outdated(): void {
+    this.#handle({ type: 'outdated' });
+  }
+
+  /** Reports that the leader of member `from` has committed `entry` in its own term. */
+  ledElsewhere(from: Sender, entry: EntryName): void {
+    this.#handle({ type: 'ledElsewhere', from, entry });
   }
 
   /**

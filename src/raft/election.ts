@@ -19,6 +19,7 @@ import type { Sender } from './events.ts';
 import { onDenial, tickInquiry } from './inquiry.ts';
 import type { RequestVote, RequestVoteResult, TimeoutNow } from './messages.ts';
 import { majority } from './quorum.ts';
+import { drawTerm } from './term-skip.ts';
 import type { Index, ServerId, Term } from './types.ts';
 
 /**
@@ -89,7 +90,9 @@ function startPreVote(core: Core): void {
   const candidate: Candidate = {
     kind: 'preCandidate',
     term: (currentTerm(core) + 1) as Term,
-    granted: new Set([core.options.id]),
+    granted: new Set(),
+    consents: new Map(),
+    skipsTerms: core.doubt !== undefined,
     disruptLeader: false,
     voteWrite: 0,
     electionAt: after(core.now, drawElectionMs(core)),
@@ -97,6 +100,7 @@ function startPreVote(core: Core): void {
     askAgainAt: core.now,
   };
   core.state = candidate;
+  countOwnVote(core, candidate);
   requestVotes(core, candidate);
 }
 
@@ -115,12 +119,15 @@ function askAgainMs(core: Core, { asked, kind }: Candidate): number {
  * section 5.2).
  */
 function startElection(core: Core, disruptLeader: boolean): void {
-  const term = (currentTerm(core) + 1) as Term;
+  const skipsTerms = core.doubt !== undefined;
+  const term = skipsTerms ? drawTerm(core, currentTerm(core)) : ((currentTerm(core) + 1) as Term);
   setVote(core, { term, votedFor: core.options.id });
   const candidate: Candidate = {
     kind: 'candidate',
     term,
     granted: new Set(),
+    consents: new Map(),
+    skipsTerms,
     disruptLeader,
     voteWrite: core.outbox.nextWrite,
     electionAt: after(core.now, drawElectionMs(core)),
@@ -137,8 +144,25 @@ function startElection(core: Core, disruptLeader: boolean): void {
 export function hasWon(core: Core): boolean {
   const { state } = core;
   if (state.kind !== 'candidate') return false;
-  if (core.durableWrite >= state.voteWrite) state.granted.add(core.options.id);
-  return hasMajority(core, state);
+  if (core.durableWrite >= state.voteWrite) countOwnVote(core, state);
+  return hasSupport(core, state);
+}
+
+/** Returns the consents without which this server would not have won (see admission.ts). */
+export function decidingConsents(core: Core): ReadonlyMap<ServerId, number> {
+  const { state } = core;
+  return state.kind === 'candidate' && !hasMajority(core, state) ? state.consents : new Map();
+}
+
+function countOwnVote({ admission, options }: Core, candidate: Candidate): void {
+  if (admission === undefined) candidate.granted.add(options.id);
+  else candidate.consents.set(options.id, admission.nonce);
+}
+
+function hasSupport(core: Core, candidate: Candidate): boolean {
+  const { consents, granted } = candidate;
+  if (hasMajority(core, candidate)) return true;
+  return consents.size > 0 && voters(core).every(({ id }) => granted.has(id) || consents.has(id));
 }
 
 function hasMajority(core: Core, candidate: Candidate): boolean {
@@ -160,6 +184,7 @@ function requestVotes(core: Core, candidate: Candidate): void {
     disruptLeader: candidate.disruptLeader,
     preVote: candidate.kind === 'preCandidate',
     inquiry: 0,
+    ...(candidate.skipsTerms && { skipsTerms: true }),
   };
   for (const server of voters(core)) {
     if (server.id === options.id || candidate.granted.has(server.id)) continue;
@@ -176,7 +201,7 @@ function requestVotes(core: Core, candidate: Candidate): void {
  * from voters.
  */
 export function onRequestVote(core: Core, from: Sender, message: RequestVote): void {
-  if (core.admission !== undefined) {
+  if (core.admission?.isOutdated === false) {
     respond(core, from, message, false);
     return;
   }
@@ -186,7 +211,11 @@ export function onRequestVote(core: Core, from: Sender, message: RequestVote): v
     respond(core, from, message, false);
     return;
   }
+  const mayHaveVoted = core.doubt !== undefined && message.skipsTerms !== true;
   if (message.preVote) {
+    // The rejection makes the candidate try again from the drawn term.
+    if (mayHaveVoted && message.term > currentTerm(core) && isUpToDate(core, message))
+      becomeFollower(core, drawTerm(core, message.term), undefined);
     const granted = message.term >= currentTerm(core) && isUpToDate(core, message);
     respond(core, from, message, granted);
     if (granted) yieldToCandidate(core, message);
@@ -196,6 +225,7 @@ export function onRequestVote(core: Core, from: Sender, message: RequestVote): v
   if (message.term > currentTerm(core)) becomeFollower(core, message.term, undefined);
   const { term, votedFor } = core.vote;
   const granted =
+    !mayHaveVoted &&
     message.term === term &&
     core.state.kind === 'follower' &&
     (votedFor === undefined || votedFor === message.candidate) &&
@@ -258,7 +288,7 @@ function expediteElection(core: Core): void {
  * Returns whether this server is the leader, or has heard from the leader so recently that it must
  * not vote for another candidate.
  */
-function followsLeader(core: Core): boolean {
+export function followsLeader(core: Core): boolean {
   const { state } = core;
   if (state.kind === 'leader') return true;
   if (state.kind !== 'follower') return false;
@@ -287,7 +317,11 @@ function respond(core: Core, to: Sender, request: RequestVote, granted: boolean)
   const term = request.preVote && request.term > own ? request.term : own;
   const { preVote } = request;
   const denial = core.state.kind === 'leader' ? 0 : request.inquiry;
-  core.outbox.sendDurably(to, { kind: 'requestVoteResult', term, granted, preVote, denial });
+  const result = { kind: 'requestVoteResult', term, granted, preVote, denial } as const;
+  const { admission } = core;
+  if (admission === undefined || !granted) core.outbox.sendDurably(to, result);
+  else if (request.inquiry !== 0) core.outbox.sendDurably(to, { ...result, granted: false });
+  else core.outbox.sendDurably(to, { ...result, granted: false, consent: admission.nonce });
 }
 
 /** Counts a vote, unless it is for another term or comes from a non-voter. */
@@ -299,15 +333,18 @@ export function onRequestVoteResult(core: Core, from: Sender, message: RequestVo
   const newer = message.preVote && !message.granted ? own + 1 : own;
   if (message.term > newer && !(message.preVote && message.granted)) {
     becomeFollower(core, message.term, undefined);
+    // The voter may have skipped terms for this election, which should not wait for a timeout.
+    if (state.kind === 'preCandidate' && core.options.maxTermSkip > 0) startPreVote(core);
     return;
   }
   onDenial(core, from, message);
   if (state.kind !== 'preCandidate' && state.kind !== 'candidate') return;
-  if (!message.granted || message.term !== state.term) return;
+  if ((!message.granted && message.consent === undefined) || message.term !== state.term) return;
   if (message.preVote !== (state.kind === 'preCandidate')) return;
   if (!voters(core).some((server) => server.id === from.id)) return;
-  state.granted.add(from.id);
-  if (state.kind === 'preCandidate' && hasMajority(core, state)) startElection(core, false);
+  if (message.consent === undefined) state.granted.add(from.id);
+  else state.consents.set(from.id, message.consent);
+  if (state.kind === 'preCandidate' && hasSupport(core, state)) startElection(core, false);
 }
 
 /**

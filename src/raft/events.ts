@@ -93,6 +93,10 @@ export type Event =
   | { readonly type: 'transfer'; readonly ticket: Ticket; readonly to: ServerId | undefined }
   /** The `Persist` with this sequence number is now durable. */
   | { readonly type: 'persisted'; readonly write: number }
+  /** This server's data directory is behind what another member remembers of it. */
+  | { readonly type: 'outdated' }
+  /** The leader of member `from` has committed `entry` in its own term. */
+  | { readonly type: 'ledElsewhere'; readonly from: Sender; readonly entry: EntryName }
   /** This server's disk has filled up, or has free space again. */
   | { readonly type: 'space'; readonly lacking: boolean }
   /** Log or snapshot files are corrupt, and must be replaced by a new snapshot. */
@@ -335,6 +339,8 @@ export interface Transition {
   readonly contradiction?: Contradiction;
   /** Set while this server does not vote, because it may have lost state (see admission.ts). */
   readonly awaitsAdmission?: true;
+  /** Set if the reason is an outdated data directory, whose log can still win an election. */
+  readonly isOutdated?: true;
   /**
    * The previous leader, if it was replaced because it went silent. Callers should stop waiting for
    * its responses.

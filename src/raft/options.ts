@@ -40,6 +40,11 @@ export interface RaftOptions {
    */
   readonly minLastTerm?: Term | undefined;
   /**
+   * The upper bound for the random number of terms that a restarted server may skip (see
+   * term-skip.ts). 0 disables skipping.
+   */
+  readonly maxTermSkip: number;
+  /**
    * The minimum time without a message from the leader before an election starts. The actual delay
    * is randomized between one and two election timeouts. It is shorter only if the connection from
    * the leader breaks (see `suspectLeader` in election.ts).
@@ -134,6 +139,7 @@ export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions
   const promiseMs = given.promiseMs ?? electionTimeoutMs;
   return {
     isWitness: false,
+    maxTermSkip: 0,
     electionTimeoutMs,
     promiseMs,
     maxPromiseMs: promiseMs,

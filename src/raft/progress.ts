@@ -42,6 +42,8 @@ export class Progress {
   /** The nonce of the follower's latest request for admission, and the index of its barrier. */
   admissionNonce = 0;
   admissionIndex = 0 as Index;
+  /** A follower that has consented to the election counts at once, but votes only from here on. */
+  catchUpIndex = 0 as Index;
   /**
    * Whether the nonce has yet to be echoed. It is echoed once per response, because the follower
    * may restart with a release that cannot decode it.

@@ -1,8 +1,9 @@
 import { unreachable } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
-import { admitIfCaughtUp, newAdmission } from './admission.ts';
+import { admitElectors, admitIfCaughtUp, newAdmission, onOutdated } from './admission.ts';
 import { type CommittedRangeInMemory, committedFrom } from './committed-log.ts';
 import { noContact } from './contact.ts';
+import { onLedElsewhere } from './contradiction.ts';
 import {
   after,
   type Core,
@@ -15,6 +16,8 @@ import {
   restartTimer,
 } from './core.ts';
 import {
+  decidingConsents,
+  followsLeader,
   hasWon,
   onRequestVote,
   onRequestVoteResult,
@@ -60,7 +63,8 @@ import {
 import { spaceIn } from './space.ts';
 import { plainFormat } from './state-format.ts';
 import { type RaftStatus, statusOf } from './status.ts';
-import { isCredible } from './terms.ts';
+import { newDoubt, reviewDoubt } from './term-skip.ts';
+import { approachTerm, isCredible } from './terms.ts';
 import { Timing } from './timing.ts';
 import { advanceTransfer, handOverAsWitness, onTransfer } from './transfer.ts';
 import type { Entry, Index, Instant, SnapshotMeta, Term, Vote } from './types.ts';
@@ -88,6 +92,8 @@ export interface RaftStart {
   readonly older?: readonly (Entry | ReleasedEntry)[] | undefined;
   /** See `Loaded.awaitsAdmission`. */
   readonly awaitsAdmission?: boolean;
+  /** Whether the data directory is known to be behind what another member remembers. */
+  readonly isOutdated?: boolean;
 }
 
 /**
@@ -110,6 +116,7 @@ export class Raft {
     // one election timeout.
     const isNew = isBeforeFirstLeader(vote, log) && !start.awaitsAdmission;
     const heardAt = isNew ? never : now;
+    const hasPeers = log.configuration.configuration.servers.length > 1;
     this.#core = {
       options,
       random,
@@ -119,6 +126,7 @@ export class Raft {
       suspendedMs: 0,
       formerPromiseUntil: after(heardAt, options.maxPromiseMs),
       admission: start.awaitsAdmission ? newAdmission(random) : undefined,
+      doubt: options.maxTermSkip > 0 && !isNew && hasPeers ? newDoubt() : undefined,
       vote,
       state: {
         kind: 'follower',
@@ -156,6 +164,7 @@ export class Raft {
         gate: format.createGate(),
       },
     };
+    if (start.isOutdated) onOutdated(this.#core);
     // A sole voter starts its election immediately, provided that there can be no other leader.
     const leadsAtOnce = isSoleVoter(this.#core) && !mayHaveLeader(this.#core);
     if (leadsAtOnce) this.#core.formerPromiseUntil = never;
@@ -279,6 +288,7 @@ function handle(core: Core, event: Event): void {
       return;
     case 'receive':
       receive(core, event.from, event.message);
+      reviewDoubt(core, event.from, event.message);
       return;
     case 'propose':
       onPropose(core, event);
@@ -298,6 +308,12 @@ function handle(core: Core, event: Event): void {
     case 'persisted':
       core.durableWrite = event.write;
       core.log.written(event.write);
+      return;
+    case 'outdated':
+      onOutdated(core);
+      return;
+    case 'ledElsewhere':
+      onLedElsewhere(core, event.from, event.entry);
       return;
     case 'space':
       core.lacksSpace = event.lacking;
@@ -381,8 +397,9 @@ function reasonToIgnore(core: Core, from: Sender, message: PeerMessage): string 
   if (core.contradiction !== undefined)
     return 'the history of this server differs from that of its cluster';
   if (from.id === core.options.id) return 'a peer with our own id';
-  if (!isCredible(core, message.term)) return 'a term that is too far ahead of ours';
-  return undefined;
+  if (isCredible(core, message.term)) return undefined;
+  if (core.options.maxTermSkip > 0 && !followsLeader(core)) approachTerm(core);
+  return 'a term that is too far ahead of ours';
 }
 
 function onPropose(core: Core, event: Extract<Event, { type: 'propose' }>): void {
@@ -404,7 +421,11 @@ function onPropose(core: Core, event: Extract<Event, { type: 'propose' }>): void
  */
 function settle(core: Core): void {
   admitIfCaughtUp(core);
-  if (hasWon(core)) becomeLeader(core);
+  if (hasWon(core)) {
+    const consents = decidingConsents(core);
+    becomeLeader(core);
+    admitElectors(core, consents);
+  }
   if (core.state.kind === 'leader') lead(core, core.state);
   else if (core.heardCommitted !== undefined) useCommitted(core, core.heardCommitted);
   applyCommitted(core);
@@ -452,6 +473,7 @@ function transitionOf(core: Core): Transition {
     ...(isFull && spaceIn(core)),
     ...(options.isWitness && { isWitness: true }),
     ...(admission && { awaitsAdmission: true }),
+    ...(admission?.isOutdated && { isOutdated: true }),
     ...(contradiction && { contradiction }),
   };
 }

@@ -1,4 +1,4 @@
-import { type Core, currentTerm } from './core.ts';
+import { becomeFollower, type Core, currentTerm } from './core.ts';
 import type { Term } from './types.ts';
 
 /** The highest term accepted from another server. */
@@ -12,6 +12,9 @@ const maxTerm = 2 ** 48;
 export const maxTermRise = 2 ** 24;
 const riseMs = 16_000;
 
+/** The daemon's `RaftOptions.maxTermSkip`. Older releases must still find many skips credible. */
+export const maxTermSkip = maxTermRise / 16;
+
 /**
  * Returns whether to accept a message with this term. If a faulty server could push the term to its
  * maximum, no further election would be possible.
@@ -24,4 +27,13 @@ export function isCredible(core: Core, term: Term): boolean {
   const { from, since } = core.termRise;
   if (from === 0 || core.now - since >= riseMs) core.termRise = { from: own, since: core.now };
   return term <= Math.min(maxTerm, core.termRise.from + maxTermRise);
+}
+
+/**
+ * Raises the term as far as `isCredible` has just allowed. A server that has missed many skips
+ * (see term-skip.ts) thereby reaches its cluster's term in steps.
+ */
+export function approachTerm(core: Core): void {
+  const term = Math.min(maxTerm, core.termRise.from + maxTermRise) as Term;
+  if (currentTerm(core) > 0 && term > currentTerm(core)) becomeFollower(core, term, undefined);
 }

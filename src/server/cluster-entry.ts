@@ -1,4 +1,7 @@
+import { randomUUID } from 'node:crypto';
+import { networkInterfaces } from 'node:os';
 import { reportOf } from '../admin/cluster.ts';
+import type { Place } from '../cluster/consensus/raft-node.ts';
 import {
   ClusterSearch,
   type ClusterSearchDependencies,
@@ -6,11 +9,13 @@ import {
 import { CloneGuard } from '../cluster/members/clone-guard.ts';
 import { silentMembers } from '../cluster/members/follower-monitor.ts';
 import { joinCluster } from '../cluster/members/join.ts';
-import { MilestoneTracker } from '../cluster/members/milestone-tracker.ts';
+import { lookout } from '../cluster/members/lookout.ts';
 import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { archiveNameOf, type Founding, type Report } from '../protocol/report.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
+import { readPin } from '../storage/directory/address-pin.ts';
+import { markClone, readOriginal } from '../storage/directory/clone-marker.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
@@ -29,11 +34,10 @@ interface ClusterEntryDependencies extends ClusterSearchDependencies {
 /** Creates or joins this server's cluster, and reports its membership to other servers. */
 export class ClusterEntry {
   /**
-   * Resolves when Raft has loaded its log. While this server is still searching for its cluster,
-   * there is no log to load, so this holds an already resolved promise.
+   * Resolves when Raft has loaded its log, and has started unless this server must wait. A server
+   * that is still searching for its cluster has no log to load.
    */
   loaded: Promise<void> = Promise.resolve();
-  readonly milestones: MilestoneTracker;
   readonly #deps: ClusterEntryDependencies;
   readonly #guard: CloneGuard;
   /** Undefined once this server has a cluster. */
@@ -66,16 +70,29 @@ export class ClusterEntry {
       fatal,
     };
     const entry = new ClusterEntry(deps, await ClusterSearch.of(deps));
-    await entry.#guard.checkAtStart();
-    if (entry.#guard.because !== undefined) entry.#founding = await directory.founding();
-    else if (entry.#search === undefined) await entry.#begin();
+    if (entry.#search === undefined) {
+      const place = await entry.#place();
+      entry.loaded = raft.load(place).then(() => entry.#beginUnlessClone());
+      // Avoid an unhandled rejection. The error is reported to whichever caller awaits `loaded`.
+      entry.loaded.catch(() => {});
+    }
     return entry;
   }
 
   private constructor(deps: ClusterEntryDependencies, search: ClusterSearch | undefined) {
     this.#deps = deps;
-    this.milestones = new MilestoneTracker({ ...deps, clusterName: () => this.clusterName });
-    this.#guard = new CloneGuard({ ...deps, milestones: this.milestones });
+    const { config, dial, directory, identity } = deps;
+    this.#guard = new CloneGuard({
+      ...deps,
+      run: randomUUID(),
+      listensElsewhere: config.listen !== undefined,
+      marker: {
+        read: () => readOriginal(directory.path),
+        write: (original) => markClone(directory.path, original),
+      },
+      lookout: lookout(config, identity, dial),
+      clock: nodeClock,
+    });
     this.#search = search;
   }
 
@@ -99,25 +116,14 @@ export class ClusterEntry {
     return this.#founding?.cluster;
   }
 
-  /** Builds the small report that followers fetch while the cluster is busy. */
-  async briefReport(): Promise<Report> {
-    const { identity, raft, version } = this.#deps;
-    const node = await raft.status().catch(() => undefined);
-    if (node !== undefined) this.milestones.observe(node);
-    const { milestones } = this.milestones.report;
-    return { ...identity, version, state: 'member', cluster: this.clusterName, milestones };
-  }
-
   /** Builds the report that this server gives to other servers about itself. */
   async report(proposal: Founding | undefined): Promise<Report> {
-    const search = this.#guard.because === undefined ? this.#search : undefined;
-    if (search !== undefined) return search.report(proposal);
+    if (this.#search !== undefined) return this.#search.report(proposal);
     const { config, directory, identity, raft, version } = this.#deps;
     const { id, address } = identity;
     const founding = this.#founding;
-    const { awaitsAdmission, configuration, leader, state } = raft.consensus.latest;
+    const { awaitsAdmission, configuration, isOutdated, leader, state } = raft.consensus.latest;
     const node = await raft.status().catch(() => undefined);
-    if (node !== undefined) this.milestones.observe(node);
     // Followers don't normally connect to each other, so the absence of a connection means nothing.
     // Report a member as unreachable only if an attempt to connect to it has failed.
     // Match by id rather than address, because a new member may reuse the address of a removed
@@ -141,6 +147,7 @@ export class ClusterEntry {
       silent: node?.raft && silentMembers(node.raft, nodeClock.now()).map(String),
       hasSetAside,
       awaitsAdmission,
+      isOutdated,
       refusedMove: node?.refusedMove,
       appendMs: node?.typicalAppendMs,
       deltas: {
@@ -158,7 +165,7 @@ export class ClusterEntry {
       address,
       isWitness,
       ...this.#guard.report,
-      ...this.milestones.report,
+      ...node?.rules,
     };
     return { ...self, state: 'member', cluster, founding, leader, member };
   }
@@ -170,12 +177,15 @@ export class ClusterEntry {
    */
   async enter(signal: AbortSignal): Promise<void> {
     const { config, dial, directory, identity, logger, raftState, raft } = this.#deps;
-    if (this.#search !== undefined || this.#guard.because !== undefined) {
-      await this.#guard.untilCleared(signal);
-      await this.#search?.run(signal);
-      await this.#begin();
-      await this.loaded;
+    if (this.#search !== undefined) {
+      await this.#search.run(signal);
+      await raft.load(await this.#place());
+      await this.#useFounding();
+      await raft.begin();
       this.#search = undefined;
+    } else if (this.#guard.because !== undefined) {
+      await this.#guard.untilCleared(signal);
+      await raft.begin();
     }
     this.#guard.watch(signal).catch(this.#deps.fatal);
     const others = config.join ?? config.cluster?.filter((one) => one !== identity.address);
@@ -195,7 +205,6 @@ export class ClusterEntry {
       await directory.markJoining(false);
       if (this.#founding === undefined) await this.#learnName(servers);
     }
-    if (this.#guard.state === undefined) this.milestones.start(signal);
     if (this.#founding === undefined) void this.#learnNameFromLeader(signal);
   }
 
@@ -213,13 +222,22 @@ export class ClusterEntry {
     });
   }
 
-  async #begin(): Promise<void> {
+  async #beginUnlessClone(): Promise<void> {
+    await this.#useFounding();
+    await this.#guard.checkAtStart();
+    if (this.#guard.because === undefined) await this.#deps.raft.begin();
+  }
+
+  async #useFounding(): Promise<void> {
     const { directory, raft } = this.#deps;
     this.#founding = await directory.founding();
     if (this.#founding !== undefined) raft.useCluster(this.#founding.cluster);
-    this.loaded = raft.begin();
-    // Avoid an unhandled rejection. The error is reported to whichever caller awaits `loaded`.
-    this.loaded.catch(() => {});
+  }
+
+  async #place(): Promise<Place> {
+    const { config, directory } = this.#deps;
+    const host = [config.listen ?? [], localIps()].flat().join(' ');
+    return { host, isPinned: (await readPin(directory.path)) !== undefined };
   }
 
   /**
@@ -242,5 +260,15 @@ export class ClusterEntry {
       raft.useCluster(cluster);
       return;
     }
+  }
+}
+
+function localIps(): string[] {
+  try {
+    const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+    return all.flatMap(({ address, internal }) => (internal ? [] : address)).sort();
+  } catch {
+    // A sandbox may hide the interfaces.
+    return [];
   }
 }

@@ -7,6 +7,7 @@ import type { RaftThreadOptions } from '../cluster/raft-thread/raft-thread.ts';
 import { defaultSessionLimits, type SessionLimits } from '../gateway/ports/limits.ts';
 import { traceOptions } from '../observe/trace-writer.ts';
 import { type QuickTiming, raftOptions } from '../raft/options.ts';
+import { maxTermSkip } from '../raft/terms.ts';
 import type { StateMachineLimits } from '../replica/state-machine-dependencies.ts';
 import type { ClientAccess } from '../security/access/client-access.ts';
 import type { ServerTls } from '../security/tls/server-tls.ts';
@@ -121,6 +122,7 @@ export function raftThreadOptions(
     id: identity.id,
     isWitness: config.witness,
     minLastTerm,
+    maxTermSkip,
     electionTimeoutMs: timeoutMs,
     promiseMs: timeoutMs / 3,
     maxPromiseMs,

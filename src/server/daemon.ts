@@ -100,7 +100,7 @@ export class Daemon {
       void daemon.#prepareForRequests();
       return daemon;
     } catch (error) {
-      // A server that had to wait for the members loads its log only after it has begun to serve.
+      // A server that had to search for its cluster loads its log only after it has begun to serve.
       if (daemon !== undefined && isStorageError(error)) await daemon.stop();
       else {
         if (resources !== undefined) await closePorts(resources);
@@ -137,17 +137,15 @@ export class Daemon {
       config,
       self: identity.id,
       address: identity.address,
-      milestones: entry.milestones,
       raft,
       machine,
       dial,
+      memberDial,
       signal: this.#stopping.signal,
-      report: async (proposal, isBrief) =>
-        isBrief
-          ? entry.briefReport()
-          : this.#operations.addTo(
-              this.#deltas.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
-            ),
+      report: async (proposal) =>
+        this.#operations.addTo(
+          this.#deltas.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
+        ),
     });
     const maxBytes = config.maxStatisticsMemory;
     const statistics = new ServerStatistics({ clock: nodeClock, machine, maxBytes });
@@ -319,7 +317,7 @@ export class Daemon {
     this.#operations.close();
     this.#sql.threads.close();
     await closePorts(this.#resources);
-    await Promise.all([this.#archive?.stop(), this.#entry.milestones.close()]);
+    await this.#archive?.stop();
     await stopReplication(this.#replication);
     await directory.close();
   }

@@ -44,7 +44,7 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'value',
     doc: 'With manual, a data directory needs --confirm-move to run at a new address',
-    note: 'Set it on every server before you [copy disks](../operations/members.md#make-a-staging-copy).',
+    note: 'Set it on every server before you [copy disks](../operations/copies.md#make-a-staging-copy).',
   }),
   confirmMove: optional({
     kind: address,

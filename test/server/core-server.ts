@@ -81,6 +81,7 @@ function createGateway(machine, raft) {
       raft,
       machine,
       dial: connectTo,
+      memberDial: connectTo,
       signal: new AbortController().signal,
       report: async () => ({ version: '', id, address, state: 'member' }),
     }),

@@ -1,5 +1,5 @@
 import { stat } from 'node:fs/promises';
-import { basename, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import type { Archive } from '../../archive/format/archive.ts';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
@@ -16,8 +16,9 @@ import { clearClone, readOriginal } from '../../storage/directory/clone-marker.t
 import { DataDirectory } from '../../storage/directory/directory.ts';
 import { removeLogNotes } from '../../storage/directory/log-notes.ts';
 import { recordLoss } from '../../storage/directory/losses.ts';
-import { clearMilestones } from '../../storage/directory/milestone-file.ts';
+import { milestonesName } from '../../storage/directory/milestone-file.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
+import { removeIfPresent } from '../../storage/disk/disk.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 import { archivedEndAfter } from './archived-end.ts';
@@ -234,7 +235,7 @@ async function applyRecovery(directory: DataDirectory, recovery: Recovery): Prom
   await directory.markJoining(false);
   // This log is the new cluster's history, whatever it may have lost.
   await removeLogNotes(new NodeDisk(), directory.path);
-  await clearMilestones(directory.path);
+  await removeIfPresent(new NodeDisk(), join(directory.path, milestonesName));
   await clearClone(directory.path);
   await clearUnadmitted(new NodeDisk(), directory.path);
 }

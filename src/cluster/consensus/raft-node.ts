@@ -1,15 +1,16 @@
 import { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
-import type { Clock } from '../../base/clock.ts';
-import type { Instant, ServerId, Term } from '../../base/ids.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Instant, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
 import { noTrace, type Trace } from '../../base/trace.ts';
-import type { MoveRules } from '../../protocol/milestones.ts';
+import type { EntryName } from '../../protocol/log.ts';
+import type { Milestone, MoveRules } from '../../protocol/milestones.ts';
 import { Driver, type DriverDependencies } from '../../raft/driver.ts';
 import type { Persist, Sender, Transition } from '../../raft/events.ts';
 import type { RaftOptions } from '../../raft/options.ts';
-import type { RaftStore } from '../../raft/ports.ts';
+import type { Loaded, RaftStore } from '../../raft/ports.ts';
 import type { RaftStatus } from '../../raft/status.ts';
 import {
   tracedDecisions,
@@ -25,6 +26,7 @@ import type { PeerQueries } from '../peers/peer-queries.ts';
 import { type PeerStatus, Peers } from '../peers/peers.ts';
 import { AppendTimes } from './append-times.ts';
 import { Backlog } from './backlog.ts';
+import { MilestoneTracker, type MilestoneTrackerDependencies } from './milestone-tracker.ts';
 import { RaftCounter, type RaftCounts } from './raft-counts.ts';
 
 /** One server's Raft and peer settings. This is plain data, so it can be sent to another thread. */
@@ -59,6 +61,13 @@ export interface RaftNodeDependencies
   readonly trace?: Trace;
   /** Queries other servers about their cluster. Tests substitute a fake for the client library. */
   readonly queries?: PeerQueries;
+  /** See `PeersDependencies.listed`. */
+  readonly listed?: () => Promise<readonly string[]>;
+}
+
+/** Where a data directory is running. */
+export interface Place extends Pick<MilestoneTrackerDependencies, 'host'> {
+  readonly isPinned: boolean;
 }
 
 /** Raft's view of this server and its peers. */
@@ -70,8 +79,10 @@ export interface RaftNodeStatus {
   readonly wasDialed: boolean;
   /** See `MovedMembers.refusal`. */
   readonly refusedMove: string | undefined;
-  /** See `Peers.origins`. */
-  readonly origins: ReadonlyMap<ServerId, string>;
+  /** Undefined until `load` has finished. */
+  readonly rules: MoveRules | undefined;
+  /** See `MilestoneTracker.hasNewHost`. */
+  readonly hasNewHost: boolean;
   /**
    * The number of bytes received from peers that are still queued for the disk or the state
    * machine. See `RaftNodeOptions.backlogBytes`.
@@ -87,6 +98,9 @@ export interface RaftNodeStatus {
 /** The idle time after which the kernel starts sending TCP keepalive probes. */
 const keepAliveAfterMs = 3000;
 
+/** The time from a commit until the leader shares the milestones, which later commits share. */
+const shareDelayMs = 1000;
+
 const never = Number.NEGATIVE_INFINITY as Instant;
 
 /** Bundles Raft with its log and its connections to the other servers. */
@@ -98,9 +112,16 @@ export class RaftNode {
   readonly #backlog: Backlog;
   readonly #counter = new RaftCounter();
   readonly #appendTimes = new AppendTimes((ms) => this.#counter.appends.add(ms));
+  readonly #self: Sender;
+  #loaded: Loaded | undefined;
+  #milestones: MilestoneTracker | undefined;
+  #applied: EntryName | undefined;
+  #isPinned = false;
+  #sharing: Timer | undefined;
 
   constructor(options: RaftNodeOptions, deps: RaftNodeDependencies) {
-    const { clock, random, logger, dial, queries, trace = noTrace } = deps;
+    const { clock, random, logger, dial, listed, queries, trace = noTrace } = deps;
+    this.#self = options.self;
     const store = tracedStore(deps.store, trace, clock);
     this.#deps = { ...deps, store };
     this.#backlog = new Backlog(
@@ -133,6 +154,12 @@ export class RaftNode {
         },
         trace,
       ),
+      rules: () => this.#rules(),
+      remembers: (from, memory) => {
+        if (memory.committed !== undefined) this.driver.ledElsewhere(from, memory.committed);
+        this.#milestones?.heard(from.id, memory);
+      },
+      ...(listed === undefined ? {} : { listed }),
       ...(dial === undefined ? {} : { dial }),
       ...(queries === undefined ? {} : { queries }),
     });
@@ -144,7 +171,11 @@ export class RaftNode {
       logger,
       onSettle,
       onLease,
-      onApplied,
+      onApplied: (entry) => {
+        onApplied?.(entry);
+        this.#applied = { index: entry.index, term: entry.term };
+        this.#shareSoon();
+      },
       watchSnapshot,
       fatal,
       options: options.raft,
@@ -158,11 +189,44 @@ export class RaftNode {
   }
 
   /**
-   * Loads the log, restores the state machine from the latest snapshot, and starts participating in
-   * the cluster.
+   * Loads the log, restores the state machine from the latest snapshot, and records this start.
+   * A server that skips this call keeps no milestones.
    */
-  start(): Promise<void> {
-    return this.driver.start();
+  async load(
+    { host, isPinned }: Place,
+    storage: Pick<MilestoneTrackerDependencies, 'file' | 'onProgress'>,
+  ): Promise<void> {
+    const { logger, random } = this.#deps;
+    const loaded = await this.driver.load();
+    const { awaitsAdmission, entries, older, snapshot } = loaded;
+    const last = Math.max(entries.at(-1)?.index ?? older?.at(-1)?.index ?? 0, snapshot?.index ?? 0);
+    const deps = {
+      ...storage,
+      self: this.#self,
+      host,
+      random,
+      logger,
+      status: () => this.driver.status(),
+      onOutdated: () => this.driver.outdated(),
+      onNewStart: () => this.#share(),
+    };
+    const lastIndex = awaitsAdmission || last === 0 ? undefined : last;
+    this.#milestones = await MilestoneTracker.start(deps, lastIndex);
+    this.#isPinned = isPinned;
+    this.#loaded = loaded;
+  }
+
+  /** Starts participating in the cluster, after loading the log if necessary. */
+  async start(): Promise<void> {
+    const loaded = this.#loaded ?? (await this.driver.load());
+    this.#loaded = undefined;
+    this.driver.begin(loaded, this.#milestones?.isOutdated);
+    this.#share();
+  }
+
+  /** See `MilestoneTracker.recall`. */
+  recall(seen: Milestone): void {
+    this.#milestones?.recall(seen);
   }
 
   /** Takes over a connection on which a peer has sent CONNECT. */
@@ -177,11 +241,6 @@ export class RaftNode {
    */
   useCluster(name: string): void {
     this.#peers.useCluster(name);
-  }
-
-  /** See `Peers.useMoveRules`. */
-  useMoveRules(rules: MoveRules): void {
-    this.#peers.useMoveRules(rules);
   }
 
   /**
@@ -204,7 +263,8 @@ export class RaftNode {
     return {
       raft: this.driver.status(),
       peers: this.#peers.status(),
-      origins: this.#peers.origins,
+      rules: this.#rules(),
+      hasNewHost: this.#milestones?.hasNewHost === true,
       refusedMove: this.#peers.refusedMove,
       wasDialed: this.#peers.wasDialed,
       backlogBytes: this.#backlog.bytes,
@@ -222,8 +282,36 @@ export class RaftNode {
     this.#deps.onLease(never, 0 as Term);
     const idle = this.driver.stop();
     this.#peers.close();
+    this.#sharing?.cancel();
     await idle;
+    await this.#milestones?.close();
     await this.#deps.store.close();
+  }
+
+  #rules(): MoveRules | undefined {
+    const { leader, term } = this.driver.transition ?? {};
+    const committed = leader && this.#applied?.term === term ? this.#applied : undefined;
+    const isPinned = this.#isPinned;
+    return this.#milestones && { ...this.#milestones.memory(), committed, isPinned };
+  }
+
+  /** Sends this server's memory to the other members that store the log. */
+  #share(): void {
+    const { servers = [] } = this.driver.transition?.configuration ?? {};
+    const others = servers.filter(({ id, role }) => id !== this.#self.id && role !== 'spare');
+    this.#peers.shareMemory(others);
+  }
+
+  /** Only the leader sees how far the followers have come, so it tells them. */
+  #shareSoon(): void {
+    const { configuration, state } = this.driver.transition ?? {};
+    if (this.#sharing !== undefined || this.#milestones === undefined) return;
+    if (state !== 'leader' || configuration?.servers.length === 1) return;
+    this.#sharing = this.#deps.clock.after(shareDelayMs, () => {
+      this.#sharing = undefined;
+      this.#milestones?.noteProgress();
+      this.#share();
+    });
   }
 
   #changed(transition: Transition): void {
@@ -250,6 +338,7 @@ export class RaftNode {
         if (isAppend) this.#appendTimes.began(clock.now(), size);
         await store.persist(write);
         if (isAppend) this.#appendTimes.ended(clock.now());
+        if (write.isAdmitted && !this.driver.transition?.isOutdated) this.#milestones?.admitted();
         this.#backlog.remove(bytes);
       },
       writeSnapshot: async (snapshot) => {

@@ -1,32 +1,21 @@
-import { randomUUID } from 'node:crypto';
-import { once } from 'node:events';
 import { isIP } from 'node:net';
-import { setTimeout as pause } from 'node:timers/promises';
-import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
-import { memberReportVia, membersKnownBy, reportOf } from '../../admin/cluster.ts';
-import { listedServers } from '../../admin/listed-servers.ts';
-import { isListening } from '../../admin/listening.ts';
 import { hostOf } from '../../base/address.ts';
-import { errorTable } from '../../base/error-table.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
-import { anySignal } from '../../base/signals.ts';
 import type { CloneState } from '../../gateway/ports/cluster-view.ts';
 import type { Report } from '../../protocol/report.ts';
+import type { Transition } from '../../raft/events.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
-import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
-import { cloneAdvice, markClone, readOriginal } from '../../storage/directory/clone-marker.ts';
+import { cloneAdvice } from '../../storage/directory/clone-marker.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
-import type { Disk } from '../../storage/disk/disk.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { type CloneVerdict, cloneVerdict, type Sighting } from './clone-verdict.ts';
-import { skipTerms } from './lost-state.ts';
-import { isLeftOut, type MilestoneTracker } from './milestone-tracker.ts';
 import type { RaftStateTracker } from './raft-state-tracker.ts';
 
-const askTimeoutMs = 2000;
+export const askTimeoutMs = 2000;
 /** Names get extra time to resolve, so that slow DNS does not hide the original. */
-const lookupTimeoutMs = 12_000;
+export const lookupTimeoutMs = 12_000;
 /** A start waits this long for a silent member, or for a public address that it cannot reach. */
 const startTimeoutMs = 500;
 /** The pause between checks while a server waits. */
@@ -36,15 +25,28 @@ const companionsMs = 10_000;
 /** The pause between checks while a running server has no leader. Most elections are shorter. */
 const leaderlessMs = 3000;
 
+/** A guard's view of the other servers. No method rejects for a server that cannot be reached. */
+export interface Lookout {
+  /** Gives the name in an address time to resolve. */
+  resolve(address: string, stopping?: AbortSignal): Promise<void>;
+  /** Returns the addresses in --cluster or --join. */
+  listed(): Promise<readonly string[]>;
+  look(address: string, connectMs: number, stopping?: AbortSignal): Promise<Sighting | undefined>;
+}
+
 export interface CloneGuardDependencies {
-  readonly config: Config;
   readonly identity: Identity;
-  readonly directory: DataDirectory;
-  readonly disk: Disk;
-  readonly dial: Dial;
-  readonly raft: Pick<RaftThread, 'consensus' | 'status'>;
-  readonly milestones: MilestoneTracker;
+  /** Identifies this process. */
+  readonly run: string;
+  /** Whether this server listens on another address than its own (--listen). */
+  readonly listensElsewhere: boolean;
+  readonly directory: Pick<DataDirectory, 'cluster' | 'founding' | 'joining' | 'path'>;
+  /** The durable note of the address at which this clone's original was seen. */
+  readonly marker: { read(): Promise<string | undefined>; write(original: string): Promise<void> };
+  readonly lookout: Lookout;
+  readonly raft: Pick<RaftThread, 'consensus' | 'recall' | 'status'>;
   readonly raftState: Pick<RaftStateTracker, 'until'>;
+  readonly clock: Clock;
   readonly logger: Logger;
   readonly onWaiting: ((because: string) => void) | undefined;
 }
@@ -55,7 +57,6 @@ export interface CloneGuardDependencies {
  */
 export class CloneGuard {
   readonly #deps: CloneGuardDependencies;
-  readonly #run = randomUUID();
   #verdict: CloneVerdict = { kind: 'genuine' };
   #isOnlyMember = false;
   /** The time at which a doubt that `expires` stops counting. */
@@ -85,20 +86,22 @@ export class CloneGuard {
 
   /** The facts that other servers need for their own checks. */
   get report(): Pick<Report, 'isClone' | 'run'> {
-    return { run: this.#run, ...(this.#verdict.kind === 'clone' && { isClone: true }) };
+    return { run: this.#deps.run, ...(this.#verdict.kind === 'clone' && { isClone: true }) };
   }
 
-  /** Makes the first check. A server that binds its recorded IP address asks nobody. */
+  /**
+   * Makes the first check, once the log is loaded. A server that binds its recorded IP address asks
+   * nobody.
+   */
   async checkAtStart(): Promise<void> {
-    const { config, directory, identity, milestones } = this.#deps;
+    const { directory, identity, listensElsewhere, marker } = this.#deps;
     const recorded = (await directory.cluster()) ?? [];
     this.#isOnlyMember = recorded.length === 1 && recorded[0]?.id === identity.id;
-    const original = await readOriginal(directory.path);
+    const original = await marker.read();
     if (original !== undefined) return this.#adopt({ kind: 'clone', original });
-    await milestones.load((await this.#formerAddress()) !== undefined);
     const isMoving = (await this.#formerAddress()) !== undefined;
     const isNamed = isIP(hostOf(identity.address) ?? '::') === 0;
-    if (!isMoving && !isNamed && config.listen === undefined) return;
+    if (!isMoving && !isNamed && !listensElsewhere) return;
     const verdict = await this.#check(isMoving ? askTimeoutMs : startTimeoutMs);
     // No member can have reached this server, which is not listening yet, so a doubt is no news.
     if (verdict.kind === 'unsure')
@@ -108,11 +111,10 @@ export class CloneGuard {
 
   /** Resolves once this server may take part, which a clone never may. Rejects on abort. */
   async untilCleared(signal: AbortSignal): Promise<void> {
-    for (let pauseMs = 0; this.#verdict.kind === 'unsure'; pauseMs = unsureMs) {
-      await pause(pauseMs, undefined, { signal });
-      await this.#adopt(await this.#check(askTimeoutMs, signal));
+    for (let pauseMs = 0; this.because !== undefined && !signal.aborted; pauseMs = unsureMs) {
+      await this.#pause(this.#verdict.kind === 'unsure' ? pauseMs : undefined, signal);
+      if (!signal.aborted) await this.#adopt(await this.#check(askTimeoutMs, signal));
     }
-    if (this.state === 'excluded' && !signal.aborted) await once(signal, 'abort');
     signal.throwIfAborted();
   }
 
@@ -132,78 +134,72 @@ export class CloneGuard {
         throw new StartFailure(this.advice);
       }
       await raftState.until((transition) => isLeftOut(transition, identity.id));
-      await pause(leaderlessMs, undefined, { ref: false });
+      await this.#pause(leaderlessMs, signal);
       isDue = isLeftOut(raft.consensus.latest, identity.id);
     }
   }
 
+  /** Resolves after `ms`, if that is given, or on abort. */
+  #pause(ms: number | undefined, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        timer?.cancel();
+        signal.removeEventListener('abort', end);
+        resolve();
+      };
+      const timer = ms === undefined ? undefined : this.#deps.clock.after(ms, end);
+      if (signal.aborted) end();
+      else signal.addEventListener('abort', end);
+    });
+  }
+
   /** Returns the previous address, if this server has yet to announce its new one. */
   async #formerAddress(): Promise<string | undefined> {
-    const { directory, identity, milestones } = this.#deps;
+    const { directory, identity } = this.#deps;
     if (!(await directory.joining())) return undefined;
-    const recorded = (await directory.cluster())?.find(({ id }) => id === identity.id);
-    const address = (milestones.own ?? recorded)?.address;
+    const address = (await directory.cluster())?.find(({ id }) => id === identity.id)?.address;
     return address === identity.address ? undefined : address;
   }
 
   async #check(connectTimeoutMs: number, stopping?: AbortSignal): Promise<CloneVerdict> {
-    const { config, dial, directory, identity, milestones, raft } = this.#deps;
+    const { clock, directory, identity, listensElsewhere, lookout, raft, run } = this.#deps;
     const { address, id } = identity;
-    const within = (ms: number) => anySignal([AbortSignal.timeout(ms), stopping ?? []].flat());
-    const recorded = (await directory.cluster()) ?? [];
-    const members = recorded.filter((member) => member.id !== id);
+    const members = ((await directory.cluster()) ?? []).filter((member) => member.id !== id);
     const former = await this.#formerAddress();
-    const formerHost = former && hostOf(former);
-    if (formerHost)
-      await dial.resolver?.resolve(formerHost, within(lookupTimeoutMs)).catch(() => {});
+    if (former !== undefined) await lookout.resolve(former, stopping);
     // The list may lead to clones, whose word must not count against a server that stayed in place.
-    const needsList =
-      former !== undefined || (recorded.length === 0 && milestones.own !== undefined);
-    const list = needsList ? (config.join ?? config.cluster) : [];
-    const { entries } = await listedServers({ address, cluster: list });
-    const listed = entries.filter((entry) => entry !== address);
-    const own = [config.listen === undefined ? [] : address, former ?? []].flat();
+    const list = former === undefined ? [] : await lookout.listed();
+    const listed = list.filter((entry) => entry !== address);
+    const own = [listensElsewhere ? address : [], former ?? []].flat();
     const sightings = new Map<string, Sighting>();
     const addresses = new Set([...own, ...members.map((member) => member.address), ...listed]);
     await Promise.all(
       [...addresses].map(async (at) => {
-        if (!(await isListening(at, within(connectTimeoutMs)).catch(() => false))) return;
-        // A member that accepts connections gets more time, because it has to dial too.
-        const found = await this.#look(at, within(connectTimeoutMs + askTimeoutMs));
+        const found = await lookout.look(at, connectTimeoutMs, stopping);
         if (found !== undefined) sightings.set(at, found);
       }),
     );
     stopping?.throwIfAborted();
     const cluster = (await directory.founding())?.cluster;
-    const self = { address, id, cluster, run: this.#run, arrival: milestones.report.arrival };
-    const wasDialed = this.#verdict.kind === 'unsure' && (await raft.status()).wasDialed;
-    const { hasNewHost } = milestones;
-    const isOverdue = performance.now() >= (this.#doubtEndsAt ?? Number.POSITIVE_INFINITY);
+    const { hasNewHost, rules, ...status } = await raft.status();
+    const self = { address, id, cluster, run, lineage: rules?.lineage };
+    const wasDialed = this.#verdict.kind === 'unsure' && status.wasDialed;
+    const isOverdue = clock.now() >= (this.#doubtEndsAt ?? Number.POSITIVE_INFINITY);
     const evidence = { self, members, former, listed, sightings, hasNewHost, wasDialed, isOverdue };
-    return cloneVerdict(evidence);
-  }
-
-  async #look(address: string, signal: AbortSignal): Promise<Sighting | undefined> {
-    const { dial, identity } = this.#deps;
-    const report = await reportOf(address, undefined, signal, dial).catch(() => undefined);
-    if (report === undefined) {
-      const members = await membersKnownBy(address, signal, dial).catch(() => undefined);
-      return members !== undefined || signal.aborted ? { isStalled: !members } : undefined;
+    const verdict = cloneVerdict(evidence);
+    // A member refuses the move of an outdated directory, and so cannot tell it by a connection.
+    for (const { report } of former && verdict.kind === 'genuine' ? sightings.values() : []) {
+      const seen = report?.cluster === cluster ? report?.milestones?.[String(id)] : undefined;
+      if (seen !== undefined && report?.id !== id) raft.recall(seen);
     }
-    const reaches = await memberReportVia(address, identity.id, signal, dial).catch((error) => {
-      const { message } = errorTable.memberUnreachable;
-      const hasFailed = error instanceof ClientError && error.message.includes(message);
-      return hasFailed || signal.aborted ? ('nobody' as const) : undefined;
-    });
-    return { report, reaches };
+    return verdict;
   }
 
   async #adopt(verdict: CloneVerdict): Promise<void> {
-    const { directory, disk, logger, onWaiting } = this.#deps;
-    if (verdict.kind === 'clone') await markClone(directory.path, verdict.original);
-    if (verdict.kind === 'genuine' && verdict.isLeaderless) await skipTerms(directory, disk);
+    const { clock, logger, marker, onWaiting } = this.#deps;
+    if (verdict.kind === 'clone') await marker.write(verdict.original);
     if (verdict.kind === 'unsure' && verdict.expires)
-      this.#doubtEndsAt ??= performance.now() + companionsMs;
+      this.#doubtEndsAt ??= clock.now() + companionsMs;
     const before = this.because;
     this.#verdict = verdict;
     if (this.state === 'isolated') logger.warn({ because: this.advice }, 'this server is a clone');
@@ -218,4 +214,12 @@ export class CloneGuard {
     logger.warn({ because }, 'this server stays out of its cluster');
     onWaiting?.(because);
   }
+}
+
+/** Returns whether a leader should be contacting the server `self`, but none is. */
+function isLeftOut({ configuration, leader }: Transition, self: bigint): boolean {
+  return (
+    leader === undefined &&
+    configuration.servers.some(({ id, role }) => id === self && role !== 'spare')
+  );
 }

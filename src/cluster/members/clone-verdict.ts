@@ -1,4 +1,4 @@
-import { isOutdated, mergeMilestones } from '../../protocol/milestones.ts';
+import { isOutdated } from '../../protocol/milestones.ts';
 import type { Report, ServerName } from '../../protocol/report.ts';
 
 /** The responses of a process that accepts connections. */
@@ -12,7 +12,7 @@ export interface Sighting {
 
 /** The facts from which a server decides whether it is a clone. */
 export interface CloneEvidence {
-  readonly self: Pick<Report, 'address' | 'arrival' | 'cluster' | 'id' | 'run'>;
+  readonly self: Pick<Report, 'address' | 'cluster' | 'id' | 'lineage' | 'run'>;
   /** The other members, according to the data directory. */
   readonly members: readonly (ServerName & { readonly role: string })[];
   /** The previous address, until the members have accepted the new one. */
@@ -35,16 +35,14 @@ export type CloneVerdict =
       readonly kind: 'genuine';
       /** For a move: the members whose milestones are missing from the evidence. */
       readonly unheard?: readonly string[];
-      /** For a move: whether no leader was found, so that this server may help to elect one. */
-      readonly isLeaderless?: boolean;
     }
   | { readonly kind: 'clone'; readonly original: string }
   | { readonly kind: 'unsure'; readonly because: string; readonly expires?: true };
 
 /**
- * A server is a clone if its id has carried on without its data directory: in a process that is
- * still running, or up to a milestone that a member remembers. A server in a new place waits until
- * it has heard from somebody who could know.
+ * A server is a clone if its id has carried on elsewhere: in a process that is still running, or in
+ * a cluster that this server was not told to join. A server in a new place waits until it has heard
+ * from somebody who could know.
  */
 export function cloneVerdict(given: CloneEvidence): CloneVerdict {
   const relevant = [...given.sightings].filter(
@@ -61,9 +59,7 @@ export function cloneVerdict(given: CloneEvidence): CloneVerdict {
   const unheard = given.members
     .filter(({ id }) => !reports.some((report) => report.id === id && report.milestones))
     .map(({ address }) => address);
-  // In a cluster without a name, only a leader accepts a move.
-  const isLeaderless = given.self.cluster !== undefined && !reports.some(({ leader }) => leader);
-  return { kind: 'genuine', unheard, isLeaderless };
+  return { kind: 'genuine', unheard };
 }
 
 type Doubt = Omit<Extract<CloneVerdict, { kind: 'unsure' }>, 'kind'>;
@@ -93,12 +89,28 @@ function runningTwin(evidence: CloneEvidence): string | undefined {
   return [self.address, former].find((at) => at && isTwin(sightings.get(at)?.report));
 }
 
-function rememberedTwin({ self, sightings }: CloneEvidence): string | undefined {
-  const known = [...sightings.values()].map(({ report }) =>
-    report?.cluster === self.cluster ? report?.milestones : undefined,
-  );
-  const seen = mergeMilestones(...known)[String(self.id)];
-  return isOutdated(self.arrival, seen) ? seen?.address : undefined;
+/**
+ * An outdated directory normally awaits admission. It stays out if the members still run where it
+ * left them, and know its id from another address, unless it is moving there with their addresses in
+ * its list. It is then a staging copy, or an original that a copy has displaced.
+ */
+function rememberedTwin(evidence: CloneEvidence): string | undefined {
+  const { former, members, self, sightings } = evidence;
+  if (former !== undefined && listsMember(evidence)) return undefined;
+  return members
+    .map(({ address, id }) => {
+      const report = sightings.get(address)?.report;
+      return report?.id === id && !report.isClone
+        ? report.milestones?.[String(self.id)]
+        : undefined;
+    })
+    .find((seen) => seen?.address !== self.address && isOutdated(self.lineage, seen))?.address;
+}
+
+/** Returns whether --cluster or --join leads to an address that the directory has for a member. */
+function listsMember({ listed, members, sightings }: CloneEvidence): boolean {
+  const names = listed.map((entry) => sightings.get(entry)?.report?.address ?? entry);
+  return members.some(({ address }) => names.includes(address));
 }
 
 /** An address belongs to the process that the members reach there. */
@@ -128,8 +140,7 @@ function doubtAboutMove(evidence: CloneEvidence, former: string): Doubt | undefi
     };
   }
   // Servers that list only each other were moved or copied together, so they share one verdict.
-  const names = listed.map((entry) => sightings.get(entry)?.report?.address ?? entry);
-  if (members.some(({ address }) => names.includes(address))) return undefined;
+  if (listsMember(evidence)) return undefined;
   const clone = listed.find((entry) => sightings.get(entry)?.report?.isClone);
   if (clone !== undefined) {
     return {

@@ -15,7 +15,6 @@ import { DataAge } from './data-age.ts';
 import { logsOfMembers } from './follower-monitor.ts';
 import { LeaderInquiry } from './leader-inquiry.ts';
 import { memberRequests } from './member-requests.ts';
-import type { MilestoneTracker } from './milestone-tracker.ts';
 import { NewestEntryQueries } from './newest-entry.ts';
 
 /** The timeout for asking a server to identify itself. */
@@ -27,20 +26,28 @@ export interface ClusterViewDependencies extends Pick<ClusterView, 'report'> {
   /** This server's address. */
   readonly address: string;
   readonly raft: RaftThread;
-  readonly milestones: Pick<MilestoneTracker, 'learn'>;
   readonly machine: SqlStateMachine;
-  /** Connects to the other servers. */
+  /** Connects to any server, in order to identify it. */
   readonly dial: Dial;
+  /** Connects only to the servers of this cluster. */
+  readonly memberDial: Dial;
   /** Aborted when this server stops. */
   readonly signal: AbortSignal;
 }
 
 /** Creates the object that answers queries about this cluster from clients and other servers. */
 export function clusterView(deps: ClusterViewDependencies): ClusterView {
-  const { address, config, dial, raft, report, self, signal } = deps;
+  const { address, config, dial, memberDial, raft, report, self, signal } = deps;
   const { consensus } = raft;
-  const inquiry = new LeaderInquiry({ self, address, consensus, clock: nodeClock, dial, signal });
-  const newestEntry = new NewestEntryQueries({ consensus, dial, signal });
+  const inquiry = new LeaderInquiry({
+    self,
+    address,
+    consensus,
+    clock: nodeClock,
+    dial: memberDial,
+    signal,
+  });
+  const newestEntry = new NewestEntryQueries({ consensus, dial: memberDial, signal });
   inquiry.raftStateChanged();
   const stopListening = deps.machine.listen({
     transition: () => {
@@ -52,7 +59,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   const age = watchDataAge(deps);
   return {
     report,
-    members: memberRequests(dial, (found) => deps.milestones.learn(found)),
+    members: memberRequests(dial),
     currentAt: () => age.currentAt,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {
@@ -77,7 +84,12 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   };
 }
 
-function watchDataAge({ dial, machine, raft, signal }: ClusterViewDependencies): DataAge {
+function watchDataAge({
+  machine,
+  memberDial: dial,
+  raft,
+  signal,
+}: ClusterViewDependencies): DataAge {
   const { consensus } = raft;
   // Poll the leader over a dedicated connection. Each new request cancels the one pending on the
   // same connection, so sharing a connection would cancel other callers' requests.

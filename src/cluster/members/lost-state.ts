@@ -1,33 +1,15 @@
 import { join } from 'node:path';
-import type { Term } from '../../base/ids.ts';
 import type { Config } from '../../settings/config.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { hasLog } from '../../storage/directory/bootstrap.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import { parseFileName } from '../../storage/directory/file-names.ts';
-import { loadMetadata, storeMetadata } from '../../storage/directory/metadata.ts';
+import { loadMetadata } from '../../storage/directory/metadata.ts';
 import { isUnadmitted, markUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
 import { StorageError } from '../../storage/errors.ts';
 import { onlyCopyAdvice } from '../../storage/recovery/findings.ts';
-import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 import { minLastTerm } from './divergence.ts';
-
-/** More elections than an original is likely to have seen since it was copied. */
-const skippedTerms = 10_000;
-
-/**
- * Skips the terms in which another copy of this directory may have voted. Raft detects a fork only
- * if its branches have different terms, and would otherwise splice them together.
- */
-export async function skipTerms({ path }: DataDirectory, disk: Disk): Promise<void> {
-  const { lastTerm, startable } = await inspectDirectory(disk, path);
-  if (!startable || !lastTerm) return;
-  const stored = await loadMetadata(disk, path, await disk.list(path));
-  const term = (lastTerm + skippedTerms) as Term;
-  if (stored.vote.term > 0 && stored.vote.term < term)
-    await storeMetadata(disk, path, stored, { term, votedFor: undefined });
-}
 
 /** Returns whether the last known members include a voter other than this server. */
 export async function hasOtherVoters(directory: DataDirectory, self: Identity): Promise<boolean> {

@@ -5,7 +5,6 @@ import { anySignal } from '../../base/signals.ts';
 import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { EntryName } from '../../protocol/log.ts';
-import { type Report, readReport } from '../../protocol/report.ts';
 
 export interface NewestEntryDependencies {
   readonly consensus: Pick<Consensus, 'latest'>;
@@ -24,7 +23,7 @@ const connectMs = 1000;
 const refusedMs = 10_000;
 const maxResponseBytes = 64 * 1024;
 
-/** Asks the leader for its latest entry or milestones, over a persistent connection. */
+/** Asks the leader for its latest entry, over a persistent connection. */
 export class NewestEntryQueries {
   readonly #deps: NewestEntryDependencies;
   #link: { readonly leader: ServerId; readonly connection: Connection; busy: boolean } | undefined;
@@ -43,30 +42,15 @@ export class NewestEntryQueries {
    * responds immediately.
    * @throws DqliteError `notLeader`
    */
-  ask(after = 0): Promise<EntryName> {
-    return this.#query(async (connection) => {
-      const response = await connection.ask({ kind: 'newestEntry', after }, 'entry');
-      return { index: response.index as Index, term: response.term as Term };
-    });
-  }
-
-  /** Like `ask`, but resolves to a report with only the leader's identity and milestones. */
-  briefReport(): Promise<Report> {
-    const request = { kind: 'inquire', format: 1n, proposal: '' } as const;
-    return this.#query(async (connection) =>
-      readReport((await connection.ask(request, 'report')).report),
-    );
-  }
-
-  async #query<T>(send: (connection: Connection) => Promise<T>): Promise<T> {
+  async ask(after = 0): Promise<EntryName> {
     const { leader } = this.#deps.consensus.latest;
     if (leader === undefined || this.#hasRefused(leader)) throw DqliteError.of('notLeader');
     try {
       const link = await this.#linkTo(leader);
       link.busy = true;
-      const response = await send(link.connection);
+      const response = await link.connection.ask({ kind: 'newestEntry', after }, 'entry');
       link.busy = false;
-      return response;
+      return { index: response.index as Index, term: response.term as Term };
     } catch (error) {
       this.#link?.connection.close();
       this.#link = undefined;

@@ -21,6 +21,8 @@ export interface Introduction extends Sender {
   readonly meant?: bigint | undefined;
   /** Whether the peer can report which pages of a snapshot it is missing. */
   readonly comparesPages?: boolean | undefined;
+  /** The peer's `Memory`, as JSON. C dqlite servers and releases before 0.7.0 do not send it. */
+  readonly memory?: string | undefined;
 }
 
 /**
@@ -39,6 +41,7 @@ export function introductionIn(
     ...(isNamed ? { cluster: meant.cluster, meant: meant.id } : {}),
     comparesPages: (abilities & peerAbilities.comparesPages) !== 0n,
     ...((abilities & peerAbilities.isWitness) !== 0n && { isWitness: true }),
+    ...(meant?.memory !== undefined && { memory: meant.memory }),
     hosts,
   };
 }

@@ -12,6 +12,7 @@ export interface MovedMembersDependencies {
   readonly self: Sender;
   /** Returns the addresses that --cluster or --join currently resolves to. */
   readonly listed: () => Promise<readonly string[]>;
+  readonly rules?: () => MoveRules | undefined;
   readonly limits: Pick<PeerLimits, 'askTimeoutMs' | 'searchIntervalMs'>;
   readonly clock: Clock;
   readonly queries: Pick<PeerQueries, 'identity' | 'listens'>;
@@ -29,7 +30,6 @@ export interface MovedMembersDependencies {
 export class MovedMembers {
   /** The cluster name, or undefined until it is known. */
   cluster: string | undefined;
-  rules: MoveRules = {};
   /** Explains the latest move that this server has refused since it last had a leader. */
   refusal: string | undefined;
   readonly #deps: MovedMembersDependencies;
@@ -83,16 +83,21 @@ export class MovedMembers {
   /**
    * Checks that a member has really changed its address: it must respond at the address that
    * `sender` claims, with all its data, and no longer at its old one.
+   * @param isListed whether the operator has listed the address. The member is then contacted even
+   * if it is outdated, which is how it finds out.
+   * @param named its address according to the others, for a server that has no member list yet
    */
-  async hasMoved(sender: Introduction): Promise<boolean> {
+  async hasMoved(sender: Introduction, isListed = false, named?: string): Promise<boolean> {
     const { address, cluster, id } = sender;
-    const member = this.#members.find((one) => one.id === id);
+    const member =
+      this.#members.find((one) => one.id === id) ?? (named ? { id, address: named } : undefined);
     if (member === undefined || cluster === undefined || cluster !== this.cluster) return false;
     if (this.#isAnother(sender, member)) return false;
     if (this.#clones.get(id) === address) return false;
     const [here, there] = await Promise.all([this.#ask(address), this.#stateOf(member)]);
     if (here?.id !== id || here.cluster !== cluster) return false;
-    const refusal = moveRefusal(this.rules, here);
+    const rules = this.#deps.rules?.() ?? {};
+    const refusal = moveRefusal(isListed ? { isPinned: rules.isPinned } : rules, here);
     if (refusal !== undefined) {
       if (this.#isLost())
         this.refusal = `${this.#deps.self.address} has refused server ${id}, because ${refusal}`;
@@ -113,7 +118,7 @@ export class MovedMembers {
    * Looks for the member at its configured address. `stalled` means that some process accepts
    * connections there, but is too slow to identify itself.
    */
-  async #stateOf({ address, id }: Server): Promise<'running' | 'stalled' | 'gone'> {
+  async #stateOf({ address, id }: Sender): Promise<'running' | 'stalled' | 'gone'> {
     const { clock, limits, queries } = this.#deps;
     const askedAt = clock.now();
     const there = await this.#ask(address);
@@ -151,7 +156,7 @@ export class MovedMembers {
    * Returns whether a server's certificate belongs to a different member than the one it claims to
    * be.
    */
-  #isAnother(sender: Introduction, member: Server): boolean {
+  #isAnother(sender: Introduction, member: Sender): boolean {
     if (mayBeAt(sender, member.address)) return false;
     return this.#members.some(({ address }) => mayBeAt(sender, address));
   }
@@ -184,7 +189,7 @@ export class MovedMembers {
     if (found === undefined || found.id === this.#deps.self.id) return;
     const member = this.#members.find(({ id }) => id === found.id);
     const isThere = member?.address === found.address && found.cluster === this.cluster;
-    if (isThere || (await this.hasMoved(found))) this.found(found.id, found.address);
+    if (isThere || (await this.hasMoved(found, true))) this.found(found.id, found.address);
   }
 
   #ask(address: string): Promise<Report | undefined> {

@@ -263,7 +263,7 @@ export class PeerAdmission {
     const { address, cluster, id } = sender;
     const { moved } = this.#deps;
     if (this.#isKnown(sender) && cluster !== undefined && cluster === moved.cluster) {
-      return (await moved.hasMoved(sender)) ? address : undefined;
+      return (await moved.hasMoved(sender, false, this.#addressOf(id))) ? address : undefined;
     }
     const members = await this.#request('members', address);
     return members && this.#addressIn(members, id);

@@ -30,6 +30,7 @@ export interface ConnectionDependencies {
      * sending.
      */
     lacksPages(from: Sender, response: LackingPages): void;
+    remembers(from: Sender, memory: string): void;
   };
   /** Reports to a peer which snapshot pages this server is missing. */
   readonly respond: (to: Sender, response: LackingPages) => void;
@@ -217,6 +218,9 @@ export class PeerConnection {
         return;
       case 'lackingPages':
         this.#deps.events.lacksPages(this.sender, item);
+        return;
+      case 'memory':
+        this.#deps.events.remembers(this.sender, item.memory);
         return;
       default:
         this.#deps.events.received(this.sender, item);

@@ -53,12 +53,12 @@ export function peerDial(connect: ClientDial): Dial {
  * @param to the server that is expected at the other end
  * @param cluster the name of the cluster, if it has one
  */
-export function introduction(self: Sender, to: ServerId, cluster = ''): Buffer {
+export function introduction(self: Sender, to: ServerId, cluster = '', memory?: string): Buffer {
   const writer = new Writer();
   const at = writer.take(8);
   writer.bytes.writeBigUInt64LE(protocolVersion, at);
   const abilities = peerAbilities.comparesPages | (self.isWitness ? peerAbilities.isWitness : 0n);
-  const meant = { cluster, id: to, abilities };
+  const meant = { cluster, id: to, abilities, memory };
   requests.write(writer, { kind: 'connect', id: self.id, address: self.address, meant });
   return writer.takeBytes();
 }

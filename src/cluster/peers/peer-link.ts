@@ -89,7 +89,7 @@ export class PeerLink {
    */
   send(message: WirePeerMessage): void {
     if (this.#state === 'closed') return;
-    if (this.#streaming !== undefined && message.term > this.#streaming.term) {
+    if (this.#streaming !== undefined && 'term' in message && message.term > this.#streaming.term) {
       // The response to a pre-vote echoes the proposed term, which nobody has entered. A follower
       // that times out during a slow transfer must not make the leader start over.
       if (!(message.kind === 'requestVoteResult' && message.preVote)) this.abandonSnapshot();
@@ -103,6 +103,11 @@ export class PeerLink {
     }
     if (this.#state === 'idle') this.#connect();
     else this.#flushSoon();
+  }
+
+  /** Makes one attempt to connect, unless the link is in use. */
+  open(): void {
+    if (this.#state === 'idle') this.#connect();
   }
 
   /** Sends the queued messages now, unless a write or snapshot is in progress. */

@@ -4,11 +4,12 @@ import { contactFailureOf } from '../../admin/contact-failure.ts';
 import { listedServers } from '../../admin/listed-servers.ts';
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
+import { WireError } from '../../base/errors.ts';
 import type { ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
-import type { MoveRules } from '../../protocol/milestones.ts';
-import type { ContactFailure } from '../../protocol/report.ts';
+import type { Memory, MoveRules } from '../../protocol/milestones.ts';
+import { type ContactFailure, readMemory } from '../../protocol/report.ts';
 import { keepaliveOffer } from '../../protocol/snapshot-messages.ts';
 import type { Outbound, Sender, Transition } from '../../raft/events.ts';
 import type { RaftStore, Transport, TransportEvents } from '../../raft/ports.ts';
@@ -45,6 +46,12 @@ export interface PeersDependencies {
    * Queries other servers about their cluster. Defaults to the client library; tests override it.
    */
   readonly queries?: PeerQueries;
+  /** Returns this server's memory of the members, if it keeps one. */
+  readonly rules?: () => MoveRules | undefined;
+  /** Called with a member's memory, before any later message from that member is delivered. */
+  readonly remembers?: (from: Sender, memory: Memory) => void;
+  /** Returns the addresses that `join` currently resolves to. Tests override it. */
+  readonly listed?: () => Promise<readonly string[]>;
 }
 
 /** The state of the connections between this server and one peer. */
@@ -71,8 +78,6 @@ export interface PeerStatus {
 export class Peers implements Transport {
   /** Whether another server has ever connected in order to reach this one. */
   wasDialed = false;
-  /** The address that each member gave as its own on its latest connection. */
-  readonly origins = new Map<ServerId, string>();
   readonly #deps: PeersDependencies;
   readonly #linkParts: LinkDependencies;
   readonly #warnings: WarningLimit;
@@ -84,6 +89,8 @@ export class Peers implements Transport {
   readonly #moved: MovedMembers;
   /** The members that can report which pages of a snapshot they are missing. */
   readonly #comparing = new Set<ServerId>();
+  /** The members that understand `memory` messages. */
+  readonly #remembering = new Set<ServerId>();
   readonly #ownPages: OwnPagesUse = { allowed: true };
   #leader: ServerId | undefined;
   #paused = false;
@@ -93,9 +100,7 @@ export class Peers implements Transport {
     this.#deps = deps;
     this.#warnings = new WarningLimit(deps.clock, deps.limits.warningIntervalMs);
     this.#linkParts = {
-      introduction: (id) => {
-        return introduction(deps.self, id, this.#moved.cluster);
-      },
+      introduction: (id) => introduction(deps.self, id, this.#moved.cluster, this.#memoryFor(id)),
       limits: deps.limits,
       clock: deps.clock,
       random: deps.random,
@@ -106,7 +111,7 @@ export class Peers implements Transport {
     const queries = deps.queries ?? peerQueriesWith(connectTo);
     const { join: cluster, self } = deps;
     const listed = async () => (await listedServers({ address: self.address, cluster })).entries;
-    this.#moved = new MovedMembers({ ...deps, listed, queries, warn: this.#warn.bind(this) });
+    this.#moved = new MovedMembers({ listed, ...deps, queries, warn: this.#warn.bind(this) });
     this.#admission = new PeerAdmission({
       ...deps,
       get join() {
@@ -193,9 +198,15 @@ export class Peers implements Transport {
     this.#moved.cluster = name;
   }
 
-  /** Updates the facts by which copies of members are refused. */
-  useMoveRules(rules: MoveRules): void {
-    this.#moved.rules = rules;
+  /** Sends this server's memory to these members, either in a message or in CONNECT. */
+  shareMemory(members: readonly Sender[]): void {
+    const { committed, lineage, milestones } = this.#deps.rules?.() ?? {};
+    if (this.#closed || lineage === undefined) return;
+    const memory = JSON.stringify({ committed, lineage, milestones });
+    for (const member of members) {
+      if (this.#remembering.has(member.id)) this.#linkTo(member).send({ kind: 'memory', memory });
+      else this.#linkTo(member).open();
+    }
   }
 
   /** See `MovedMembers.refusal`. */
@@ -257,6 +268,22 @@ export class Peers implements Transport {
     this.#inbound.clear();
   }
 
+  /** Leaves out the other members, because older releases limit the size of CONNECT. */
+  #memoryFor(to: ServerId): string | undefined {
+    const { committed, lineage, milestones = {} } = this.#deps.rules?.() ?? {};
+    const both = [this.#deps.self.id, to].map((id) => [id, milestones[String(id)]]);
+    return lineage && JSON.stringify({ committed, lineage, milestones: Object.fromEntries(both) });
+  }
+
+  #remembers(from: Sender, memory = '{}'): void {
+    try {
+      this.#deps.remembers?.(from, readMemory(memory));
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error;
+      this.#warn(from, error.message, 'ignored the memory of a server');
+    }
+  }
+
   #linkTo(to: Outbound['to']): PeerLink {
     const { id } = to;
     const address = this.#moved.addressOf(to);
@@ -282,11 +309,12 @@ export class Peers implements Transport {
    * Starts reading a member's messages. Responses are sent to `address`, which has been verified.
    */
   #admit(
-    { stream, sender: { address: origin, comparesPages, id, isWitness }, leftover }: Newcomer,
+    { stream, sender: { comparesPages, id, isWitness, memory }, leftover }: Newcomer,
     address: string,
   ): void {
     this.#moved.found(id, address);
-    this.origins.set(id, origin);
+    if (memory === undefined) this.#remembering.delete(id);
+    else this.#remembering.add(id);
     if (comparesPages === true) this.#comparing.add(id);
     else this.#comparing.delete(id);
     const older = this.#inbound.get(id);
@@ -297,6 +325,8 @@ export class Peers implements Transport {
     }
     this.#links.get(id)?.skipBackoff();
     const sender = { id, address, ...(isWitness && { isWitness }) };
+    this.#remembers(sender, memory);
+    if (memory !== undefined) this.shareMemory([sender]);
     const connection = new PeerConnection(stream, sender, this.#connectionParts(), (error) => {
       const wasNewest = this.#inbound.get(id) === connection;
       if (wasNewest) this.#inbound.delete(id);
@@ -322,6 +352,7 @@ export class Peers implements Transport {
         },
         messageArriving: (peer) => events.messageArriving(peer),
         snapshotArriving: (from, term) => events.snapshotArriving(from, term),
+        remembers: (from, memory) => this.#remembers(from, memory),
         lacksPages: (from, response) => {
           const link = this.#links.get(from.id);
           link?.heard();

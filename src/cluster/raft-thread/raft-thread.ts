@@ -3,7 +3,7 @@ import type { Worker } from 'node:worker_threads';
 import { needsRestart } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { MoveRules } from '../../protocol/milestones.ts';
+import type { Milestone } from '../../protocol/milestones.ts';
 import type { Transition } from '../../raft/events.ts';
 import type { Proposer } from '../../replica/proposer.ts';
 import { resolver } from '../../runtime/native/resolver.ts';
@@ -13,11 +13,11 @@ import { Channel } from '../../runtime/rpc/channel.ts';
 import { unpackError } from '../../runtime/rpc/packed-error.ts';
 import type { Remote } from '../../runtime/rpc/remote.ts';
 import type { CompactionGoal, CompactionStep } from '../../storage/compaction.ts';
-import { milestoneTrailer } from '../../storage/directory/milestone-file.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
 import type { CheckpointedMachine } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { RaftConsensus } from '../consensus/raft-consensus.ts';
+import type { Place } from '../consensus/raft-node.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { PeerTlsOptions } from '../peers/peer-tls.ts';
 import { MachineEnd } from './machine-end.ts';
@@ -93,8 +93,8 @@ export class RaftThread {
   }
 
   /**
-   * Starts the thread. Raft neither participates in the cluster nor reads any files until `begin`
-   * is called.
+   * Starts the thread. Raft neither participates in the cluster nor reads any files until `load`
+   * or `begin` is called.
    */
   constructor(options: RaftThreadOptions, deps: RaftThreadDependencies) {
     this.#deps = deps;
@@ -162,9 +162,9 @@ export class RaftThread {
     this.#thread.tell('useCluster', name);
   }
 
-  /** See `Peers.useMoveRules`. The milestones are also stored with the next commit note. */
-  useMoveRules(rules: MoveRules): void {
-    this.#thread.tell('useMoveRules', rules, milestoneTrailer(rules.milestones));
+  /** See `RaftNode.recall`. */
+  recall(seen: Milestone): void {
+    this.#thread.tell('recall', seen);
   }
 
   /** Shares the answer to a lookup. So does the Raft thread, since DNS may answer only one. */
@@ -267,14 +267,13 @@ export class RaftThread {
    * Resolves once the log is loaded and the state machine has been restored from the latest
    * snapshot. If the data directory is corrupt, rejects with an error whose `name` is StorageError.
    */
+  load(place: Place): Promise<void> {
+    return this.#starting(this.#thread.call('load', place));
+  }
+
+  /** Starts participating in the cluster. Without an earlier `load`, it loads the log first. */
   async begin(): Promise<void> {
-    this.#isStarting = true;
-    const started = this.#thread.call('start');
-    // Send the queued `start` call to the Raft thread now, because the caller is about to keep the
-    // main thread busy compiling SQLite's WebAssembly.
-    this.#channel.flush();
-    this.damageAtStart = await started;
-    this.#isStarting = false;
+    this.damageAtStart = await this.#starting(this.#thread.call('start'));
     if (await this.#descriptors.works()) return;
     fallBack('socket-handover');
     this.#descriptors.close();
@@ -282,6 +281,16 @@ export class RaftThread {
       {},
       'cannot move peer connections to the Raft thread: the main thread will relay them',
     );
+  }
+
+  async #starting<T>(call: Promise<T>): Promise<T> {
+    this.#isStarting = true;
+    // Send the queued call to the Raft thread now, because the caller is about to keep the main
+    // thread busy compiling SQLite's WebAssembly.
+    this.#channel.flush();
+    const result = await call;
+    this.#isStarting = false;
+    return result;
   }
 
   /**

@@ -4,7 +4,7 @@ import { loadHashing } from '../../base/hashing.ts';
 import type { Index, ServerId } from '../../base/ids.ts';
 import { openTrace } from '../../observe/trace-writer.ts';
 import type { Server } from '../../protocol/log.ts';
-import type { MoveRules } from '../../protocol/milestones.ts';
+import type { Milestone } from '../../protocol/milestones.ts';
 import type { Ticket } from '../../raft/events.ts';
 import { loadNativeAddon } from '../../runtime/native/addon.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
@@ -22,11 +22,17 @@ import { Channel } from '../../runtime/rpc/channel.ts';
 import { packError } from '../../runtime/rpc/packed-error.ts';
 import type { Address, Remote } from '../../runtime/rpc/remote.ts';
 import type { CompactionGoal, CompactionStep } from '../../storage/compaction.ts';
-import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
+import {
+  CommitNote,
+  readCommitNote,
+  readNoteTrailers,
+} from '../../storage/directory/commit-note.ts';
+import { MilestoneFile, milestoneTrailer } from '../../storage/directory/milestone-file.ts';
+import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
 import type { Damage, DamageAtStart, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
-import { RaftNode } from '../consensus/raft-node.ts';
+import { type Place, RaftNode } from '../consensus/raft-node.ts';
 import { openRaftStore } from '../consensus/raft-storage.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { PeerTls, PeerTlsEvents, PeerTlsOptions } from '../peers/peer-tls.ts';
@@ -70,6 +76,7 @@ class RaftWorker implements RaftThreadService {
   readonly #tls: PeerTls | undefined;
   readonly #store: DiskRaftStore;
   readonly #note: CommitNote;
+  readonly #directory: string;
   readonly #self: ServerId;
   readonly #logPort: MessagePort | undefined;
   readonly #watch: MainThreadWatchdog | undefined;
@@ -101,6 +108,7 @@ class RaftWorker implements RaftThreadService {
     };
     const store = openRaftStore(storage, nodeClock, logger, () => this.wantSnapshot());
     this.#store = store;
+    this.#directory = directory;
     this.#self = data.node.self.id;
     this.#note = new CommitNote(directory, nodeClock);
     const raft = { ...data.node.raft, committedBefore };
@@ -151,6 +159,17 @@ class RaftWorker implements RaftThreadService {
     });
   }
 
+  async load(place: Place): Promise<void> {
+    const file = new MilestoneFile(
+      new NodeDisk(),
+      this.#directory,
+      readNoteTrailers(this.#directory),
+    );
+    await this.#node
+      .load(place, { file, onProgress: (all) => this.#note.useTrailer(milestoneTrailer(all)) })
+      .catch((error) => this.#fatal(error));
+  }
+
   async start(): Promise<DamageAtStart> {
     await this.#node.start().catch((error) => this.#fatal(error));
     return this.#store.damageAtStart;
@@ -175,9 +194,8 @@ class RaftWorker implements RaftThreadService {
     this.#node.useCluster(name);
   }
 
-  useMoveRules(rules: MoveRules, trailer: string): void {
-    this.#node.useMoveRules(rules);
-    this.#note.trailer = Buffer.from(trailer);
+  recall(seen: Milestone): void {
+    this.#node.recall(seen);
   }
 
   useAddresses(host: string, ips: readonly string[]): void {

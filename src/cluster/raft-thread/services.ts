@@ -2,7 +2,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Index, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { TraceOptions } from '../../observe/trace-writer.ts';
-import type { MoveRules } from '../../protocol/milestones.ts';
+import type { Milestone } from '../../protocol/milestones.ts';
 import type { Settlement, Ticket, Transition } from '../../raft/events.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import type { LongTurn } from '../../runtime/process/turn-monitor.ts';
@@ -14,7 +14,7 @@ import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
 import type { HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
 import type { RaftRequest } from '../consensus/raft-consensus.ts';
-import type { RaftNodeOptions, RaftNodeStatus } from '../consensus/raft-node.ts';
+import type { Place, RaftNodeOptions, RaftNodeStatus } from '../consensus/raft-node.ts';
 import type { RaftStorageOptions } from '../consensus/raft-storage.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { PeerTlsOptions } from '../peers/peer-tls.ts';
@@ -84,6 +84,7 @@ export interface MachineService {
  * here.
  */
 export interface RaftThreadService {
+  load(place: Place): Promise<void>;
   start(): Promise<DamageAtStart>;
   missingFiles(): Promise<Damage[]>;
   /**
@@ -93,7 +94,7 @@ export interface RaftThreadService {
   adopt(number: number, leftover: Uint8Array, sender: Introduction | undefined): void;
   adoptRelayed(socket: Address<RelayedSocket>, leftover: Uint8Array, sender: Introduction): void;
   useCluster(name: string): void;
-  useMoveRules(rules: MoveRules, trailer: string): void;
+  recall(seen: Milestone): void;
   useAddresses(host: string, ips: readonly string[]): void;
   useTls(tls: PeerTlsOptions): void;
   status(): RaftThreadStatus;

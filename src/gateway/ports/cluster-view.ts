@@ -59,7 +59,7 @@ export interface ClusterView {
   serverAt(
     address: string,
   ): Promise<
-    | (Pick<Report, 'id' | 'address' | 'arrival' | 'version'> & CapabilityReport)
+    | (Pick<Report, 'id' | 'address' | 'lineage' | 'version'> & CapabilityReport)
     | 'stalled'
     | undefined
   >;
@@ -71,7 +71,6 @@ export interface ClusterView {
   /**
    * Returns this server's identity and state, in response to another server's `inquire` request.
    * @param proposal the new cluster that the other server proposes to create
-   * @param isBrief whether the identity and the milestones are enough
    */
-  report(proposal: Founding | undefined, isBrief?: boolean): Promise<Report>;
+  report(proposal: Founding | undefined): Promise<Report>;
 }

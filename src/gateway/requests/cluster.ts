@@ -122,7 +122,7 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
   if (format > 1n) throw DqliteError.of('badFormatVersion');
   const proposed = proposal === '' ? undefined : readFounding(proposal);
   let report = '';
-  const response = session.shared.cluster.report(proposed, format === 1n).then((found) => {
+  const response = session.shared.cluster.report(proposed).then((found) => {
     report = toWireJson({ ...found, ...ownCapabilities });
   });
   yield* session.task.pause((task) => waitForPromise(response, task), undefined);

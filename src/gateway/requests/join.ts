@@ -45,10 +45,10 @@ export function* join(session: Session, { id, address }: RequestOf<'join'>): Ste
  * addresses involved to identify themselves.
  * @throws DqliteError if the server cannot join, either now or at all
  */
-async function changeFor(
+export async function changeFor(
   self: Pick<Server, 'id' | 'address'>,
   servers: readonly Server[],
-  cluster: ClusterView,
+  cluster: Pick<ClusterView, 'isConnected' | 'report' | 'serverAt'>,
 ): Promise<Change> {
   const { address, id } = self;
   const known = servers.find((server) => server.id === id);

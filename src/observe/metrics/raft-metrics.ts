@@ -156,7 +156,7 @@ export const raftMetrics: readonly Metric[] = [
   {
     name: 'dqlited_raft_term',
     type: 'gauge',
-    help: 'The current Raft term. It increases with each election',
+    help: 'The current Raft term. It increases with each election, and jumps after a restart without a leader',
     read: ({ status }) => [{ value: status.term }],
   },
   {

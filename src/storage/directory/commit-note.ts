@@ -54,7 +54,7 @@ export function readCommitNote(directory: string): EntryName | undefined {
   return readCheckedNote(directory) ?? parseNote(textOf(join(directory, plainName)));
 }
 
-/** Returns what follows the note in each copy (see `CommitNote.trailer`). */
+/** Returns what follows the note in each copy (see `CommitNote.useTrailer`). */
 export function readNoteTrailers(directory: string): string[] {
   return copyNames.map((name) => textOf(join(directory, name)).split('\n').slice(2).join('\n'));
 }
@@ -121,13 +121,13 @@ function openOrCreate(path: string): Promise<FileHandle> {
 
 /** Keeps a data directory's commit note up to date in the background. */
 export class CommitNote {
-  /** A second record to store after the note, whenever that is written anyway. */
-  trailer: Buffer | undefined;
+  #trailer: Buffer | undefined;
+  #latest: EntryName | undefined;
   readonly #writers: readonly PacedWriter[];
 
   constructor(directory: string, clock: Clock) {
     const files = (names: string[]): NoteFiles =>
-      new NoteFiles(directory, names, () => this.trailer);
+      new NoteFiles(directory, names, () => this.#trailer);
     this.#writers = [
       new PacedWriter(files(commitNoteNames.slice(0, 1)), clock, pauseMs),
       new PacedWriter(files(commitNoteNames.slice(1)), clock, sparePauseMs),
@@ -136,7 +136,15 @@ export class CommitNote {
 
   /** Records that all entries up to this one are committed. */
   committed(entry: EntryName): void {
+    this.#latest = entry;
     for (const writer of this.#writers) writer.update(entry);
+  }
+
+  /** Stores a second record after the note. */
+  useTrailer(trailer: Buffer): void {
+    if (this.#trailer?.equals(trailer)) return;
+    this.#trailer = trailer;
+    if (this.#latest !== undefined) this.committed(this.#latest);
   }
 
   /** Writes any pending update immediately, and resolves when that is done. */

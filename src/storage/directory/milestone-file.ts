@@ -1,49 +1,60 @@
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Arrival, type Milestones, mergeMilestones } from '../../protocol/milestones.ts';
-import { NodeDisk } from '../disk/node-disk.ts';
-import { readOptional, replace } from './app-files.ts';
+import { type Milestones, mergeMilestones, type Start } from '../../protocol/milestones.ts';
+import { type Disk, readWhole, removeIfPresent, renameOrRemove, writeWhole } from '../disk/disk.ts';
 import { decodeChecked, encodeChecked } from './checked-json.ts';
-import { readNoteTrailers } from './commit-note.ts';
 
-const fileName = 'milestones';
+export const milestonesName = 'milestones';
 const format = 1;
 
-/** The facts by which a data directory recognizes copies of itself and of other members. */
+/** The facts by which a data directory recognizes outdated copies of itself and of other members. */
 export interface MilestoneRecord {
   /** The decimal id of the server that wrote the record. */
   readonly server: string;
-  /** Describes the machine from which that server last entered the cluster. */
+  /** Describes the machine on which the members last reached that server. */
   readonly host?: string | undefined;
-  readonly arrival?: Arrival | undefined;
+  /** Release 0.6.0 neither writes nor updates this. */
+  readonly lineage?: readonly Start[] | undefined;
   readonly members: Milestones;
-  /** Set from the loss of the file until the members have supplied the count of starts again. */
-  readonly hasLostCount?: true | undefined;
+  /** Set from the discovery that the directory is outdated until the server's admission. */
+  readonly isOutdated?: true | undefined;
 }
 
-/** Combines the intact parts of the file and of the commit note. Another id's record is ignored. */
-export async function readMilestones(directory: string, server: string): Promise<MilestoneRecord> {
-  const text = await readOptional(join(directory, fileName)).catch(() => '');
-  const record = decodeChecked<MilestoneRecord>(format, text ?? '');
-  if (record !== undefined && record.server !== server) return { server, members: {} };
-  const noted = readNoteTrailers(directory).map((one) => decodeChecked<Milestones>(format, one));
-  const members = mergeMilestones(record?.members, ...noted);
-  const isLost = record === undefined && (text !== undefined || server in members);
-  return { ...record, server, members, ...(isLost && { hasLostCount: true }) };
+/** Stores a server's `MilestoneRecord`. */
+export class MilestoneFile {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #trailers: readonly string[];
+
+  /** @param trailers the results of `milestoneTrailer` that were stored with the commit note */
+  constructor(disk: Disk, directory: string, trailers: readonly string[]) {
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#trailers = trailers;
+  }
+
+  /** Combines the intact parts of the file and the trailers. Another id's record is ignored. */
+  async read(server: string): Promise<MilestoneRecord> {
+    const text = await readWhole(this.#disk, join(this.#directory, milestonesName)).catch(() => '');
+    const record = decodeChecked<MilestoneRecord>(format, String(text));
+    if (record !== undefined && record.server !== server) return { server, members: {} };
+    const noted = this.#trailers.map((trailer) => decodeChecked<Milestones>(format, trailer));
+    // Only the file vouches for the directory's own starts.
+    const { [server]: _, ...others } = mergeMilestones(...noted);
+    const { host, isOutdated, lineage } = record ?? {};
+    return { server, host, lineage, members: mergeMilestones(record?.members, others), isOutdated };
+  }
+
+  /** Durably replaces the record. */
+  async write(record: MilestoneRecord): Promise<void> {
+    const temporary = join(this.#directory, `tmp-${milestonesName}`);
+    await removeIfPresent(this.#disk, temporary);
+    await writeWhole(this.#disk, temporary, encodeChecked(format, record));
+    await renameOrRemove(this.#disk, temporary, join(this.#directory, milestonesName));
+    await this.#disk.syncDirectory(this.#directory);
+  }
 }
 
-/** Durably replaces the record. */
-export async function writeMilestones(directory: string, record: MilestoneRecord): Promise<void> {
-  await replace(join(directory, fileName), encodeChecked(format, record));
-  await new NodeDisk().syncDirectory(directory);
-}
-
-/** Encodes milestones for the end of the commit note, where they cost no write of their own. */
-export function milestoneTrailer(members: Milestones = {}): string {
-  return Object.keys(members).length === 0 ? '' : String(encodeChecked(format, members));
-}
-
-/** Removes the record, if there is one. */
-export function clearMilestones(directory: string): Promise<void> {
-  return rm(join(directory, fileName), { force: true });
+/** Encodes milestones for the end of the commit note, where they cost no sync. */
+export function milestoneTrailer(members: Milestones): Buffer {
+  return encodeChecked(format, members);
 }

@@ -16,9 +16,12 @@ const running = (id, address, more, reaches) => ({
 
 /** Returns the verdict of server 1, whose directory was at `old1` until its fifth start. */
 function verdictIn(world, { address = 'new1', ...more } = {}) {
-  const arrival = { address, starts: 5, index: 100 };
+  const lineage = [
+    { starts: 5, run: 5 },
+    { starts: 6, run: 6, index: 100 },
+  ];
   return cloneVerdict({
-    self: { id: 1n, address, arrival, cluster: 'c', run: 'self' },
+    self: { id: 1n, address, lineage, cluster: 'c', run: 'self' },
     former: address === 'old1' ? undefined : 'old1',
     sightings: new Map(Object.entries(world)),
     members,
@@ -27,52 +30,28 @@ function verdictIn(world, { address = 'new1', ...more } = {}) {
   });
 }
 
-t.test('a directory is a copy if any member has seen its id get further elsewhere', async (t) => {
-  const earlier = [undefined, [4, 900], [5, 99], [5, 100]];
-  const later = [
-    [5, 101],
-    [6, 0],
-  ];
-  const knowing = (id, seen) =>
-    running(id, `old${id}`, {
-      milestones: seen && { 1: { address: 'old1', starts: seen[0], index: seen[1] } },
-    });
-  for (const second of [...earlier, ...later]) {
-    for (const third of [...earlier, ...later]) {
-      const world = { ...knowing(2n, second), ...knowing(3n, third) };
-      const kind = later.includes(second) || later.includes(third) ? 'clone' : 'genuine';
-      const kinds = [{}, { listed: ['old2'] }, { address: 'old1' }].map(
-        (how) => verdictIn(world, how).kind,
-      );
-      t.same(kinds, [kind, kind, 'genuine'], `${second} and ${third}`);
-    }
-  }
+t.test('an outdated directory stays out of a cluster that it was not told to join', async (t) => {
+  const seenAt = (address, index) => ({ milestones: { 1: { address, starts: 5, run: 5, index } } });
+  const kindIf = (world, how) => verdictIn(world, how).kind;
+  const witness = running(2n, 'old2', seenAt('old1', 101));
+  t.equal(kindIf(running(2n, 'old2', seenAt('old1', 100))), 'genuine');
+  t.equal(kindIf(witness), 'clone');
+  t.equal(kindIf(witness, { listed: ['old3'] }), 'genuine', 'it awaits admission');
+  t.equal(kindIf(witness, { address: 'old1' }), 'genuine', 'as it does after a rollback');
+  t.equal(kindIf(running(2n, 'new2', seenAt('old1', 101)), { listed: ['new2'] }), 'genuine');
+  t.equal(kindIf(running(2n, 'old2', seenAt('new1', 101)), { address: 'old1' }), 'clone');
+  t.equal(
+    kindIf(running(1n, 'old2', seenAt('old2', 101)), { address: 'old1' }),
+    'genuine',
+    "a copy at a member's address is no witness against its original",
+  );
 });
 
-t.test('a copy cannot catch up by restarting and moving again', async (t) => {
-  const left = { address: 'old1', starts: 5, index: 100 };
-  const arrival = { address: 'new1', starts: 9, index: 900, departures: [left] };
-  const self = { id: 1n, address: 'new1', arrival, cluster: 'c', run: 'self' };
-  const kindIf = (seen) =>
-    verdictIn(running(2n, 'old2', { milestones: { 1: seen } }), { self }).kind;
-  t.same([kindIf(left), kindIf({ ...left, starts: 6 })], ['genuine', 'clone']);
-});
-
-t.test('a directory that has lost its count of starts is judged by its log', async (t) => {
-  const arrival = { address: 'new1', starts: 0, index: 100, hasLostCount: true };
-  const self = { id: 1n, address: 'new1', arrival, cluster: 'c', run: 'self' };
-  const kindIf = (index) => {
-    const milestones = { 1: { address: 'old1', starts: 5, index } };
-    return verdictIn(running(2n, 'old2', { milestones }), { self }).kind;
-  };
-  t.same([kindIf(100), kindIf(101)], ['genuine', 'clone']);
-});
-
-t.test('a move reports the members and the leader that could not check it', async (t) => {
+t.test('a move reports the members that could not check it', async (t) => {
   const second = running(2n, 'old2', { milestones: {} });
-  const third = running(3n, 'old3', { milestones: {}, leader: members[0] });
-  t.same(verdictIn(second), { kind: 'genuine', unheard: ['old3'], isLeaderless: true });
-  t.same(verdictIn({ ...second, ...third }), { kind: 'genuine', unheard: [], isLeaderless: false });
+  const third = running(3n, 'old3', { milestones: {} });
+  t.same(verdictIn(second), { kind: 'genuine', unheard: ['old3'] });
+  t.same(verdictIn({ ...second, ...third }), { kind: 'genuine', unheard: [] });
   t.same(verdictIn(second, { address: 'old1' }), { kind: 'genuine' });
 });
 

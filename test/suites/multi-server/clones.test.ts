@@ -1,6 +1,6 @@
 // Plan: long
 
-import { cp, readdir, writeFile } from 'node:fs/promises';
+import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { Connection } from '../../../packages/client/src/internal.ts';
@@ -190,7 +190,7 @@ t.test('the members refuse outdated copies that started while all were down', as
   await production.start(2);
   await until(
     () => /refused a server/.test(production.processes[2].log()),
-    () => "the copies' leader is refused",
+    () => `the copies' leader is refused: ${production.processes[2].log()}`,
   );
   await production.start(1);
   const { id } = await reportOf(staging.addresses[0]);
@@ -207,7 +207,7 @@ t.test('a server that waits for the members on a new host still repairs its file
   await servers.startAll();
   await post(servers.addresses[0], 'CREATE TABLE orders AS VALUES (1)');
   await until(
-    async () => (await reportOf(servers.addresses[2])).arrival !== undefined,
+    async () => /"host"/.test(await readFile(join(servers.directory(2), 'milestones'), 'utf8')),
     () => 'the host is recorded',
   );
   await servers.kill(2);

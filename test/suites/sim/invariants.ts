@@ -38,6 +38,8 @@ const invariants = {
     /the counter is read as|after its successor started/,
   'at most one cluster forms': /two clusters:/,
   'all servers join one cluster': /not in one cluster/,
+  'only an outdated directory is taken for one': /is wrongly taken for/,
+  'clusters stay apart': /of the other cluster/,
   'the cluster recovers after the last fault': /after the last fault/,
   'a majority serves clients in time': /does not complete within/,
   'concurrent transactions keep their rule': /not true any more|has the bookings/,

@@ -24,10 +24,10 @@ export interface PlantedBug extends Plantable {
   readonly violates: readonly Invariant[];
   /**
    * Where to look for the bug: in a directed scenario, in one kind of simulation with random
-   * faults, or in the simulator of run-forming.ts. Defaults to `registers`. Name a scenario if
+   * faults, or in the simulator of run-forming.ts or copies/. Defaults to `registers`. Name a scenario if
    * random faults need more than a few seeds to find the bug.
    */
-  readonly world?: ScenarioName | WorldSettings['kind'] | 'forming';
+  readonly world?: ScenarioName | WorldSettings['kind'] | 'forming' | 'copies';
   /**
    * Set if finding the bug usually takes more than ten seeds, in which case only `.ci/nightly`
    * searches for it.

@@ -1,6 +1,7 @@
 import type { PlantedBug } from './planted-bug.ts';
 import { clientBugs } from './planted-client-bugs.ts';
 import { concurrentBugs } from './planted-concurrent-bugs.ts';
+import { copyBugs } from './planted-copy-bugs.ts';
 import { formingBugs } from './planted-forming-bugs.ts';
 import { leaseBugs } from './planted-lease-bugs.ts';
 import { livenessBugs } from './planted-liveness-bugs.ts';
@@ -22,4 +23,5 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   ...clientBugs,
   ...concurrentBugs,
   ...leaseBugs,
+  ...copyBugs,
 };

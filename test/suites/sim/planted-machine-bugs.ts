@@ -5,7 +5,8 @@ export const machineBugs: Readonly<Record<string, PlantedBug>> = {
   'a server that has lost its disk votes before it is admitted': {
     file: 'src/raft/election.ts',
     patches: [
-      { find: 'if (core.admission !== undefined) {', replace: 'if (core.admission === null) {' },
+      { find: 'if (core.admission?.isOutdated === false) {', replace: 'if (false) {' },
+      { find: 'if (admission === undefined || !granted)', replace: 'if (true)' },
     ],
     why: 'it elects a leader that lacks acknowledged writes',
     world: 'a follower loses its disk while the other one lags',

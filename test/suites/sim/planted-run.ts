@@ -3,6 +3,7 @@
  * expected to break, and prints a `Search` as JSON. seek.ts runs this program in a copy of the code
  * that contains the bug.
  */
+import { runCopies } from './copies/run-copies.ts';
 import { invariantOf } from './invariants.ts';
 import { plantedBugs } from './planted-bugs.ts';
 import { runForming } from './run-forming.ts';
@@ -21,19 +22,21 @@ const maxOtherFailures = 10;
  * multiplied by this factor.
  */
 const formingFactor = 200;
+const copiesFactor = 10;
 
 const [name = '', limit = '1'] = process.argv.slice(2);
 const bug = plantedBugs[name];
 if (bug === undefined) throw new Error(`no bug is called ${name}`);
 
 const { world = 'registers' } = bug;
-const lastSeed = Number(limit) * (world === 'forming' ? formingFactor : 1);
+const lastSeed =
+  Number(limit) * ({ forming: formingFactor, copies: copiesFactor }[world as string] ?? 1);
 const plan = world in scenarios ? scenarios[world as ScenarioName] : (world as Plan);
 
 let found: Found | undefined;
 const otherFailures: string[] = [];
 for (let seed = 1; seed <= lastSeed && otherFailures.length < maxOtherFailures; seed++) {
-  const outcome = await (world === 'forming' ? runForming(seed, 3, true) : runSeed(seed, 0, plan));
+  const outcome = await run(seed);
   if (outcome.kind === 'passed') continue;
   const invariant = invariantOf(outcome.error);
   if (invariant !== undefined && bug.violates.includes(invariant)) {
@@ -45,3 +48,8 @@ for (let seed = 1; seed <= lastSeed && otherFailures.length < maxOtherFailures; 
 const { user, system } = process.cpuUsage();
 const search: Search = { found, otherFailures, cpuSeconds: (user + system) / 1e6 };
 process.stdout.write(`${JSON.stringify(search)}\n`);
+
+function run(seed: number) {
+  if (world === 'copies') return runCopies(seed);
+  return world === 'forming' ? runForming(seed, 3, true) : runSeed(seed, 0, plan);
+}

@@ -1,0 +1,55 @@
+import t from 'tap';
+import { maxTermRise } from '../../src/raft/terms.ts';
+import { SingleServer } from './single-server.ts';
+
+/** Its draws are 501. */
+const restarted = (setup = {}) => new SingleServer({ maxTermSkip: 1000, ...setup });
+const nextTerm = (server: SingleServer) =>
+  server.tick(5000).vote(1, { term: server.raft.term + 1 }).raft.term;
+
+t.test('a restarted server campaigns in a random term, once', async (t) => {
+  const server = restarted();
+  t.has(server.tick(2000).sent[0].message, { term: 3, preVote: true, skipsTerms: true });
+  t.has(server.vote(1).sent[0].message, { term: 503, preVote: false, skipsTerms: true });
+  t.equal(nextTerm(server), 504);
+  t.equal(restarted({ roles: { 2: 'voter' } }).tick(0).raft.term, 3, 'unless it is alone');
+});
+
+t.test('a restarted server votes only in a random term', async (t) => {
+  const real = { preVote: false };
+  t.ok(restarted().wait(1000).grants({ skipsTerms: true }));
+  t.ok(
+    restarted()
+      .wait(1000)
+      .grants({ ...real, term: 77, skipsTerms: true }),
+  );
+  t.notOk(restarted().wait(1000).grants(real));
+  const server = restarted().wait(1000);
+  t.same([server.grants({ lastIndex: 1 }), server.raft.term], [false, 2]);
+  t.same([server.grants({ term: 2 }), server.raft.term], [true, 2]);
+  t.same([server.grants(), server.raft.term], [false, 504]);
+  t.ok(server.grants({ ...real, term: 505 }));
+});
+
+t.test('a candidate tries again at once from the term that a voter has drawn', async (t) => {
+  const server = restarted().tick(2000).vote(1, { term: 504, granted: false });
+  t.has(server.sent[0].message, { term: 505, preVote: true });
+});
+
+t.test('a follower that has heard from a majority skips no terms', async (t) => {
+  const server = restarted().hear();
+  t.has(server.sent[0], { to: { id: 3n }, message: { term: 2, preVote: true } });
+  t.same(server.wait(999).hear().recipients, [1]);
+  t.same(server.wait(1).hear().recipients, [3, 1]);
+  t.equal(nextTerm(server.vote(3, { term: 2, granted: false })), 3);
+  t.equal(nextTerm(restarted().hear()), 503, 'the leader alone may be a deposed one');
+  t.equal(nextTerm(restarted().hear().vote(3, { term: 3, granted: false })), 503);
+});
+
+t.test('a server that has missed many skips reaches the term in steps', async (t) => {
+  const term = 2 + 1.5 * maxTermRise;
+  const server = restarted().wait(1000);
+  t.equal(server.hear({ term }).raft.term, 2 + maxTermRise);
+  t.equal(server.wait(16_000).hear({ term }).raft.term, term);
+  t.equal(restarted().hear().hear({ term }).raft.term, 2, 'but not while it has a leader');
+});

@@ -1,0 +1,152 @@
+// Plan: long
+
+import { cp } from 'node:fs/promises';
+import t from 'tap';
+import { reportOf } from '../../../src/admin/cluster.ts';
+import { readIdentity } from '../../../src/storage/directory/app-files.ts';
+import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
+import { dqlited } from '../../support/command-line.ts';
+import { readMilestones } from '../../support/milestones.ts';
+import { until } from '../../support/until.ts';
+import { Listed, untilThreeVoters } from './listed.ts';
+
+t.setTimeout(240_000);
+
+const copy = (from, to) =>
+  cp(from, to, { recursive: true, filter: (path) => !path.endsWith('.sock') });
+
+async function sql(address, text) {
+  const args = ['sql', '--servers', address, '--timeout', '60000', '--format', 'csv', 'app', text];
+  const { code, err, out } = await dqlited(args);
+  if (code !== 0) throw new Error(err);
+  return out.trim().split('\n').at(-1);
+}
+
+async function startedCluster(t, flags = []) {
+  const servers = await Listed.of(t, 3, flags);
+  await servers.startAll();
+  await untilThreeVoters(servers);
+  await sql(servers.addresses[0], 'CREATE TABLE orders (v)');
+  return servers;
+}
+
+/** Writes until the disk of `witness` says that server `at` has stored one of these writes. */
+async function writeUntilSeen(servers, at, witness) {
+  const [id, own] = await Promise.all(
+    [at, witness].map(async (one) => String((await readIdentity(servers.directory(one))).id)),
+  );
+  const { committed } = await reportOf(servers.addresses[witness]);
+  await until(
+    async () => {
+      await sql(servers.addresses[witness], 'INSERT INTO orders VALUES (1)');
+      const { members } = await readMilestones(servers.directory(witness), own);
+      return members[id]?.index > (committed?.index ?? 0) + 20;
+    },
+    () => `server ${witness} has seen server ${at} store writes`,
+  );
+}
+
+async function snapshot(servers, at, to) {
+  process.kill(servers.processes[at].processId, 'SIGSTOP');
+  await copy(servers.directory(at), to);
+  process.kill(servers.processes[at].processId, 'SIGCONT');
+}
+
+const untilStatusSays = async (directory, pattern) => {
+  let said = '';
+  await until(
+    async () => {
+      said = (await dqlited(['status', '--data-dir', directory])).out;
+      return pattern.test(said);
+    },
+    () => `status says ${pattern}, not ${said}`,
+  );
+};
+
+for (const where of ['its own address', 'a new address']) {
+  t.test(`a disk that is rolled back at ${where} elects no leader`, async (t) => {
+    const isInPlace = where === 'its own address';
+    const servers = await startedCluster(t, isInPlace ? ['--moves', 'manual'] : []);
+    const spare = await Listed.of(t, 1);
+    await snapshot(servers, 0, spare.directory(0));
+    await writeUntilSeen(servers, 0, 2);
+    await servers.kill(2);
+    await sql(servers.addresses[0], "INSERT INTO orders VALUES ('last')");
+    await Promise.all([servers.lose(0), servers.kill(1)]);
+    await servers.start(2);
+    await copy(spare.directory(0), servers.directory(0));
+    spare.ownFlags.set(0, ['--cluster', servers.addresses.join()]);
+    const restored = isInPlace ? servers : spare;
+    const started = restored.start(0);
+
+    await until(
+      async () => (await reportOf(restored.addresses[0]).catch(() => {}))?.member?.isOutdated,
+      () => 'the server finds its directory outdated',
+    );
+    await untilStatusSays(
+      servers.directory(2),
+      new RegExp(`nothing can be written: start .*${servers.addresses[1]}`),
+    );
+    await Promise.all([started, servers.start(1)]);
+    t.equal(await sql(restored.addresses[0], "SELECT count(*) FROM orders WHERE v = 'last'"), '1');
+    await untilStatusSays(servers.directory(2), /all is well/);
+    await servers.kill(1);
+    await t.resolves(sql(servers.addresses[2], 'DELETE FROM orders'), 'it votes again');
+  });
+}
+
+t.test('a cluster starts from snapshots of all its disks, with the newest data', async (t) => {
+  const [servers, restored] = [await startedCluster(t), await Listed.of(t, 3)];
+  await snapshot(servers, 0, restored.directory(0));
+  await writeUntilSeen(servers, 0, 1);
+  await snapshot(servers, 1, restored.directory(1));
+  await writeUntilSeen(servers, 1, 2);
+  const count = 'SELECT count(*) FROM orders';
+  const rows = await (
+    await fetch(`http://${servers.addresses[2]}/app?format=csv`, { method: 'POST', body: count })
+  ).text();
+  await Promise.all([0, 1, 2].map((at) => servers.kill(at)));
+  await copy(servers.directory(2), restored.directory(2));
+
+  const first = [1, 2].map((at) => restored.start(at));
+  await until(
+    async () => (await reportOf(restored.addresses[1]).catch(() => {}))?.member?.isOutdated,
+    () => 'the older snapshot is found outdated',
+  );
+  await Promise.all([...first, restored.start(0)]);
+  t.equal(await sql(restored.addresses[0], count), /\d+/.exec(rows)[0]);
+  await untilStatusSays(restored.directory(2), /all is well/);
+});
+
+t.test('two starts from one disk are two histories, and the running one stays', async (t) => {
+  const [servers, copies] = [await startedCluster(t), await Listed.of(t, 2)];
+  for (const address of servers.addresses)
+    await fetch(`http://${address}/app`, { method: 'POST', body: 'SELECT * FROM orders' });
+  await Promise.all([0, 1, 2].map((at) => servers.kill(at)));
+  const branch = async (at, member, value) => {
+    await copy(servers.directory(0), copies.directory(at));
+    const list = ['--cluster', [copies.addresses[at], ...servers.addresses.slice(1)].join()];
+    copies.ownFlags.set(at, list);
+    for (const one of [1, 2]) servers.ownFlags.set(one, list);
+    await Promise.all([copies.start(at), servers.start(member)]);
+    await sql(servers.addresses[member], `INSERT INTO orders VALUES ('${value}')`);
+  };
+  const values = async (address) => {
+    const body = 'SELECT group_concat(v) AS v FROM orders';
+    const response = await fetch(`http://${address}/app?format=csv`, { method: 'POST', body });
+    return (await response.text()).trim().split('\n').at(-1);
+  };
+  await branch(0, 1, 'first');
+  t.equal(await values(servers.addresses[1]), 'first');
+  await Promise.all([copies.kill(0), servers.kill(1)]);
+  await branch(1, 2, 'second');
+
+  servers.launch(1).catch(() => {});
+  const seen = new Set();
+  await until(
+    async () => seen.add(await values(servers.addresses[1]).catch(() => '')).has('second'),
+    () => `the returning member serves the running history, not ${[...seen]}`,
+  );
+  t.notOk(seen.has('first'));
+  t.equal((await asideDirectories(servers.directory(1))).length, 1, 'it keeps its own history');
+});
