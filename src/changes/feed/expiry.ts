@@ -34,23 +34,31 @@ export function maxFallbackBytes({ maxBytes }: Retention): number {
   return maxBytes / 8;
 }
 
+/** One run removes at most this many segments, so that a backlog does not hold up requests. */
+export const maxExpiredPerRun = 500;
+
 /**
  * Removes expired segments, and then the oldest segments across all databases until the total is
- * within the size limit.
+ * within the size limit. The next run continues if that takes more than `maxExpiredPerRun`.
  */
 export function expire(logs: readonly FeedLog[], retention: Retention, nowMs: number): void {
   let bytes = 0;
   for (const { segments } of logs) for (const { length } of segments) bytes += length;
-  for (;;) {
-    let first: { readonly log: FeedLog; readonly segment: Segment } | undefined;
-    for (const log of logs) {
-      const segment = log.oldest;
-      if (segment === undefined) continue;
-      if (!first || segment.lastTimeMs < first.segment.lastTimeMs) first = { log, segment };
+  const isExpired = (timeMs: number): boolean => nowMs - timeMs > retention.keepMs;
+  const candidates: { log: FeedLog; segment: Segment; timeMs: number }[] = [];
+  for (const log of logs) {
+    let timeMs = Number.NEGATIVE_INFINITY;
+    for (const segment of log.segments) {
+      if (segment.length === 0) continue;
+      // A feed loses its segments in order, even if the clock has been set back between them.
+      timeMs = Math.max(timeMs, segment.lastTimeMs);
+      if (log.isReceiving(segment) || (bytes <= retention.maxBytes && !isExpired(timeMs))) break;
+      candidates.push({ log, segment, timeMs });
     }
-    if (first === undefined) return;
-    const { log, segment } = first;
-    if (bytes <= retention.maxBytes && nowMs - segment.lastTimeMs <= retention.keepMs) return;
+  }
+  candidates.sort((a, b) => a.timeMs - b.timeMs);
+  for (const { log, segment, timeMs } of candidates.slice(0, maxExpiredPerRun)) {
+    if (bytes <= retention.maxBytes && !isExpired(timeMs)) return;
     bytes -= segment.length;
     log.expire(segment);
   }

@@ -63,6 +63,11 @@ export class FeedLog implements OpenFeed {
     return this.#segments.at(-1) === segment;
   }
 
+  /** Returns whether the segment holds part of an unfinished transaction. */
+  isReceiving(segment: Segment): boolean {
+    return segment === this.#receivingSegment;
+  }
+
   /** The oldest non-empty segment, unless it is receiving an unfinished transaction. */
   get oldest(): Segment | undefined {
     const oldest = this.segments.find(({ length }) => length > 0);
