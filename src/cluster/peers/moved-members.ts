@@ -13,6 +13,8 @@ export interface MovedMembersDependencies {
   /** Returns the addresses that --cluster or --join currently resolves to. */
   readonly listed: () => Promise<readonly string[]>;
   readonly rules?: () => MoveRules | undefined;
+  /** Connects to a member that the search has found. A standby would otherwise send it nothing. */
+  readonly greet?: (member: Sender) => void;
   readonly limits: Pick<PeerLimits, 'askTimeoutMs' | 'searchIntervalMs'>;
   readonly clock: Clock;
   readonly queries: Pick<PeerQueries, 'identity' | 'listens'>;
@@ -189,7 +191,9 @@ export class MovedMembers {
     if (found === undefined || found.id === this.#deps.self.id) return;
     const member = this.#members.find(({ id }) => id === found.id);
     const isThere = member?.address === found.address && found.cluster === this.cluster;
-    if (isThere || (await this.hasMoved(found, true))) this.found(found.id, found.address);
+    if (!isThere && !(await this.hasMoved(found, true))) return;
+    this.found(found.id, found.address);
+    this.#deps.greet?.(found);
   }
 
   #ask(address: string): Promise<Report | undefined> {

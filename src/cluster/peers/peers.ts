@@ -111,7 +111,8 @@ export class Peers implements Transport {
     const queries = deps.queries ?? peerQueriesWith(connectTo);
     const { join: cluster, self } = deps;
     const listed = async () => (await listedServers({ address: self.address, cluster })).entries;
-    this.#moved = new MovedMembers({ listed, ...deps, queries, warn: this.#warn.bind(this) });
+    const greet = (member: Sender): void => this.shareMemory([member]);
+    this.#moved = new MovedMembers({ listed, ...deps, queries, greet, warn: this.#warn.bind(this) });
     this.#admission = new PeerAdmission({
       ...deps,
       get join() {

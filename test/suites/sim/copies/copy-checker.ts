@@ -66,6 +66,9 @@ export class CopyChecker {
       ...directory.past,
       [run]: Math.max(directory.past[run] ?? 0, entries.length),
     };
+    // Of two running processes, the one at the recorded address counts as the original.
+    const hasTwin = [...this.directories].some((one) => one.id === id && one.address === original);
+    if (hasTwin && original !== process.address) directory.wasEverBehind = true;
     if (!directory.wasEverBehind && (record?.isOutdated || original !== undefined))
       this.#violate(`${cluster} ${id} is wrongly taken for a copy`);
     let chain = emptyChain;
@@ -80,9 +83,13 @@ export class CopyChecker {
 
   applied(process: ServerProcess, entries: readonly Applied[]): void {
     if (process.directory.cluster !== ownCluster) return;
-    for (const { entry, ticket } of entries)
-      if (ticket !== undefined) this.#acknowledged.push(entry);
-    this.counts.writes = this.#acknowledged.length;
+    for (const { entry, ticket } of entries) {
+      if (ticket !== undefined) this.counts.writes++;
+      // A history that differs only by a barrier is a fork too.
+      const isBarrier = entry.type === 'barrier' && entry.term === process.transition.term;
+      if (ticket !== undefined || (isBarrier && process.transition.state === 'leader'))
+        this.#acknowledged.push(entry);
+    }
     // A directory has caught up once it holds a write from after its start, and is admitted.
     const recent = this.#acknowledged[this.#firstWrite.get(process)];
     const isAlone = !this.#running().some((one) => one !== process && sameId(one, process));
@@ -137,7 +144,7 @@ export class CopyChecker {
     const culprits = electors.filter(({ directory }) => directory.isBehind);
     const isHeld = [...this.directories].some(({ entries }) => holds(entries, lost));
     if (isComplete && isHeld && culprits.every(isExposed))
-      this.#violate(`write ${lost.data.readUInt32LE(4)} is lost`);
+      this.#violate(`write ${lost.index} is lost`);
   }
 
   /** Returns whether the milestones show something that the process's directory lacked at its start. */
