@@ -23,7 +23,7 @@ import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
 import { type Binding, type SchemaChange, schemaChangeOf } from './rebuild/schema-log.ts';
 import { dropTable, finishDrops, runInTransaction } from './rebuild/table-rebuild.ts';
-import { tablesRead } from './rebuild/tables-read.ts';
+import { tablesRead, tablesVisited } from './rebuild/tables-read.ts';
 import {
   refreshFullTextIndexes,
   refreshPlannedTables,
@@ -194,6 +194,11 @@ export class SqliteStatement implements Statement {
         ? tablesRead(this.#connection, sql, this.#reported, this.columnCount > 0)
         : [];
     return this.#reads;
+  }
+
+  /** See `tablesVisited`. */
+  get visits(): readonly string[] {
+    return tablesVisited(this.#reported);
   }
 
   get fingerprint(): Fingerprint {

@@ -69,6 +69,10 @@ const migrations = {
   'an older copy': [`${fillAndDrop}; ${rename}`, 2, older],
   'an older copy, where a key forbids the drop': [`${fillAndDrop}; ${rename}`, 2, forbidding],
   'a copy of only the rowids': [`${copy('x', 'rowid, 0 FROM users')}; ${swap('x')}`, 2],
+  'a copy that reads no column': [
+    `${copy('x', 'row_number() OVER (), 0 FROM users')}; ${swap('x')}`,
+    2,
+  ],
   'a copy with a count': [
     `${copy('x', 'id, (SELECT count(*) FROM users) FROM users')}; ${swap('x')}`,
     2,

@@ -92,7 +92,10 @@ function restorers(connection: CoreConnection, child: string): string[] {
  */
 export function runInTransaction(
   connection: CoreConnection,
-  statement: Statement & { readonly schemaChange: SchemaChange | undefined },
+  statement: Statement & {
+    readonly schemaChange: SchemaChange | undefined;
+    readonly visits: readonly string[];
+  },
   filled: readonly string[],
   step: () => boolean,
 ): boolean {
@@ -114,8 +117,12 @@ export function runInTransaction(
     history.created = [...history.created, table];
     if (writesMain) renameSources(connection.schemaLog, undefined, table);
   }
-  if ((isNew && action === 'fill') || filled.some((one) => history.created.includes(one)))
+  if ((isNew && action === 'fill') || filled.some((one) => history.created.includes(one))) {
+    // A new table can be filled row by row without a column, as with `row_number() OVER ()`.
+    const visited = statement.visits.filter((one) => !history.read.includes(one));
+    if (visited.length > 0) history.read = [...history.read, ...visited];
     history.copied = history.read;
+  }
   history.hasViolated ||= history.postponed.length > 0 && connection.violatesForeignKeys;
   // The name is still in use if the statement was about a temporary table of the same name.
   if ((action === 'rename' || action === 'drop') && !findTable(connection, table))

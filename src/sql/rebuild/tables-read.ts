@@ -12,7 +12,7 @@ import { isInSchema } from '../own-sql.ts';
  * The authorizer also reports the reads of foreign key checks, triggers, UPDATE and DELETE. Those
  * save no rows, so a read counts only if its table or view is named after FROM. The first such name
  * counts even without a report, because SQLite makes none for a plain copy of a whole table. A table
- * or view of which the statement reads no column, as with `count(*)`, never counts.
+ * or view of which the statement reads no column, as with `count(*)`, does not count.
  */
 export function tablesRead(
   connection: CoreConnection,
@@ -54,6 +54,11 @@ export function tablesRead(
     tables.add(table);
   }
   return [...tables];
+}
+
+/** Returns the tables whose rows a statement visits without reading a column, in upper case. */
+export function tablesVisited(reads: readonly TableRead[]): string[] {
+  return reads.filter(({ hasColumn }) => !hasColumn).map(({ table }) => nameOf(table));
 }
 
 function nameOf(reported: string): string {
