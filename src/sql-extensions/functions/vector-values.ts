@@ -73,16 +73,13 @@ export function textOfFloats({ buffer, byteOffset, length }: Uint8Array, call: C
 }
 
 /**
- * Formats a float like libSQL, which uses `%g`, but with more than six digits if the float needs
- * them. Nine digits are always enough.
+ * Formats a float with the fewest digits that identify it, of which nine are always enough. An index
+ * may store this text, so its form must never change.
  */
 function textOfFloat(value: number): string {
-  if (!Number.isFinite(value)) return String(value).replace('Infinity', 'Inf');
   let digits = 6;
   while (digits < 9 && Math.fround(Number(value.toPrecision(digits))) !== value) digits++;
-  const rounded = Number(value.toPrecision(digits));
-  const isPlain = rounded === 0 || (Math.abs(rounded) >= 1e-4 && Math.abs(rounded) < 10 ** digits);
-  return isPlain ? String(rounded) : rounded.toExponential().replace(/(?<=e[+-])\d$/, '0$&');
+  return String(Number(value.toPrecision(digits)));
 }
 
 function tooManyDimensions() {

@@ -153,7 +153,8 @@ const regexp: Scalar = {
 
 const floats = [
   ...'0 1 -1 2 3 -4 0.5 .25 +1.5 2. -0 1e1 25E-2'.split(' '),
-  ...'0.1 0.333333 100000 1e6 -1.5e10 0.0001 1e-5 1e-7'.split(' '),
+  ...'0.1 0.333333 100000 0.0001'.split(' '),
+  ...unlessListed('Exponents of vector_extract', '1e6', '-1.5e10', '1e-5', '1e-7'),
   ...unlessListed('Digits of vector_extract', '0.12345678'),
 ];
 
@@ -185,7 +186,12 @@ function vectorValue(script: Script, elements: readonly string[]): string {
 }
 
 const conversions: Scalar = {
-  value: (script) => vectorValue(script, [...floats, '1e39', '-1e39', '1e-50']),
+  value: (script) =>
+    vectorValue(script, [
+      ...floats,
+      ...unlessListed('Exponents of vector_extract', '1e39', '-1e39'),
+      '1e-50',
+    ]),
   call: (script, argument) =>
     script.pick([
       `vector(${argument})`,
