@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { snapshotIntervalMs } from '../archive/writer/snapshot-upload.ts';
 import type { Index } from '../base/ids.ts';
+import type { Logger } from '../base/logger.ts';
 import { type CompactionProgress, isBehind, type Remains } from '../protocol/compaction.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Config } from '../settings/config.ts';
@@ -20,6 +21,7 @@ export interface CompactionDependencies {
   /** The data directory. */
   readonly directory: string;
   readonly replication: Replication;
+  readonly logger: Logger;
   /** Returns undefined if there is no archive, or if it is not open yet. */
   readonly archive: () => ArchiveThread | undefined;
 }
@@ -113,7 +115,8 @@ export class Compaction {
   }
 
   async #done(index: Index): Promise<CompactionProgress> {
-    const { config, directory, replication } = this.#deps;
+    const { config, directory, logger, replication } = this.#deps;
+    logger.info({ index }, 'compacted the data directory, which erases deleted data');
     const { backupKeep, backupTo: to } = config;
     const feeds = replication.feeds.withHistoryUpTo(index);
     const names = await readdir(directory);

@@ -153,6 +153,7 @@ export class Daemon {
       config,
       directory: directory.path,
       replication,
+      logger,
       archive: () => this.#archive,
     });
     const gateway = createGateway(deps, {
