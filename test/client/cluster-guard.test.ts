@@ -81,6 +81,16 @@ t.test('a new client waits for a slow lookup, and ignores the former address', a
   t.equal(await reached(await open(t, [name])), 'theirs');
 });
 
+t.test("in an outage, a new client continues with an earlier client's cluster", async (t) => {
+  const name = nameFor(ip1);
+  (await open(t, [name])).close();
+  zone.set(name, 'EAI_AGAIN');
+  await pause(freshForMs);
+  t.equal(await reached(await open(t, [name])), 'ours');
+  board.assign(ip1, theirs.port);
+  await t.rejects(open(t, [name], { timeoutMs: refusalMs }), foreign, 'and with no other');
+});
+
 t.test('an address that changes hands during its lookup does not define the cluster', async (t) => {
   const name = nameFor(ip1);
   delayMs = patienceMs;

@@ -4,7 +4,7 @@ import type { Route } from '../../../src/protocol/relay.ts';
 import { Connection, type Guard, type GuardedDial } from './connection.ts';
 import { untilAborted } from './deadline.ts';
 import type { DialError } from './dialing/dial-error.ts';
-import { freshForMs } from './dialing/resolver.ts';
+import { freshForMs, maxNames } from './dialing/resolver.ts';
 import { knownServersBehind, unpinned } from './dialing/shared-names.ts';
 import { ClientError } from './errors.ts';
 import {
@@ -19,6 +19,8 @@ import { type Dial, dialSocket } from './socket.ts';
 
 /** How long a review waits for a server before it treats that server as down. */
 const reviewMs = 3000;
+/** The cluster that this process last found behind each list of given addresses. */
+const lastFound = new Map<string, ClusterIdentity>();
 
 /**
  * Admits a connection only if its server proves that it belongs to the cluster, because any address
@@ -58,12 +60,13 @@ export class ClusterGuard implements Guard {
     connect = (how: Dial) => Connection.dial(address, signal, how),
     query?: RouteQuery,
   ): Promise<{ connection: Connection; route: Route }> {
+    if (this.cluster === undefined) this.#recallInOutage(dial);
     const expected = this.cluster;
     if (expected === undefined && !this.isGiven(address))
       throw unusable(`${address} was not given`);
     const connection = await connect(dialFor(expected, dial));
     const seen = await identify(connection, dial.login, expected, signal, query);
-    if (expected === undefined && hasLeader(seen)) this.#known ??= seen;
+    if (expected === undefined && hasLeader(seen)) this.#know(this.#known ?? seen);
     const { cluster } = this;
     if (!connection.closed && (cluster === undefined || isSameCluster(cluster, seen))) {
       this.#keep(connection.socket);
@@ -99,7 +102,21 @@ export class ClusterGuard implements Guard {
     if (this.#known === undefined || closed) return;
     // Beside a tunnel, a recovered copy of the cluster may run at a member's address.
     const lineage = isIndirect ? undefined : route?.lineage;
-    this.#known = { name: route?.cluster || this.#known.name, lineage, members };
+    this.#know({ name: route?.cluster || this.#known.name, lineage, members });
+  }
+
+  #know(cluster: ClusterIdentity): void {
+    const list = this.#given.join();
+    this.#known = cluster;
+    lastFound.delete(list);
+    lastFound.set(list, cluster);
+    if (lastFound.size > maxNames) lastFound.delete([...lastFound.keys()][0] ?? '');
+  }
+
+  /** While DNS is down, a new client continues with the cluster that an earlier one has found. */
+  #recallInOutage({ resolver }: Dial): void {
+    if (this.#given.every((entry) => resolver?.isInOutage(hostOf(entry) ?? '')))
+      this.#known = lastFound.get(this.#given.join());
   }
 
   #keep(socket: Socket): Socket {
@@ -113,7 +130,7 @@ export class ClusterGuard implements Guard {
       this.#review = undefined;
       this.#reviewedAt = performance.now();
       if (successor === undefined) return;
-      this.#known = successor;
+      this.#know(successor);
       for (const socket of this.#sockets) socket.destroy();
     });
     return this.#review;

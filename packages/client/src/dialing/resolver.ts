@@ -6,6 +6,8 @@ import { type Lookup, lookupError } from './system-lookup.ts';
 export const freshForMs = 1000;
 /** How long a lookup may take before the last good addresses are used in its place. */
 export const patienceMs = 150;
+/** How long the system waits for a DNS server before it takes a query for lost. */
+export const outageMs = 5000;
 /** The maximum number of names that are remembered, and thus of lookups in progress. */
 export const maxNames = 256;
 
@@ -122,6 +124,14 @@ export class Resolver {
   /** Returns true if a name has been looked up, but has no addresses so far. */
   isUnresolved(host: string): boolean {
     return this.#names.get(host)?.addresses.length === 0;
+  }
+
+  /** Returns true if DNS gives no answer about a name at present, not even that it is unknown. */
+  isInOutage(host: string): boolean {
+    const { answeredAt = 0, askedAt, failure } = this.#names.get(host) ?? {};
+    const now = this.clock.now();
+    if (askedAt !== undefined && now - askedAt >= outageMs) return true;
+    return failure !== undefined && failure.code !== 'ENOTFOUND' && now - answeredAt < outageMs;
   }
 
   /** Returns the error of a name's latest lookup, if it failed. */
