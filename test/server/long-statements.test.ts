@@ -68,7 +68,7 @@ t.test('no thread has a priority at which it would starve beside other programs'
   // Matches a thread that has used more than 600 ms of CPU time (60 ticks of 10 ms) at a lowered
   // priority. Nice value 10 is excluded, because V8's own background threads use it.
   const isLongStatement = ({ nice, ticks }: { nice: number; ticks: number }) =>
-    ticks > 60 && nice !== 0 && nice !== 10;
+    ticks > 60 && nice > 0 && nice !== 10;
   await until(
     () => threads().some(isLongStatement),
     () => 'a long statement',
