@@ -7,7 +7,7 @@ export const freshForMs = 1000;
 /** How long a lookup may take before the last good addresses are used in its place. */
 export const patienceMs = 150;
 /** How long the system waits for a DNS server before it takes a query for lost. */
-export const outageMs = 5000;
+const outageMs = 5000;
 /** The maximum number of names that are remembered, and thus of lookups in progress. */
 export const maxNames = 256;
 
