@@ -187,3 +187,17 @@ t.test('a cluster without a name is recognized by its members', async (t) => {
   await write();
   t.ok(other.asked.includes('WRITE'), 'a given name leads to the other cluster');
 });
+
+t.test('a leader without a name is recognized after the other members have moved', async (t) => {
+  const [named, nameless] = [await ScriptedServer.for(t), await ScriptedServer.for(t)];
+  const route = { kind: 'route', cluster: 'a-name', lineage: 'a-name', self: 1n } as const;
+  named.route = { ...route, id: 1n, address: named.address };
+  named.others = [{ id: 2n, address: nameless.address, role: 'voter' }];
+  const database = await connect({ servers: [named.address], database: 'app' });
+  t.teardown(() => database.close());
+  named.address = `127.0.0.1:${await freePort()}`;
+  named.route = { ...route, id: 2n, address: nameless.address };
+  nameless.others = [{ id: 1n, address: named.address, role: 'voter' }];
+  await database.session((one) => one.exec('WRITE'), { timeoutMs: 30_000 });
+  t.ok(nameless.asked.includes('WRITE'));
+});

@@ -21,6 +21,8 @@ export class ScriptedServer {
   port = 0;
   /** The members that the server lists after itself. */
   others: ResponseOf<'servers'>['servers'] = [];
+  /** The cluster name and leader that the server reports. By default, it has no name and leads. */
+  route: ResponseOf<'route'> | undefined;
   /**
    * The number of `data` events on the server's sockets, which approximates the number of packets
    * received.
@@ -93,7 +95,7 @@ export class ScriptedServer {
     const { address } = this;
     switch (request.kind) {
       case 'leader':
-        return { kind: 'server', id: 1n, address };
+        return this.route ?? { kind: 'server', id: 1n, address };
       case 'cluster':
         return { kind: 'servers', servers: [{ id: 1n, address, role: 'voter' }, ...this.others] };
       case 'open':

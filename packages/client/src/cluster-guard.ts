@@ -147,7 +147,11 @@ export class ClusterGuard implements Guard {
       const connection = await Connection.dial(address, signal, dialFor(expected, dial));
       const seen = await identify(connection, dial.login, expected, signal);
       connection.close();
-      if (expected === undefined && isKnown(seen)) ending.abort();
+      if (expected !== undefined || !isKnown(seen)) return seen;
+      // A server without a name is recognized by the other members, which may have moved.
+      if (hasLeader(seen) && seen.members.length > 1)
+        this.#know({ ...(this.#known ?? known), members: seen.members });
+      ending.abort();
       return seen;
     };
     const visitAll = (addresses: readonly string[], expected?: ClusterIdentity) =>
