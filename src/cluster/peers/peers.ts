@@ -112,7 +112,13 @@ export class Peers implements Transport {
     const { join: cluster, self } = deps;
     const listed = async () => (await listedServers({ address: self.address, cluster })).entries;
     const greet = (member: Sender): void => this.shareMemory([member]);
-    this.#moved = new MovedMembers({ listed, ...deps, queries, greet, warn: this.#warn.bind(this) });
+    this.#moved = new MovedMembers({
+      listed,
+      ...deps,
+      queries,
+      greet,
+      warn: this.#warn.bind(this),
+    });
     this.#admission = new PeerAdmission({
       ...deps,
       get join() {

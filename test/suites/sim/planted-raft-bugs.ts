@@ -29,8 +29,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/raft/election.ts',
     patches: [
       {
-        find: "  core.outbox.sendDurably(to, { kind: 'requestVoteResult'",
-        replace: "  core.outbox.send(to, { kind: 'requestVoteResult'",
+        find: '!granted) core.outbox.sendDurably(to, result);',
+        replace: '!granted) core.outbox.send(to, result);',
       },
     ],
     why: 'a power cut removes a vote that the candidate has counted',
