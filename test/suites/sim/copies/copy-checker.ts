@@ -90,8 +90,11 @@ export class CopyChecker {
       if (ticket !== undefined || (isBarrier && process.transition.state === 'leader'))
         this.#acknowledged.push(entry);
     }
-    // A directory has caught up once it holds a write from after its start, and is admitted.
-    const recent = this.#acknowledged[this.#firstWrite.get(process)];
+    // A directory has caught up once it holds a write from after its start, and is admitted. A
+    // barrier does not count, because a new leader applies it before its log is checked.
+    const recent = this.#acknowledged
+      .slice(this.#firstWrite.get(process))
+      .find(({ type }) => type !== 'barrier');
     const isAlone = !this.#running().some((one) => one !== process && sameId(one, process));
     if (recent && holds(process.applied, recent) && isAlone && !process.transition.awaitsAdmission)
       process.directory.isBehind = false;
