@@ -91,7 +91,7 @@ export function newSeed(size: Size): number {
   return size === 'nightly' ? randomInt(1_000_000, 1_000_000_000) : 1;
 }
 
-/** What the caller asks of a run of all files. */
+/** The options for a run of all files. */
 export interface RunRequest {
   readonly size: Size;
   /** The commit that is checked out, or undefined if the working tree differs from it. */

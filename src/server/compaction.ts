@@ -12,7 +12,7 @@ import { parseFileName } from '../storage/directory/file-names.ts';
 import { hasFilesToSetAside, isAsideName } from '../storage/directory/set-aside.ts';
 import type { Replication } from './replication.ts';
 
-/** A request waits this long for a step, which goes on in the background if it takes longer. */
+/** A request waits this long for a step, which continues in the background if it takes longer. */
 const stepWaitMs = 1000;
 const maxListedFeeds = 10;
 

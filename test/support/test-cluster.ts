@@ -21,7 +21,7 @@ import { until } from './until.ts';
 export const noDiskHandover = ['--slow-disk-handover', '0'] as const;
 const deadlineMs = 60_000;
 
-/** What cleans up after a cluster: a test, or a program's stand-in for one. */
+/** The owner that cleans up after a cluster: a test, or a program's stand-in for one. */
 export type Owner = Pick<Test, 'teardown'>;
 
 /** Where a server runs. */

@@ -15,11 +15,11 @@ export interface ContentTable {
   readonly columns: readonly string[];
 }
 
-/** What an index held before a range, for the documents that the range may have changed. */
+/** The contents of an index before a range, for the documents that the range may have changed. */
 export interface EarlierIndex {
   /** Whether the range changed any entry. */
   readonly hasChanged: boolean;
-  /** What the range has added to `IndexSql.miscount`. */
+  /** The amount that the range has added to `IndexSql.miscount`. */
   readonly miscount: number;
   /** For each document, its id, whether it had a row of content, and the values of that row. */
   readonly documents: RowList;

@@ -4,7 +4,7 @@ import type { Original } from './engines.ts';
 /** A generated statement. */
 export interface Statement {
   readonly sql: string;
-  /** What the original runs instead, if it can only compute the result in another way. */
+  /** Alternative SQL for the original, if it can only compute the result in another way. */
   readonly equivalent?: string;
   /** True if the order of the rows is defined. */
   readonly isOrdered?: boolean;
