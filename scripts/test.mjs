@@ -197,7 +197,8 @@ function printList() {
 function tasksFor(jobs) {
   const groups = new Map();
   for (const job of jobs) {
-    const name = (!job.part && sharedDirectory(job.plan)) || job.name;
+    const directory = !job.part && sharedDirectory(job.plan);
+    const name = directory ? [directory, job.engine].filter(Boolean).join(' on ') : job.name;
     groups.set(name, [...(groups.get(name) ?? []), job]);
   }
   return [...groups]
@@ -244,11 +245,18 @@ function testTask(task, args) {
   // A test may start this runner again, which must not put a second clock on top of the first.
   const testClock = clock && { LD_PRELOAD: preloads.join(':'), TEST_CLOCK: 'inherited' };
   const time = traits.has('real-clock') ? { TEST_CLOCK: 'real' } : testClock;
+  const TEST_ENGINE = task.jobs[0].engine ?? inherited.TEST_ENGINE;
   return {
     ...task,
     runsAlone: traits.has('alone'),
     args: ['--enable-source-maps', ...args],
-    environment: { ...certificates, ...time, NIGHTLY: isNightly ? '1' : '', TEST_SEED: `${seed}` },
+    environment: {
+      ...certificates,
+      ...time,
+      NIGHTLY: isNightly ? '1' : '',
+      TEST_SEED: `${seed}`,
+      TEST_ENGINE,
+    },
   };
 }
 
@@ -278,8 +286,8 @@ async function runTask(task) {
 
 /** Returns the command that runs a failed task again, at the same size and with the same seed. */
 function repeatCommand({ jobs }, lines) {
-  const hasFailed = ({ name }) =>
-    lines.some((line) => /^not ok \d+ - (\S+)/.exec(line)?.[1] === name);
+  const hasFailed = ({ argument }) =>
+    lines.some((line) => /^not ok \d+ - (\S+)/.exec(line)?.[1] === argument);
   const failed = jobs.some(hasFailed) ? jobs.filter(hasFailed) : jobs;
   // test/support/settings.ts reports each setting that it has found in the environment.
   const settings = new Set(lines.flatMap((line) => /^\s*# setting: (.*)$/.exec(line)?.[1] ?? []));

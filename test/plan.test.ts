@@ -30,6 +30,16 @@ t.test('a file becomes one job for each part and each release of Node.js', async
   t.strictSame(versionsOf('security/tls/resumption.test.ts', 'full'), ['1', ownNode], 'if short');
 });
 
+t.test('CI repeats the tagged files on sqlite-full, and the nightly whole suites', async (t) => {
+  const enginesOf = (path, size) => jobsOf(path, size).map(({ engine }) => engine);
+  const both = [undefined, 'sqlite-full'];
+  t.strictSame(enginesOf('gateway/virtual-tables.test.ts', 'short'), [undefined]);
+  t.strictSame(enginesOf('gateway/virtual-tables.test.ts', 'full'), both);
+  t.strictSame(enginesOf('gateway/kill.test.ts', 'full'), [undefined]);
+  t.strictSame(enginesOf('gateway/kill.test.ts', 'nightly'), both);
+  t.strictSame(enginesOf('raft/paper.test.ts', 'nightly'), [undefined]);
+});
+
 t.test('a tag is read clause by clause, and a mistake in it is an error', async (t) => {
   const read = (tag) => planOf('test/raft/a.test.ts', `// Plan: ${tag}\n`);
   t.strictSame(read('nightly "needs QEMU", parts 3, first, may-skip "no, never", alone'), {

@@ -18,6 +18,7 @@
  * | `own-process`    | The file changes or measures its process (see `sharedDirectories`).        |
  * | `both-nodes`     | CI runs it on the oldest supported Node.js and on the one that we ship. If |
  * |                  | the file is long, `.ci/run` omits the release that all other files run on. |
+ * | `both-engines`   | CI runs it again on the engine `sqlite-full` (see `engineSuites`).         |
  * | `real-clock`     | The file runs in real time instead of on the test clock.                   |
  * | `downloads`      | It may download packages, and so may need NODE_EXTRA_CA_CERTS.             |
  * | `may-skip "WHY"` | CI allows a skip for this reason. Any other skip fails the run.            |
@@ -27,7 +28,14 @@ import { join, resolve } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
 
-const traits = ['alone', 'own-process', 'both-nodes', 'real-clock', 'downloads'] as const;
+const traits = [
+  'alone',
+  'own-process',
+  'both-nodes',
+  'both-engines',
+  'real-clock',
+  'downloads',
+] as const;
 
 /** When and how a test file runs. */
 export interface Plan {
@@ -61,6 +69,14 @@ const sharedDirectories = [
   'test/cluster/',
   'test/base/',
   'test/protocol/',
+];
+
+/** The nightly run treats every file in these directories as if its tag said `both-engines`. */
+export const engineSuites = [
+  'test/sql/',
+  'test/sql-extensions/',
+  'test/gateway/',
+  'test/suites/hostile/',
 ];
 
 /** Returns the plans of the test files under a directory, sorted by path. */
@@ -108,6 +124,6 @@ export function planOf(file: string, text = readFileSync(resolve(root, file), 'u
 
 /** Returns the directory whose files share a process with this one, if there is one. */
 export function sharedDirectory({ file, kind, traits }: Plan): string | undefined {
-  const needsProcess = kind !== 'short' || traits.size > 0;
+  const needsProcess = kind !== 'short' || [...traits].some((one) => one !== 'both-engines');
   return needsProcess ? undefined : sharedDirectories.find((one) => file.startsWith(one));
 }

@@ -2,14 +2,14 @@
 import { randomInt } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
-import { type Plan, planOf, plansUnder } from '../../test/plan.ts';
+import { engineSuites, type Plan, planOf, plansUnder } from '../../test/plan.ts';
 
 const root = join(import.meta.dirname, '../..');
 
 /** The size of a run: that of `npm test`, of `.ci/run` or of `.ci/nightly`. */
 export type Size = 'short' | 'full' | 'nightly';
 
-/** One test file, or one part of it, on one release of Node.js. */
+/** One test file, or one part of it, on one release of Node.js and one engine. */
 export interface Job {
   /** Identifies the job in the output and in the record of a run. */
   readonly name: string;
@@ -19,6 +19,8 @@ export interface Job {
   readonly part: number | undefined;
   /** The release of Node.js, unless the job runs on the runner's own. */
   readonly nodeVersion: string | undefined;
+  /** The value of TEST_ENGINE, if the job repeats another on that engine. */
+  readonly engine?: 'sqlite-full';
 }
 
 /** What a run has passed so far. `passed-runs.mjs` stores it. */
@@ -54,6 +56,7 @@ export function jobsAt(
   const jobs = plans
     .filter(belongs)
     .flatMap((plan) => jobsOf(plan, isSplit, nodeVersionsOf(plan, size, nodeVersions)))
+    .flatMap((job) => onEachEngine(job, size))
     .filter((job) => part === undefined || (job.part ?? 1) === Number(part));
   if (part !== undefined && jobs.length === 0) throw new Error(`${path} has no part ${part}`);
   return { jobs, omitted: plans.filter((plan) => !belongs(plan)) };
@@ -65,6 +68,16 @@ function nodeVersionsOf(plan: Plan, size: Size, all: readonly string[]): (string
   if (size === 'nightly' || plan.kind === 'short') return [...all];
   const majorOf = (version: string) => Number.parseInt(version, 10);
   return all.filter((version) => majorOf(version) !== majorOf(process.versions.node));
+}
+
+function onEachEngine(job: Job, size: Size): Job[] {
+  const { file, traits } = job.plan;
+  const isTagged = size !== 'short' && traits.has('both-engines');
+  const isInSuite = size === 'nightly' && engineSuites.some((one) => file.startsWith(one));
+  const engine = 'sqlite-full';
+  return isTagged || isInSuite
+    ? [job, { ...job, name: `${job.name} on ${engine}`, engine }]
+    : [job];
 }
 
 function jobsOf(

@@ -1,3 +1,5 @@
+// Plan: both-engines
+
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import t from 'tap';

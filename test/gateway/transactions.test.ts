@@ -1,3 +1,5 @@
+// Plan: both-engines
+
 import t from 'tap';
 import { WriteLock } from '../../src/gateway/writes/write-lock.ts';
 import { request } from '../support/wire.ts';

@@ -1,3 +1,5 @@
+// Plan: both-engines
+
 import t from 'tap';
 import { usualEngine } from '../support/engines.ts';
 import { Harness } from './harness.ts';

@@ -1,3 +1,5 @@
+// Plan: both-engines
+
 import t from 'tap';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { CallTimer, callTimes } from '../../src/sql-extensions/user/call-timer.ts';

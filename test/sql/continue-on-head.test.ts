@@ -1,3 +1,5 @@
+// Plan: both-engines
+
 import t from 'tap';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import type { Connection } from '../../src/sql/engine.ts';

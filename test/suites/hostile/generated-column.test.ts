@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, both-engines
 
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
