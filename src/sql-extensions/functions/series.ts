@@ -25,7 +25,7 @@ export const generateSeries: TableFunction = {
     const step = given || 1n;
     const ascends = step > 0n;
     const [near = start, far = stop] = ascends ? [min, max] : [max, min];
-    // These count steps from the start.
+    // The next three values count steps from the start.
     const first = -floorOfQuotient(start - near, step);
     const [toStop, toFar] = [
       floorOfQuotient(stop - start, step),

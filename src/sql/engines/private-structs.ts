@@ -48,7 +48,7 @@ export const flags = {
   MEM_Blob: 0x10,
   MEM_AffMask: 0x3f,
   MEM_Zero: 0x400,
-  /** These two are bits in the first word of `SrcItem.fg`. */
+  /** `isNatural` and `isUsing` are bits in the first word of `SrcItem.fg`. */
   isNatural: 0x4,
   isUsing: 0x8_0000,
 } as const;
