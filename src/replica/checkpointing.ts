@@ -117,10 +117,12 @@ export class Checkpointing {
     const { openPageFile, store } = this.#deps;
     if (openPageFile === undefined) return undefined;
     this.#closeUnneeded();
-    const { checkpoint, livePages, maxFrames } = store.memory;
+    const { checkpoint, livePages, maxFrames, sources } = store.memory;
     if (checkpoint !== undefined || this.#following > 0) return 'changed';
     const isFull = livePages > maxFrames * fullShare.open;
-    return isFull || this.#freed.isDue ? 'all' : undefined;
+    // A log segment or spill file keeps its disk space until its pages have another location.
+    const readsOtherFiles = sources.pageCount > 0;
+    return isFull || readsOtherFiles || this.#freed.isDue ? 'all' : undefined;
   }
 
   /**

@@ -13,8 +13,10 @@ import {
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { testSeed } from '../support/settings.ts';
+import { until } from '../support/until.ts';
 import { logOn } from './log-on.ts';
 import { MemoryDisk } from './memory-disk.ts';
+import { page, Server } from './quick-server.ts';
 import { append, entry, storeOn, vote } from './store-support.ts';
 
 const directory = '/data';
@@ -184,4 +186,30 @@ t.test('a database has pages in the log until they are replaced or dropped', asy
   t.ok(opened > 0);
   database.applyRemote(expected);
   t.equal(opened, 0);
+});
+
+t.test('the next checkpoint releases the log files from which pages are read', async (t) => {
+  const disk = new MemoryDisk([directory]);
+  const start = async (): Promise<Server> => {
+    const server = new Server(disk, 0, 0, Number.POSITIVE_INFINITY, 0);
+    await server.start();
+    return server;
+  };
+  const before = await start();
+  const marks = [11, 12, 13];
+  for (const [number, mark] of marks.entries()) {
+    const pages = [{ number: number + 1, content: page(number + 1, marks.length, mark) }];
+    await before.write(encodePart({ name: 'd', number, last: mark === 13 }, pages));
+  }
+  await before.stop();
+
+  const server = await start();
+  t.equal(server.openLogFiles(), 1);
+  await server.snapshot();
+  await until(
+    () => server.openLogFiles() === 0,
+    () => 'the log file is closed',
+  );
+  t.strictSame(server.content().get('d'), marks);
+  await server.stop();
 });

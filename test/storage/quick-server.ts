@@ -50,6 +50,8 @@ export class Server {
   readonly pages: PageStore;
   readonly disk: MemoryDisk;
   readonly store: DiskRaftStore;
+  /** Returns the number of log files from which pages are being read. */
+  readonly openLogFiles: () => number;
   index = 0;
   /** How often the state machine has asked to retry a failed checkpoint. */
   retries = 0;
@@ -108,6 +110,7 @@ export class Server {
       return { ...file, read };
     };
     const logAccess = { ...logOn(disk), failed: end };
+    this.openLogFiles = logAccess.openCount;
     this.pages = new PageStore({ allPages: maxPages }, { logAccess });
     const isLater = readTurns !== undefined;
     const parts = { store: this.pages, openPageFile: isLater ? openLater : undefined };

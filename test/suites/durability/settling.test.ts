@@ -5,7 +5,7 @@ import { connect } from '../../../packages/client/src/index.ts';
 import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
-import { spaceOf } from './space-of-servers.ts';
+import { filesOf, spaceOf } from './space-of-servers.ts';
 
 t.setTimeout(900_000);
 
@@ -27,8 +27,14 @@ async function rewriteTable(cluster, rows, beforeUpdates?) {
 
 async function expectSettled(t, { directory, process }, dataBytes) {
   const ratio = () => spaceOf(process.processId, directory) / dataBytes;
-  const describe = () => `the directory is ${ratio().toFixed(2)} times its data`;
-  await until(() => ratio() <= 3.5, describe, 2);
+  const largeFiles = () =>
+    filesOf(process.processId, directory)
+      .filter(({ bytes }) => bytes > dataBytes / 100)
+      .map(({ bytes, name }) => `${name} ${(bytes / dataBytes).toFixed(2)}`);
+  const describe = () =>
+    `the directory is ${ratio().toFixed(2)} times its data: ${largeFiles().join(', ')}`;
+  const holdsRemovedFile = () => largeFiles().some((file) => file.includes('(deleted)'));
+  await until(() => ratio() <= 3.5 && !holdsRemovedFile(), describe, 2);
   t.pass(describe());
 }
 

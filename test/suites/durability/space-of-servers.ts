@@ -1,5 +1,5 @@
-import { readdirSync, type Stats, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readlinkSync, type Stats, statSync } from 'node:fs';
+import { basename, join } from 'node:path';
 
 const everyMs = 500;
 const blockBytes = 512;
@@ -29,15 +29,31 @@ export function watchSpace(
 
 /** Returns the disk usage of one server. */
 export function spaceOf(processId: number, directory: string): number {
+  return filesOf(processId, directory).reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+/** Returns the files in a server's directory, and those on the same disk that it holds open. */
+export function filesOf(processId: number, directory: string): { name: string; bytes: number }[] {
   const { dev } = statSync(directory);
-  const sizes = new Map<number, number>();
+  const files = new Map<number, { name: string; bytes: number }>();
   for (const dir of [directory, `/proc/${processId}/fd`]) {
     for (const name of namesIn(dir)) {
-      const found = factsOf(join(dir, name));
-      if (found?.isFile() && found.dev === dev) sizes.set(found.ino, found.blocks * blockBytes);
+      const path = join(dir, name);
+      const found = factsOf(path);
+      if (!found?.isFile() || found.dev !== dev || files.has(found.ino)) continue;
+      const bytes = found.blocks * blockBytes;
+      files.set(found.ino, { name: dir === directory ? name : targetOf(path), bytes });
     }
   }
-  return [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
+  return [...files.values()];
+}
+
+function targetOf(link: string): string {
+  try {
+    return basename(readlinkSync(link));
+  } catch {
+    return 'a file that was just closed';
+  }
 }
 
 /** Stats a file that may be deleted at any time. */
