@@ -7,6 +7,7 @@ import type { Wait } from './pages.ts';
 import { compareRecords } from './record.ts';
 import { rowOf } from './table-definition.ts';
 import { oldRowOf, type TablePair } from './table-pair.ts';
+import { UnmatchedRows } from './unmatched-rows.ts';
 
 /** The two versions of a database to compare. */
 export interface Comparison {
@@ -77,6 +78,7 @@ function* inOrderOfTree(
   const now = new Cursor(after, pair.newRoot, marks?.parents);
   const { definition } = pair;
   const recreated = recreatedIn?.(pair.name);
+  const unmatched = pair.oldRoot && pair.newRoot ? UnmatchedRows.of(definition) : undefined;
   for (;;) {
     if (marks !== undefined && pair.hasSameLayout) skipUnchanged(old, now, marks, recreated);
     if (old.subtree !== 0 || now.subtree !== 0) {
@@ -87,7 +89,7 @@ function* inOrderOfTree(
       yield* (entersOld ? old : now).enter();
       continue;
     }
-    if (old.isAtEnd && now.isAtEnd) return;
+    if (old.isAtEnd && now.isAtEnd) return yield* unmatched?.release(0) ?? [];
     const order = orderOf(old.cell, now.cell) ?? (yield* orderOfRecords(old, now, pair));
     const rowid = BigInt((order < 0 ? old : now).cell?.rowid ?? 0);
     let oldRow: Row | undefined;
@@ -99,6 +101,13 @@ function* inOrderOfTree(
     if (order >= 0) {
       newRow = rowOf(definition, now.record ?? (yield* now.readRecord()), rowid);
       now.next();
+    }
+    if (unmatched !== undefined && order !== 0) {
+      const other = unmatched.match(changeOf(pair, oldRow, newRow, rowid));
+      yield* unmatched.release();
+      if (other === undefined) continue;
+      oldRow ??= other.old;
+      newRow ??= other.new;
     }
     if (oldRow === undefined || newRow === undefined) yield changeOf(pair, oldRow, newRow, rowid);
     else yield* updateOf(pair, oldRow, newRow, rowid, recreated);
