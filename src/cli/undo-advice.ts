@@ -33,7 +33,7 @@ export class UndoAdvice {
   }
 
   explain({ message, tables }: Refusal): Failure {
-    const { database, effect, range } = this.#deps;
+    const { before, database, effect, range } = this.#deps;
     const { first, simultaneous } = effect;
     const restore = this.#flags({
       timeline: range.timeline > 1 ? String(range.timeline) : undefined,
@@ -44,8 +44,16 @@ export class UndoAdvice {
     const caveat = simultaneous
       ? `, which also lacks ${textOfRange(simultaneous)} of the same millisecond`
       : '';
+    const unreadable = [...new Set(tables)].filter((name) => {
+      const table = tableIn(before, name);
+      return table !== undefined && storedTableOf(table, before) === undefined;
+    });
+    const limit =
+      unreadable.length > 0
+        ? `\n--copy-to cannot read the rows of ${escaped(unreadable.join(', '))}.`
+        : '';
     return new Failure(
-      `${textOfRange(range)} cannot be undone exactly, because ${escaped(message)}. Nothing was changed. --table can select other tables.${this.copies(tables)}\nTo get a second database with the earlier state${caveat}:\n  dqlited restore ${restore}`,
+      `${textOfRange(range)} cannot be undone exactly, because ${escaped(message)}. Nothing was changed. --table can select other tables.${this.copies(tables)}${limit}\nTo get a second database with the earlier state${caveat}:\n  dqlited restore ${restore}`,
     );
   }
 

@@ -10,6 +10,13 @@ import { noRows, type RowCounts, tableFilter } from './commit-summary.ts';
 import type { ContentTable } from './full-text/earlier-index.ts';
 import { type IndexFacts, type IndexPlan, planIndex } from './full-text/index-plan.ts';
 import { IndexSql } from './full-text/index-sql.ts';
+import {
+  changesAny,
+  firesTriggers,
+  tokensOfTriggers,
+  viewsBehind,
+  virtualTableOf,
+} from './full-text/index-ties.ts';
 import { triggersOf } from './full-text/index-trigger.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
@@ -55,7 +62,7 @@ export interface Reversal {
   readonly toDrop: readonly SchemaEntry[];
   readonly toCreate: readonly SchemaEntry[];
   readonly tables: readonly TableReversal[];
-  /** The full-text tables with external content whose index must follow. */
+  /** The indexes in virtual tables that must stay in step with the rows. */
   readonly indexes: readonly IndexPlan[];
   /** The violations of foreign keys that are older than the range, and that the undo may bring back. */
   readonly orphans: readonly OldOrphans[];
@@ -305,7 +312,8 @@ class Planner {
     if (content !== undefined) {
       const source = this.#before.find((entry) => foldedName(entry.name) === foldedName(content));
       // Triggers may filter the rows, so that only the index's entries show whether it can follow.
-      const isMaintained = this.#isKept(source) && triggersOf(name, this.#live).length > 0;
+      const isMaintained =
+        this.#isKept(source) && triggersOf(name, [...this.#before, ...this.#live]).length > 0;
       if (this.#isKept(table) && !isMaintained && !this.#followsContent(name, content)) {
         throw refusal(`a full-text index that does not mirror the table ${content}`);
       }
@@ -354,7 +362,7 @@ class Planner {
     return remaining.flatMap((entry, at) => {
       const facts = this.#factsOf(entry, at, remaining, dropped, tables);
       const plan = facts && planIndex(facts, sql, this.#history.file);
-      if (plan?.methods.length !== 0) return plan ?? [];
+      if (plan?.methods.length !== 0 || !plan.isDropped) return plan ?? [];
       throw new Refusal(
         `the earlier entries of the full-text index ${entry.name} cannot be checked`,
         [fullTextOf(entry)?.content ?? [], ...tables.map(({ shape }) => shape.name)].flat(),
@@ -362,7 +370,10 @@ class Planner {
     });
   }
 
-  /** Returns undefined unless `entry` is an external content index that the reversal may outdate. */
+  /**
+   * Returns undefined unless `entry` is an index that the reversal may outdate. Only a `content` option
+   * or a trigger ties an index to a table. Any other is the application's to maintain.
+   */
   #factsOf(
     entry: SchemaEntry,
     number: number,
@@ -370,44 +381,66 @@ class Planner {
     dropped: readonly SchemaEntry[],
     tables: readonly TableReversal[],
   ): IndexFacts | undefined {
-    const fullText = fullTextOf(entry);
-    if (!fullText?.content) return undefined;
-    const { content, idColumn, sources } = fullText;
+    if (!entry.isVirtual) return undefined;
     const { name } = entry;
+    const { content, module, options } = virtualTableOf(entry);
+    const fullText = content === undefined ? undefined : fullTextOf(entry);
     // Dropping a table fires no triggers, and so leaves its index as it was.
+    const reversals = tables.filter(({ shape }) => this.#isKept(tableIn(this.#before, shape.name)));
     const reversalOf = (table: string): TableReversal | undefined =>
-      this.#isKept(tableIn(this.#before, table))
-        ? tables.find(({ shape }) => foldedName(shape.name) === foldedName(table))
-        : undefined;
+      reversals.find(({ shape }) => foldedName(shape.name) === foldedName(table));
     const isDropped = dropped.includes(entry);
+    const isNewer = !has(this.#before, entry) || !(isDropped || has(this.#after, entry));
     const standing = remaining.filter((one) => !dropped.includes(one));
     const triggers = triggersOf(name, standing).filter(({ table }) => reversalOf(table));
-    const rows = reversalOf(content);
+    const fed = reversals.filter((one) => triggers.some(({ table }) => reversalOf(table) === one));
+    const allTriggers = triggersOf(name, remaining);
+    const oldTriggers = triggersOf(name, this.#before).map(({ definition }) => definition);
+    const hasNewTriggers = allTriggers.some(({ definition }) => !oldTriggers.includes(definition));
     const wasWritten = this.#hasChangedShadows(name);
-    const { kinds, tables: named } = this.#history.selection;
-    // An index that neither the commit nor a trigger maintains is the application's to rebuild.
-    const isAffected =
-      isDropped ||
-      triggers.length > 0 ||
-      (rows !== undefined && this.#feeds(content, name)) ||
-      (wasWritten && (rows !== undefined || (kinds ?? named) === undefined));
-    if (!isAffected) return undefined;
+    const rows = content === undefined ? fed[0] : reversalOf(content);
+    const views = viewsBehind(content ?? '', remaining);
+    const read = reversals.filter((one) => one === rows || mentions(views, [one.shape.name]));
     const changesContent =
-      rows !== undefined &&
-      (rows.counts.insert + rows.counts.delete > 0 ||
-        !sources.every((one) => rows.untouched.has(foldedName(one))));
-    const hasSizes = tableIn([...this.#before, ...this.#live], `${name}_docsize`) !== undefined;
+      fullText !== undefined && rows !== undefined
+        ? rows.counts.insert + rows.counts.delete > 0 ||
+          !fullText.sources.every((one) => rows.untouched.has(foldedName(one)))
+        : [...read, ...(fullText ? [] : fed)].some((one) =>
+            changesAny(one, [...options, ...views, ...tokensOfTriggers(triggers)], remaining),
+          );
+
+    const { kinds, tables: named } = this.#history.selection;
+    const isAffected = fullText
+      ? isDropped ||
+        changesContent ||
+        triggers.length > 0 ||
+        (wasWritten && (rows !== undefined || (kinds ?? named) === undefined))
+      : // What the range wrote to any other virtual table is reversed row by row, or refused.
+        (isNewer || !(isDropped || wasWritten || module.startsWith('rtree'))) &&
+        (content !== undefined ||
+          ((isNewer || hasNewTriggers) && !triggers.every(({ isLog }) => isLog)));
+    if (!isAffected) return undefined;
+    const idColumn = fullText?.idColumn ?? rows?.shape.hiddenRowid ?? 'rowid';
+    const sourceName = content ?? rows?.shape.name ?? '';
+    const table = this.#contentTable(sourceName, idColumn, remaining);
+    const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
+    const hasSizes = tableIn(schema, `${name}_docsize`) !== undefined;
     return {
-      sql: new IndexSql(name, hasSizes, number),
-      content: this.#contentTable(content, idColumn, remaining),
+      sql: new IndexSql(name, module, hasSizes, number),
+      content: table,
+      source: table ?? { name: sourceName, idColumn, columns: fullText?.sources ?? [] },
+      isExternal: fullText !== undefined,
       isDropped,
-      isNewer: !has(this.#before, entry) || !(isDropped || has(this.#after, entry)),
+      isNewer,
       triggers,
-      allTriggers: triggersOf(name, remaining),
+      allTriggers,
+      hasNewTriggers,
+      firesTriggers: fed.length > 0 && fed.every((one) => firesTriggers(one, triggers, remaining)),
+      canMiscount: module === 'fts5' && hasSizes && !mentions(options, ['contentless_delete']),
       wasWritten,
       changesContent,
       updatesContent: (rows?.counts.update ?? 0) > 0,
-      written: rows === undefined ? [] : valuesIn(rows, idColumn),
+      written: views.length > 0 ? undefined : () => (rows ? valuesIn(rows, idColumn) : []),
     };
   }
 

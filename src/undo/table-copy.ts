@@ -5,6 +5,7 @@ import type { SqlValue } from '../changes/diff/change.ts';
 import type { Pages } from '../changes/diff/pages.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { quotedName } from '../formats/sql-names.ts';
+import { virtualTableOf } from './full-text/index-ties.ts';
 import { bytesOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
@@ -25,7 +26,7 @@ const rowidType = 'INTEGER PRIMARY KEY';
 const staged = 'temp.dqlited_undo_copy';
 const verdict = 'temp.dqlited_undo_verdict';
 
-/** Returns undefined for a virtual table that does not store its rows. */
+/** Returns undefined for a virtual table that stores no rows, or stores them in an unknown format. */
 export function storedTableOf(
   table: SchemaEntry,
   schema: readonly SchemaEntry[],
@@ -33,7 +34,7 @@ export function storedTableOf(
   if (table.hasRows) return ordinaryTable(table);
   const fullText = fullTextOf(table);
   const content = tableIn(schema, fullText?.content ?? `${table.name}_content`);
-  if (!content?.hasRows) return spatialTable(table, schema);
+  if (!content?.hasRows) return spatialTable(table, schema) ?? polygonTable(table, schema);
   if (fullText === undefined || fullText.content !== undefined) return ordinaryTable(content);
   const columns = fullText.shape.columns.map(({ name }) => ({ name, type: '' }));
   function* rows(pages: Pages): Generator<Row> {
@@ -116,6 +117,19 @@ function ordinaryTable(table: SchemaEntry): StoredTable {
     }
   }
   return { columns, rows };
+}
+
+/** Geopoly keeps the shape and the declared columns by rowid, after the number of the tree's node. */
+function polygonTable(table: SchemaEntry, schema: readonly SchemaEntry[]): StoredTable | undefined {
+  const { module, options } = virtualTableOf(table);
+  if (module !== 'geopoly') return undefined;
+  const names = ['_shape', ...itemsOf(options).flatMap(([first]) => first?.text ?? [])];
+  function* rows(pages: Pages): Generator<Row> {
+    for (const row of rowsOf(pages, tableIn(schema, `${table.name}_rowid`))) {
+      yield (row.new ?? []).toSpliced(1, 1);
+    }
+  }
+  return { columns: names.map((name) => ({ name, type: '' })), rows };
 }
 
 /** An R*Tree keeps its coordinates in the nodes of its tree, and its other columns by rowid. */

@@ -1,5 +1,7 @@
 import { ClientError } from '../../packages/client/src/internal.ts';
-import type { StagedIndex } from './full-text/staged-index.ts';
+import type { IndexMethod, IndexPlan } from './full-text/index-plan.ts';
+import { chooseMethod } from './full-text/method-choice.ts';
+import { type StagedIndex, unverifiable } from './full-text/staged-index.ts';
 import type { LaterCommits } from './later-commits.ts';
 import { Refusal, type Reversal } from './reversal.ts';
 import { findings, foundRow, mayDuplicate, phase } from './staged-table.ts';
@@ -40,22 +42,29 @@ export interface UndoRunDependencies {
 export class UndoRun {
   script: UndoScript;
   readonly #deps: UndoRunDependencies;
-  /** For each full-text index, how many of its methods have failed, and the reason to report. */
-  readonly #failures = new Map<string, { count: number; reason: string }>();
+  /** For each full-text index, the methods that have failed, and the reason to report. */
+  readonly #failures = new Map<IndexPlan, { methods: Set<IndexMethod>; reason: string }>();
 
   constructor(deps: UndoRunDependencies) {
     this.#deps = deps;
     this.script = new UndoScript(deps.reversal, deps.options);
   }
 
-  /** Reads the later writes, and plans the script accordingly. It needs no write permission. */
+  /**
+   * Reads the later writes, and plans the script accordingly. It needs no write permission.
+   * @throws Refusal if an index has no method left
+   */
   async plan(sql: LeaderSql): Promise<void> {
+    const { options, reversal } = this.#deps;
     await this.#catchUp(sql);
-    this.script = new UndoScript(
-      this.#deps.reversal,
-      this.#deps.options,
-      (index) => this.#failures.get(index)?.count ?? 0,
-    );
+    const methods = new Map<IndexPlan, IndexMethod>();
+    for (const plan of reversal.indexes) {
+      const failures = this.#failures.get(plan);
+      const method = await chooseMethod(plan, failures?.methods ?? new Set(), sql);
+      if (method === undefined) throw this.#refusal(failures?.reason ?? unverifiable(plan), plan);
+      methods.set(plan, method);
+    }
+    this.script = new UndoScript(reversal, options, methods);
   }
 
   /**
@@ -105,25 +114,23 @@ export class UndoRun {
   /**
    * Ends the transaction, so that the next one can use the index's next method.
    * @param outranks whether to report this reason instead of that of an earlier method
-   * @throws Refusal if there is no other method
    */
   async #abandon(
     sql: LeaderSql,
-    { name, plan }: StagedIndex,
+    { method, plan }: StagedIndex,
     reason: string,
     outranks = false,
   ): Promise<undefined> {
-    const failures = this.#failures.get(name) ?? { count: 0, reason };
+    const failures = this.#failures.get(plan) ?? { methods: new Set(), reason };
     if (outranks) failures.reason = reason;
-    if (failures.count + 1 === plan.methods.length) throw this.#refusal(failures.reason, plan);
-    failures.count++;
-    this.#failures.set(name, failures);
+    failures.methods.add(method);
+    this.#failures.set(plan, failures);
     await sql.exec('ROLLBACK').catch(unlessRefused);
     await sql.exec(this.script.cleanUp().join(';\n'));
     return undefined;
   }
 
-  #refusal(reason: string, index?: StagedIndex['plan']): Refusal {
+  #refusal(reason: string, index?: IndexPlan): Refusal {
     const { tables, toCreate } = this.#deps.reversal;
     const names = [...tables.map(({ shape }) => shape.name), ...toCreate.map(({ table }) => table)];
     return new Refusal(reason, [...names, index?.content?.name ?? []].flat());
@@ -159,10 +166,7 @@ export class UndoRun {
       if ((await later?.readLocked(sql)) === false || script.isOutdated) continue;
       await script.skip(sql.exec, sent);
       const index = await this.#unmirrored(sql);
-      if (index !== undefined) {
-        const reason = `the full-text index ${index.name} does not match its content, so a rebuild would change what searches find`;
-        return this.#abandon(sql, index, reason);
-      }
+      if (index !== undefined) return this.#abandon(sql, index, index.staleness);
       // A single request avoids holding the write lock for several round trips per table.
       await sql.exec(script.transaction.join(';\n'));
       if (await this.#skipViolations(sql)) continue;

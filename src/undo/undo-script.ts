@@ -1,7 +1,7 @@
-import { assert } from '../base/assert.ts';
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
+import type { IndexMethod, IndexPlan } from './full-text/index-plan.ts';
 import { StagedIndex } from './full-text/staged-index.ts';
 import { literalOf } from './literals.ts';
 import { linksOf, mayMoveRows } from './moved-rows.ts';
@@ -70,22 +70,20 @@ export class UndoScript {
   readonly #guards: ScriptGuards;
   #linkCount = 0;
 
-  /** @param failureCountOf returns how many methods have failed for a full-text index */
+  /** @param methods the chosen method for each index */
   constructor(
     reversal: Reversal,
     options: ScriptOptions,
-    failureCountOf = (_index: string): number => 0,
+    methods: ReadonlyMap<IndexPlan, IndexMethod> = new Map(),
   ) {
     this.#reversal = reversal;
     this.#options = options;
     this.#renumberings = reversal.history.renumberings;
     this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
     this.#guards = new ScriptGuards(reversal.history);
-    this.indexes = reversal.indexes.map((plan, at) => {
-      const method = plan.methods[failureCountOf(plan.sql.name)];
-      assert(method !== undefined, 'an index without a method is refused');
-      return new StagedIndex(plan, method, at + 1);
-    });
+    this.indexes = [...methods].map(
+      ([plan, method], at) => new StagedIndex(plan, method, at + 1, options.skipsConflicts),
+    );
     this.transaction = this.#transaction();
     this.conflicts = new Map(
       this.#tables.map((one) => [one.reversal.shape.name, one.conflictsIn(findings)]),
@@ -115,6 +113,7 @@ export class UndoScript {
     const checks = [
       ...Object.entries(assertions),
       ...this.indexes.map((one) => [one.assertion, one.mismatch] as const),
+      ...this.indexes.map((one) => [one.staleAssertion, one.staleness] as const),
     ].map(([name, message]) => `${name} CONSTRAINT ${quotedName(message)} CHECK (${name})`);
     for (const sql of this.cleanUp()) await write(sql);
     await write(
@@ -159,7 +158,12 @@ export class UndoScript {
   /** Writes the whole script. */
   async print(write: Write): Promise<void> {
     const transaction = [
-      ...this.indexes.flatMap(({ precondition }) => (precondition ? command(precondition) : [])),
+      ...this.indexes.flatMap((index) => {
+        const { precondition, staleAssertion } = index;
+        if (precondition === undefined) return [];
+        const hasPassed = `${recordFinding} (${staleAssertion}) SELECT changes() = 1`;
+        return [...index.diagnose(findings), precondition, hasPassed];
+      }),
       ...this.#transaction(this.#guards),
     ];
     await this.stage(write);
@@ -247,6 +251,14 @@ export class UndoScript {
       ),
       assertion('complete', 'NOT foreign_keys FROM pragma_foreign_keys'),
       ...tables.map(({ isStaged }) => assertion('complete', isStaged)),
+      ...indexes.flatMap(({ assertion: name, method: { requires }, plan: { sql } }) =>
+        requires === undefined
+          ? []
+          : [
+              ...(sql.isReadable ? [sql.createTerms] : []),
+              `${recordFinding} (${name}) SELECT ${requires}`,
+            ],
+      ),
       // Otherwise, a UNIQUE constraint would expose a chain of moved rows one attempt at a time.
       checkLinks,
       ...this.#compare(schemaCookie, (table) => !isRecreated(table)),

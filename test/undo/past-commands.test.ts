@@ -82,6 +82,44 @@ t.test('a mirror is rebuilt if its triggers do not restore it', async (t) => {
   t.equal(await sql('mirror', found), 'found 1,2');
 });
 
+const plain = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body); INSERT INTO posts VALUES (1, 'tea'), (2, 'milk')`;
+const index = 'CREATE VIRTUAL TABLE search USING fts5 (body, content = posts, content_rowid = id)';
+const rebuild = "INSERT INTO search (search) VALUES ('rebuild')";
+
+t.test('an index that was built since gets the rows, by the command or its script', async (t) => {
+  const filled = `${plain}; ${index}; ${rebuild}`;
+  for (const [name, setup, later, wanted] of [
+    ['created', plain, `${index}; ${rebuild}`, 'found 1,2'],
+    ['rebuilt', filled, rebuild, 'found 1,2'],
+    ['untouched', filled, 'SELECT 1', 'found 1,2'],
+    ['unfilled', plain, index, 'found none'],
+  ]) {
+    const id = await mistaken(name, setup, 'DELETE FROM posts WHERE id = 1');
+    await sql(name, later);
+    const copy = await site.dump(name);
+    const input = (await undo(name, id, '--sql')).out;
+    t.equal(spawnSync('sqlite3', [copy], { input }).status, 0, name);
+    t.equal(sqlite(copy, found).trim(), wanted, name);
+    t.match(await undo(name, id, '--yes'), { code: 0 }, name);
+    t.equal(await sql(name, found), wanted, name);
+  }
+});
+
+t.test('a script names the index that has become stale', async (t) => {
+  const id = await mistaken('stale', plain, 'DELETE FROM posts WHERE id = 1');
+  await sql('stale', index, rebuild);
+  const script = (await undo('stale', id, '--sql')).out;
+  await sql('stale', "INSERT INTO posts VALUES (3, 'rum')");
+  const copy = await site.dump('stale');
+  const before = contentOfFile(copy);
+  const cause = 'the full-text index search does not match its content';
+  const { stderr } = spawnSync('sqlite3', [copy], { input: script, encoding: 'utf8' });
+  t.match(stderr.split('\n')[0], cause);
+  t.equal(contentOfFile(copy), before);
+  await t.rejects(sql('stale', script), new RegExp(cause));
+  t.equal(contentOfFile(await site.dump('stale')), before);
+});
+
 const shop = `CREATE TABLE users (id INTEGER PRIMARY KEY);
   CREATE TABLE orders (id INTEGER PRIMARY KEY, user REFERENCES users ON DELETE CASCADE);
   INSERT INTO users VALUES (1), (2); INSERT INTO orders VALUES (1, 1), (2, 2), (3, 1);

@@ -12,9 +12,11 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { LocalDatabase } from './local-database.ts';
 import { pastHistoryOf } from './past-histories.ts';
+import { reindexedHistoryOf } from './reindexed-histories.ts';
 
 const count = numberSetting('UNDO_PASTS', { short: 55, full: 55, nightly: 2000 });
 const batchSize = 100;
+let fileCount = 0;
 
 t.setTimeout(4 * 3_600_000);
 
@@ -28,7 +30,7 @@ async function outcomeOf(history, directory) {
   const refusal = first < last && (await database.undo(first, last, join(directory, 'rows')));
   database.close();
   if (first === last) return undefined;
-  const file = join(directory, `${history.seed}.db`);
+  const file = join(directory, `${++fileCount}.db`);
   if (!refusal) writeFileSync(file, database.images.at(-1));
   return { ...history, refusal, file };
 }
@@ -37,20 +39,26 @@ function problemOf({ mustSucceed, refusal }, differences) {
   if (!refusal)
     return Object.keys(differences).length > 0 ? JSON.stringify(differences) : undefined;
   // The command offers --copy-to for the tables of a refusal.
-  const isExplained = /full-text index/.test(refusal.message) && refusal.tables.includes('posts');
+  const isExplained =
+    /\bsearch\b/.test(refusal.message) &&
+    refusal.tables.some((name) => name === 'posts' || name === 'search');
   return mustSucceed || !isExplained ? `refused: ${refusal.message}` : undefined;
 }
 
-t.test(
-  'an undo gives the rows, violations and searches of native SQLite, or refuses',
-  async (t) => {
+const generators = {
+  'an undo gives the rows, violations and searches of native SQLite, or refuses': pastHistoryOf,
+  'so it does if the index or its triggers have changed since the mistake': reindexedHistoryOf,
+};
+
+for (const [name, historyOf] of Object.entries(generators)) {
+  t.test(name, async (t) => {
     const directory = await temporaryDirectory(t);
     const refused = [];
     const wrong = [];
     for (let seed = testSeed, left = count; left > 0; ) {
       const outcomes = [];
       while (outcomes.length < Math.min(left, batchSize)) {
-        const outcome = await outcomeOf(pastHistoryOf(seed++), directory);
+        const outcome = await outcomeOf(historyOf(seed++), directory);
         if (outcome !== undefined) outcomes.push(outcome);
       }
       left -= outcomes.length;
@@ -69,5 +77,5 @@ t.test(
     }
     t.comment(`${refused.length} of ${count} were refused, with the seeds ${refused.join(' ')}`);
     t.strictSame(wrong, []);
-  },
-);
+  });
+}

@@ -268,7 +268,7 @@ async function copy(undo: Undo, effect: RangeEffect, name: string): Promise<void
     throw new UsageError(`there was no table "${escaped(wanted)}" before commit ${id}`);
   const stored = storedTableOf(table, schema);
   if (stored === undefined)
-    throw new Failure(`the table ${escaped(table.name)} stores no rows to copy`);
+    throw new Failure(`the table ${escaped(table.name)} stores no rows that --copy-to can read`);
   if (name === '' || isNameInUse(name, (await sessionOf(undo).inspect(queries)).schema)) {
     throw new UsageError(
       `--copy-to needs a new name, but "${escaped(name)}" ${name ? 'already exists' : 'is empty'}`,
@@ -340,10 +340,10 @@ function stepsOf({ indexes, tables, toCreate, toDrop }: Reversal): string[] {
     ...toCreate.map(({ name, type }) => `restore the ${type} ${name}`),
     ...rows,
     ...toDrop.map(({ name, type }) => `drop the ${type} ${name}`),
-    ...indexes.map(
-      ({ methods, sql }) =>
-        `${methods[0]?.action === 'rebuild' ? 'rebuild' : 'restore'} the full-text index ${sql.name}`,
-    ),
+    ...indexes.map(({ methods, sql }) => {
+      const verbs = { rebuild: 'rebuild', triggers: 'restore', leave: 'check' };
+      return `${verbs[methods[0]?.action ?? 'leave']} ${sql.label}`;
+    }),
   ];
 }
 

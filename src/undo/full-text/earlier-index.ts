@@ -3,7 +3,7 @@ import { quotedName } from '../../formats/sql-names.ts';
 import type { RowFile } from '../row-file.ts';
 import { RowList } from '../row-list.ts';
 import type { Row } from '../version-diff.ts';
-import type { VersionSql } from '../version-sql.ts';
+import type { RangeSql, VersionSql } from '../version-sql.ts';
 import type { IndexSql } from './index-sql.ts';
 
 /** The ordinary table that holds the text of an index. */
@@ -70,6 +70,21 @@ export function readEarlierIndex(source: EarlierIndexSource): EarlierIndex {
     documents: new RowList(file, documents()),
     entries: new RowList(file, entries()),
   };
+}
+
+/**
+ * Returns the ids of the rows of a view that differ between the two ends of a range.
+ * @throws DqliteError
+ */
+export function differingRows(
+  { columns, idColumn, name }: ContentTable,
+  { after, before }: RangeSql,
+): Set<bigint> {
+  const values = columns.map((column) => `hex(quote(t.${quotedName(column)}))`);
+  const id = `t.${quotedName(idColumn)}`;
+  const query = `SELECT ${id}, 'row ' || ${values.join(" || ',' || ")} FROM main.${quotedName(name)} t
+    WHERE typeof(${id}) = 'integer' ORDER BY 1`;
+  return differingDocuments(before.rows(query), after.rows(query));
 }
 
 function queryOf({ columns, idColumn, name }: ContentTable): string {

@@ -1,8 +1,16 @@
 import { foldedName } from '../../base/sql-tokens.ts';
 import type { SqlValue } from '../../changes/diff/change.ts';
+import { quotedName } from '../../formats/sql-names.ts';
+import { literalOf } from '../literals.ts';
 import type { RowFile } from '../row-file.ts';
 import { type RangeSql, unlessFailing, type VersionSql } from '../version-sql.ts';
-import { type ContentTable, type EarlierIndex, readEarlierIndex } from './earlier-index.ts';
+import {
+  type ContentTable,
+  differingRows,
+  type EarlierIndex,
+  readEarlierIndex,
+} from './earlier-index.ts';
+import { IndexSample } from './index-sample.ts';
 import type { IndexSql } from './index-sql.ts';
 import type { IndexTrigger } from './index-trigger.ts';
 
@@ -16,9 +24,13 @@ export interface IndexMethod {
   readonly action: 'rebuild' | 'triggers' | 'leave';
   /** The entries that the result must have. Undefined if the method is exact without that check. */
   readonly earlier?: EarlierIndex;
+  /** Whether to check that the triggers delete only documents that the index has, and add none twice. */
+  readonly keepsCount?: boolean;
+  /** A condition on the live database, without which the method does not apply. */
+  readonly requires?: string;
 }
 
-/** How an undo restores an FTS5 index with external content. */
+/** How an undo keeps an index in step with the rows that it writes. */
 export interface IndexPlan {
   readonly sql: IndexSql;
   readonly content: ContentTable | undefined;
@@ -28,76 +40,177 @@ export interface IndexPlan {
   readonly updatesContent: boolean;
   /** The triggers that the undo's writes would fire. */
   readonly triggers: readonly IndexTrigger[];
-  /** The methods to try, in order. If there are none, the index cannot be restored exactly. */
+  /** The methods to try, in order. If none applies, the index cannot be restored exactly. */
   readonly methods: readonly IndexMethod[];
+  /** The methods to try instead if the sample shows that the index has been built again. */
+  readonly rebuilt?: { readonly sample: IndexSample; readonly methods: readonly IndexMethod[] };
 }
 
 /** What the schema and the changed rows tell about an index. */
-export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
+export interface IndexFacts extends Omit<IndexPlan, 'methods' | 'rebuilt'> {
+  /** Whether it is an FTS5 index with external content. Triggers alone tie most others to a table. */
+  readonly isExternal: boolean;
+  /** The table or view whose rows are the documents. */
+  readonly source: ContentTable;
   /** The triggers that maintain the index after the undo, on any table. */
   readonly allTriggers: readonly IndexTrigger[];
+  /** Whether any of those triggers was created or changed after the range began. */
+  readonly hasNewTriggers: boolean;
+  /** Whether each of the undo's writes that matters to the index would fire one of them. */
+  readonly firesTriggers: boolean;
+  /** Whether FTS5 miscounts its documents if a trigger deletes one that the index lacks. */
+  readonly canMiscount: boolean;
   /** Whether the index was created after the range, so that it has no earlier state. */
   readonly isNewer: boolean;
   /** Whether the range wrote to the index, even if only to reorganize it. */
   readonly wasWritten: boolean;
-  /** Whether the undo changes the text or the ids that a rebuild would read. */
+  /** Whether the undo changes the text or the ids that the index is built from. */
   readonly changesContent: boolean;
-  /** The ids of the rows of content that the undo writes. */
-  readonly written: Iterable<SqlValue>;
+  /** The ids of the rows of `source` that the undo writes. Undefined if that is a view. */
+  readonly written: (() => Iterable<SqlValue>) | undefined;
 }
 
 const rebuild: IndexMethod = { action: 'rebuild' };
+const leave: IndexMethod = { action: 'leave' };
 
 /**
- * The index of a mirror follows from its content, so a rebuild restores it. Any other index is
- * compared with its earlier entries, whichever method has written it. Returns undefined if the index
- * needs nothing.
+ * An index must end up with the entries that it would have without the range. Those are its earlier
+ * entries, unless it has been built since: it then knows only the wrong rows, and has to follow the
+ * undo's writes by its present rule, as it would any others. Returns undefined if it needs nothing.
  */
 export function planIndex(
   facts: IndexFacts,
   versions: RangeSql,
   file: RowFile,
 ): IndexPlan | undefined {
-  const methods = methodsFor(facts, versions, file);
   const { content, isDropped, sql, triggers, updatesContent } = facts;
-  return methods && { sql, content, isDropped, updatesContent, triggers, methods };
+  const planned = new IndexPlanner(facts, versions, file).plan();
+  return planned && { sql, content, isDropped, updatesContent, triggers, ...planned };
 }
 
-function methodsFor(
-  facts: IndexFacts,
-  { after, before }: RangeSql,
-  file: RowFile,
-): IndexMethod[] | undefined {
-  const { allTriggers, changesContent, content, isDropped, sql, triggers, wasWritten } = facts;
-  const isVerbatim = allTriggers.every(
-    ({ isVerbatim, table }) => isVerbatim && foldedName(table) === foldedName(content?.name ?? ''),
-  );
-  const isComplete = new Set(allTriggers.map(({ event }) => event)).size === 3;
-  const mirrors = (version: VersionSql): boolean =>
-    unlessFailing(() => version.exec(sql.checkMirror) ?? true) ?? false;
-  if (facts.isNewer) {
-    if (!isVerbatim && isComplete) return [{ action: 'triggers' }, rebuild];
-    return changesContent ? [rebuild] : undefined;
-  }
-  if (isVerbatim && !changesContent && !wasWritten) return undefined;
-  const wasMirror = mirrors(before);
-  if (wasMirror && (isDropped || (isVerbatim && changesContent))) return [rebuild];
-  if (wasMirror && isVerbatim && mirrors(after)) return undefined;
+class IndexPlanner {
+  readonly #facts: IndexFacts;
+  readonly #versions: RangeSql;
+  readonly #file: RowFile;
+  /** Whether the triggers, if there are any, keep a mirror a mirror. */
+  readonly #isVerbatim: boolean;
 
-  const source = { ...facts, before, after: isDropped ? undefined : after, file };
-  const earlier = unlessFailing(() => readEarlierIndex(source));
-  const checked = (action: IndexMethod['action']): IndexMethod[] =>
-    earlier === undefined ? [] : [{ action, earlier }];
-  if (isDropped) return content === undefined ? [] : checked('rebuild');
-  const isUnchanged = !wasWritten || earlier?.hasChanged === false;
-  if (isVerbatim && !changesContent && isUnchanged) return undefined;
-  // Verbatim triggers cannot turn an index into a mirror. If it is one now, it has been rebuilt since.
-  const needsNoCheck = wasMirror || (isVerbatim && isComplete && !mirrors(after));
-  const rebuilding = needsNoCheck ? [rebuild] : checked('rebuild');
-  const firing = triggers.length > 0 ? checked('triggers') : [];
-  const leaving: IndexMethod[] = changesContent ? checked('leave') : [{ action: 'leave' }];
-  return [
-    ...(isVerbatim ? [...rebuilding, ...firing] : [...firing, ...rebuilding]),
-    ...(isUnchanged ? leaving : []),
-  ];
+  constructor(facts: IndexFacts, versions: RangeSql, file: RowFile) {
+    this.#facts = facts;
+    this.#versions = versions;
+    this.#file = file;
+    const content = foldedName(facts.content?.name ?? '');
+    this.#isVerbatim =
+      facts.isExternal &&
+      facts.allTriggers.every((one) => one.isVerbatim && foldedName(one.table) === content);
+  }
+
+  plan(): Pick<IndexPlan, 'methods' | 'rebuilt'> | undefined {
+    const { changesContent, hasNewTriggers, isDropped, isExternal, isNewer, source, sql } =
+      this.#facts;
+    if (isNewer) {
+      const mayFire = isExternal && !this.#isVerbatim && this.#facts.firesTriggers;
+      return changesContent || mayFire ? { methods: this.#following() } : undefined;
+    }
+    const methods = isExternal ? this.#restoring() : this.#leaving();
+    if (methods === undefined) return undefined;
+    if (isDropped || !sql.isReadable || (methods.length === 1 && methods[0] === rebuild))
+      return { methods };
+    const { after } = this.#versions;
+    const sample = unlessFailing(() => new IndexSample(sql, source, this.#written(), after));
+    if (sample === undefined) return { methods };
+    const wasUnused = sample.wasEmpty && !this.#facts.wasWritten;
+    if (wasUnused && hasNewTriggers) return { methods: this.#following() };
+    // Under the same triggers, only a mirror shows a new rule. The earlier entries show the old one.
+    const rebuilt = hasNewTriggers || wasUnused ? this.#following() : [rebuild, ...methods];
+    return { methods, rebuilt: { sample, methods: rebuilt } };
+  }
+
+  /** The methods by which an index that was built from the wrong rows follows the undo. */
+  #following(): IndexMethod[] {
+    const { allTriggers, canMiscount, firesTriggers, isExternal } = this.#facts;
+    const fires = firesTriggers && !this.#isVerbatim;
+    const firing: IndexMethod[] = fires ? [{ action: 'triggers', keepsCount: canMiscount }] : [];
+    const unfilled = this.#leaveIfUnfilled();
+    if (!isExternal) return [...firing, ...unfilled];
+    return allTriggers.length === 0 ? [...unfilled, rebuild] : [...firing, rebuild];
+  }
+
+  /** An index that holds none of the rows from before its time would not hold the undo's either. */
+  #leaveIfUnfilled(): IndexMethod[] {
+    const { source, sql } = this.#facts;
+    if (!sql.isReadable) return [];
+    const [table, id] = [`main.${quotedName(source.name)} t`, `t.${quotedName(source.idColumn)}`];
+    const lastIds = Object.values(this.#versions).map((version) =>
+      valueIn(version, `max(${id}) FROM ${table}`),
+    );
+    const last = lastIds.filter((one) => typeof one === 'bigint').sort((a, b) => Number(b - a))[0];
+    if (last === undefined) return [];
+    const requires = `EXISTS (SELECT 1 FROM ${table} WHERE ${id} <= ${last})
+  AND NOT EXISTS (SELECT 1 FROM (${sql.documents}) WHERE doc <= ${last})`;
+    return [{ action: 'leave', requires }];
+  }
+
+  /** The methods for an index without external content, which the range has not written. */
+  #leaving(): IndexMethod[] | undefined {
+    if (!this.#facts.changesContent) return undefined;
+    return this.#facts.sql.isReadable ? [leave] : this.#ifUntouched(leave);
+  }
+
+  /** Restricts a method to an index that nothing has written since the range. */
+  #ifUntouched(method: IndexMethod): IndexMethod[] {
+    const { layout } = this.#facts.sql;
+    const value = layout && valueIn(this.#versions.after, layout);
+    return value === undefined ? [] : [{ ...method, requires: `${layout} IS ${literalOf(value)}` }];
+  }
+
+  #written(): Iterable<SqlValue> {
+    const { source, wasWritten, written } = this.#facts;
+    return written?.() ?? (wasWritten ? [] : differingRows(source, this.#versions));
+  }
+
+  /**
+   * The index of a mirror follows from its content, so a rebuild restores it. Any other index is
+   * compared with its earlier entries, whichever method has written it.
+   */
+  #restoring(): IndexMethod[] | undefined {
+    const facts = this.#facts;
+    const { allTriggers, changesContent, content, isDropped, sql, triggers, wasWritten } = facts;
+    const { after, before } = this.#versions;
+    const isVerbatim = this.#isVerbatim;
+    const isComplete = new Set(allTriggers.map(({ event }) => event)).size === 3;
+    const mirrors = (version: VersionSql): boolean =>
+      unlessFailing(() => version.exec(sql.checkMirror) ?? true) ?? false;
+    if (isVerbatim && !changesContent && !wasWritten) return undefined;
+    const wasMirror = mirrors(before);
+    if (wasMirror && (isDropped || (isVerbatim && changesContent && wasWritten))) return [rebuild];
+    if (wasMirror && isVerbatim && !changesContent && mirrors(after)) return undefined;
+
+    const source = { ...facts, before, after: isDropped ? undefined : after, file: this.#file };
+    const earlier = unlessFailing(() => readEarlierIndex({ ...source, written: this.#written() }));
+    const checked = (action: IndexMethod['action']): IndexMethod[] =>
+      earlier === undefined ? [] : [{ action, earlier }];
+    if (isDropped) return content === undefined ? [] : checked('rebuild');
+    const isUnchanged = !wasWritten || earlier?.hasChanged === false;
+    if (isVerbatim && !changesContent && isUnchanged) return undefined;
+    // Verbatim triggers cannot turn an index into a mirror. If it is one now, it has been rebuilt since.
+    const needsNoCheck =
+      wasMirror || (isVerbatim && isComplete && (facts.hasNewTriggers || !mirrors(after)));
+    // A few rows can look like a mirror although new triggers have filled the index differently.
+    const mayHaveNewRule = facts.hasNewTriggers && !isVerbatim;
+    const ofOldRule = needsNoCheck ? [rebuild] : checked('rebuild');
+    const rebuilding = ofOldRule.flatMap((one) => (mayHaveNewRule ? this.#ifUntouched(one) : one));
+    const firing = triggers.length > 0 ? checked('triggers') : [];
+    const unchecked = changesContent ? this.#ifUntouched(leave) : [leave];
+    const leaving = !isUnchanged ? [] : changesContent && earlier ? checked('leave') : unchecked;
+    const writing = isVerbatim ? [...rebuilding, ...firing] : [...firing, ...rebuilding];
+    // An index that the range has left alone most likely still has its earlier entries.
+    const hasMissedRange = !wasWritten && (triggers.length === 0 || wasMirror);
+    return hasMissedRange && changesContent ? [...leaving, ...writing] : [...writing, ...leaving];
+  }
+}
+
+/** Returns undefined if SQLite cannot evaluate the expression. */
+function valueIn(version: VersionSql, expression: string): SqlValue | undefined {
+  return unlessFailing(() => [...version.rows(`SELECT ${expression}`)][0]?.[0]);
 }

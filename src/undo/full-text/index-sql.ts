@@ -2,23 +2,52 @@ import { quotedName, quotedText } from '../../formats/sql-names.ts';
 
 /**
  * The SQL that reads an FTS5 index, whether in the archive or on the server. An *entry* is one
- * occurrence of a term in a document, or the document's size, on which its rank depends.
+ * occurrence of a term in a document, or the document's size, on which its rank depends. Of any other
+ * virtual table, an undo knows only the name and at most the `layout`.
  */
 export class IndexSql {
   readonly name: string;
   /** The temporary table that lists the occurrences. */
   readonly terms: string;
+  readonly #module: string;
   readonly #hasSizes: boolean;
 
   /** @param number tells the temporary tables of different indexes apart */
-  constructor(name: string, hasSizes: boolean, number: number) {
+  constructor(name: string, module: string, hasSizes: boolean, number: number) {
     this.name = name;
     this.terms = `temp.dqlited_undo_terms_${number}`;
+    this.#module = module;
     this.#hasSizes = hasSizes;
   }
 
+  /** Names the index in messages. */
+  get label(): string {
+    return `the ${this.#module.startsWith('fts') ? 'full-text index' : 'virtual table'} ${this.name}`;
+  }
+
+  /** Whether SQL can list the entries. */
+  get isReadable(): boolean {
+    return this.#module === 'fts5';
+  }
+
+  /** The expression for the directory of a full-text index's segments, which every write changes. */
+  get layout(): string | undefined {
+    if (this.isReadable)
+      return `(SELECT group_concat(hex(block)) FROM ${this.#shadow('data')} WHERE id IN (1, 10))`;
+    if (!this.#module.startsWith('fts')) return undefined;
+    return `((SELECT group_concat(level || ' ' || idx || ' ' || end_block || ' ' || hex(root)) FROM ${this.#shadow('segdir')})
+    || (SELECT ' ' || total(blockid * length(block)) FROM ${this.#shadow('segments')}))`;
+  }
+
+  /** The query for the id of each indexed document, as `doc`. */
+  get documents(): string {
+    return this.#hasSizes
+      ? `SELECT id AS doc FROM ${this.#shadow('docsize')}`
+      : `SELECT DISTINCT doc FROM ${this.terms}`;
+  }
+
   get createTerms(): string {
-    return `CREATE VIRTUAL TABLE ${this.terms} USING fts5vocab (main, ${quotedText(this.name)}, instance)`;
+    return `CREATE VIRTUAL TABLE IF NOT EXISTS ${this.terms} USING fts5vocab (main, ${quotedText(this.name)}, instance)`;
   }
 
   /** This statement fails unless the index has exactly the entries that a rebuild would give it. */
@@ -53,10 +82,11 @@ export class IndexSql {
     SELECT value FROM varint WHERE NOT more) - (SELECT ${count}))`;
   }
 
-  /** The expression for a checksum of the documents that are not in this table of ids. */
-  checksumWithout(documents: string): string {
+  /** The expression for a checksum of the documents that are not in this table of ids, if any. */
+  checksumWithout(documents?: string): string {
+    const filter = documents ? ` WHERE doc NOT IN (SELECT id FROM ${documents})` : '';
     return `(SELECT count(*) || ' ' || total((doc % 65521 + ifnull("offset", 0)) * (unicode(term) + length(term)))
-    FROM ${this.terms} WHERE doc NOT IN (SELECT id FROM ${documents}))`;
+    FROM ${this.terms}${filter})`;
   }
 
   #command(values: string): string {

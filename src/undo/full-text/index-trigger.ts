@@ -11,6 +11,8 @@ export interface IndexTrigger {
   readonly definition: string;
   /** Whether it only copies columns, for every row in which they change. */
   readonly isVerbatim: boolean;
+  /** Whether it only logs changes, by adding a document when a row is updated or deleted. */
+  readonly isLog: boolean;
 }
 
 const events = ['INSERT', 'UPDATE', 'DELETE'];
@@ -36,9 +38,13 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
     // SQLite stores a trigger as `CREATE TRIGGER name`, without TEMP, IF NOT EXISTS or a schema.
     const head = tokens.slice(3, begin);
     const textOf = (part: readonly Token[]): string => sql.slice(part[0]?.start, part.at(-1)?.end);
+    const event = head.find(({ word }) => events.includes(word))?.word ?? '';
+    const adds = (statement: readonly Token[]): boolean =>
+      statement[0]?.word === 'INSERT' && !/'delete'|\bOR\s+REPLACE\b/i.test(textOf(statement));
     return {
       table,
-      event: head.find(({ word }) => events.includes(word))?.word ?? '',
+      event,
+      isLog: event !== 'INSERT' && writes.every(adds),
       definition: `${textOf(head)} BEGIN ${writes.map((one) => `${textOf(one)}; `).join('')}END`,
       isVerbatim: firesOnAnyChange(head) && writes.every(copiesColumns),
     };

@@ -15,6 +15,9 @@ export class StagedIndex {
   readonly uploads: readonly Upload[] = [];
   /** The column of the findings whose constraint fails with `mismatch`. */
   readonly assertion: string;
+  /** The column whose constraint fails with `staleness`. */
+  readonly staleAssertion: string;
+  readonly #skipsConflicts: boolean;
   readonly #documents: string;
   readonly #entries: string;
   /** Holds what the check needs to know about the index before the undo writes. */
@@ -22,10 +25,12 @@ export class StagedIndex {
   /** The reduced copies of the triggers, by name. */
   readonly #copies: ReadonlyMap<string, string>;
 
-  constructor(plan: IndexPlan, method: IndexMethod, number: number) {
+  constructor(plan: IndexPlan, method: IndexMethod, number: number, skipsConflicts: boolean) {
     this.plan = plan;
     this.method = method;
     this.assertion = `index_${number}`;
+    this.staleAssertion = `stale_${number}`;
+    this.#skipsConflicts = skipsConflicts;
     this.#documents = `temp.dqlited_undo_documents_${number}`;
     this.#entries = `temp.dqlited_undo_entries_${number}`;
     this.#baseline = `temp.dqlited_undo_baseline_${number}`;
@@ -55,17 +60,26 @@ export class StagedIndex {
 
   /** Says why the method is wrong if its check fails. */
   get mismatch(): string {
-    const index = `the full-text index ${this.name}`;
+    const { action, earlier, requires } = this.method;
+    const index = this.plan.sql.label;
+    if (requires !== undefined && earlier === undefined) return unverifiable(this.plan);
     return {
       rebuild: `${index} did not mirror its content, so a rebuild would change what searches find`,
-      triggers: `the triggers of ${index} do not bring back its earlier entries`,
+      triggers: earlier
+        ? `the triggers of ${index} do not bring back its earlier entries`
+        : `${index} does not hold the entries that its triggers expect`,
       leave: `${index} no longer has its earlier entries`,
-    }[this.method.action];
+    }[action];
+  }
+
+  /** Says why the precondition has failed. */
+  get staleness(): string {
+    return `${this.plan.sql.label} does not match its content, so a rebuild would change what searches find`;
   }
 
   get temporaries(): string[] {
-    if (this.method.earlier === undefined) return [];
-    return [this.#documents, this.#entries, this.#baseline, this.plan.sql.terms];
+    const checked = this.method.earlier ? [this.#documents, this.#entries] : [];
+    return [...checked, this.#baseline, this.plan.sql.terms];
   }
 
   /** The names of the triggers that exist while the undo writes. */
@@ -79,28 +93,48 @@ export class StagedIndex {
     return this.method.action === 'rebuild' && !isDropped ? sql.checkMirror : undefined;
   }
 
+  /**
+   * The statements by which a printed script fails with `staleness`, before the precondition makes
+   * SQLite call the database malformed. They leave no trace.
+   */
+  diagnose(findings: string): string[] {
+    const { sql } = this.plan;
+    const checksum = sql.checksumWithout();
+    return [
+      'SAVEPOINT dqlited_stale',
+      sql.createTerms,
+      `CREATE TABLE ${this.#baseline} AS SELECT ${checksum} AS checksum`,
+      sql.rebuild,
+      `REPLACE INTO ${findings} (${this.staleAssertion}) SELECT checksum IS ${checksum} FROM ${this.#baseline}`,
+      'ROLLBACK TO dqlited_stale',
+      'RELEASE dqlited_stale',
+    ];
+  }
+
   /** The statements that precede the undo's writes. */
   prepare(): string[] {
     const { isDropped, sql } = this.plan;
     const copies = [...this.#copies].map(([name, rest]) => `CREATE TRIGGER main.${name} ${rest}`);
-    if (this.method.earlier === undefined) return copies;
+    if (this.method.earlier === undefined && !this.method.keepsCount) return copies;
+    const others = this.method.earlier ? sql.checksumWithout(this.#documents) : 'NULL';
     const baseline = `CREATE TABLE ${this.#baseline} AS
-  SELECT ${sql.checksumWithout(this.#documents)} AS others, ${sql.miscount} AS miscount`;
+  SELECT ${others} AS others, ${sql.miscount} AS miscount`;
     return [sql.createTerms, ...(isDropped ? [] : [baseline]), ...copies];
   }
 
   /** The conditions that the index is restored. They must be evaluated in this order. */
   conditions(): string[] {
-    const { action, earlier } = this.method;
-    if (earlier === undefined) return [];
+    const { action, earlier, keepsCount } = this.method;
     const { isDropped, sql } = this.plan;
-    const isStaged = `(SELECT count(*) FROM ${this.#documents}) = ${earlier.documents.size} AND (SELECT count(*) FROM ${this.#entries}) = ${earlier.entries.size}`;
+    const hasEarlierCount = `${sql.miscount} IS (SELECT miscount - (${earlier?.miscount ?? 0}) FROM ${this.#baseline})`;
     // Reading the entries also makes FTS5 store its count of documents.
+    const isRead = `(SELECT count(*) FROM (SELECT 1 FROM ${sql.terms} LIMIT 1)) >= 0`;
+    if (earlier === undefined) return keepsCount ? [isRead, hasEarlierCount] : [];
+    const isStaged = `(SELECT count(*) FROM ${this.#documents}) = ${earlier.documents.size} AND (SELECT count(*) FROM ${this.#entries}) = ${earlier.entries.size}`;
     const hasEarlierEntries = `NOT EXISTS (SELECT 1 FROM (
     SELECT doc, entry, 1 AS sign FROM (${sql.entries}) UNION ALL SELECT doc, entry, -1 FROM ${this.#entries})
   WHERE doc IN (SELECT id FROM ${this.#documents} d WHERE ${this.#mustBeAsBefore()}) GROUP BY doc, entry HAVING sum(sign) <> 0)`;
     const keepsOthers = `${sql.checksumWithout(this.#documents)} IS (SELECT others FROM ${this.#baseline})`;
-    const hasEarlierCount = `${sql.miscount} IS (SELECT miscount - (${earlier.miscount}) FROM ${this.#baseline})`;
     return [
       `${isStaged} AND ${hasEarlierEntries}`,
       ...(isDropped ? [] : [keepsOthers]),
@@ -116,7 +150,7 @@ export class StagedIndex {
   #mustBeAsBefore(): string {
     const { content, triggers, updatesContent } = this.plan;
     const { action } = this.method;
-    if (content === undefined || action === 'leave') return '1';
+    if (content === undefined || (action === 'leave' && !this.#skipsConflicts)) return '1';
     const own = triggers.filter(({ table }) => foldedName(table) === foldedName(content.name));
     const missesUpdates = updatesContent && !own.some(({ event }) => event === 'UPDATE');
     if (action === 'triggers' && missesUpdates) return '1';
@@ -124,4 +158,9 @@ export class StagedIndex {
     const same = content.columns.map((name, at) => `d.c${at} IS +t.${quotedName(name)}`);
     return `iif(d.existed, EXISTS (${row} AND 0 NOT IN (${same.join(', ')})), NOT EXISTS (${row}))`;
   }
+}
+
+/** The reason to refuse an index to which no method applies. */
+export function unverifiable({ sql }: IndexPlan): string {
+  return `${sql.label} may have been built since the commit, and nothing shows which entries the restored rows need in it`;
 }

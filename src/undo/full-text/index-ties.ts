@@ -1,0 +1,83 @@
+import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from '../../base/sql-tokens.ts';
+import { mentions, TableText } from '../../base/table-text.ts';
+import type { SchemaEntry } from '../../changes/diff/schema.ts';
+import type { TableReversal } from '../reversal.ts';
+import { tableIn } from '../version-diff.ts';
+import type { IndexTrigger } from './index-trigger.ts';
+
+/** The declaration of any virtual table. */
+export interface VirtualTable {
+  /** The case-folded name of the module. */
+  readonly module: string;
+  /** The table or view that a full-text index with external content reads. */
+  readonly content: string | undefined;
+  readonly options: readonly Token[];
+}
+
+export function virtualTableOf({ sql }: SchemaEntry): VirtualTable {
+  const [name, list] = tokensAfter(tokensOf(sql), 'USING');
+  const [module, options] = [foldedName(name?.text ?? ''), list?.inner ?? []];
+  const option = itemsOf(options).find(
+    ([key, sign]) => sign?.word === '=' && foldedName(key?.text ?? '') === 'content',
+  );
+  const content = /^fts[45]$/.test(module) ? option?.[2]?.text || undefined : undefined;
+  return { module, content, options };
+}
+
+/** Returns the definitions of the view with this name, if there is one, and of the views that it reads. */
+export function viewsBehind(name: string, schema: readonly SchemaEntry[]): Token[] {
+  const views = schema.filter(({ type }) => type === 'view');
+  const found = new Set(views.filter((view) => foldedName(view.name) === foldedName(name)));
+  for (const { sql } of found) {
+    const tokens = tokensOf(sql);
+    for (const view of views) if (mentions(tokens, [view.name])) found.add(view);
+  }
+  return [...found].flatMap(({ sql }) => tokensOf(sql));
+}
+
+/** Returns whether a reversal adds or removes rows, or may change a column that these tokens name. */
+export function changesAny(
+  rows: TableReversal,
+  tokens: readonly Token[],
+  schema: readonly SchemaEntry[],
+): boolean {
+  return rows.counts.insert + rows.counts.delete > 0 || updatesAny(rows, tokens, schema);
+}
+
+/** Returns whether each write of a reversal that matters to these triggers fires one of them. */
+export function firesTriggers(
+  rows: TableReversal,
+  triggers: readonly IndexTrigger[],
+  schema: readonly SchemaEntry[],
+): boolean {
+  const { counts, shape, updatesInPlace } = rows;
+  const own = triggers.filter(({ table }) => foldedName(table) === foldedName(shape.name));
+  const reinserts = counts.update > 0 && !updatesInPlace;
+  const needs = {
+    INSERT: counts.delete > 0 || reinserts,
+    DELETE: counts.insert > 0 || reinserts,
+    UPDATE: updatesInPlace && updatesAny(rows, tokensOfTriggers(own), schema),
+  };
+  return Object.entries(needs).every(
+    ([wanted, isNeeded]) => !isNeeded || own.some(({ event }) => event === wanted),
+  );
+}
+
+export function tokensOfTriggers(triggers: readonly IndexTrigger[]): Token[] {
+  return triggers.flatMap(({ definition }) => tokensOf(definition));
+}
+
+/** A virtual generated column is never among the untouched ones. */
+function updatesAny(
+  { counts, shape, untouched }: TableReversal,
+  tokens: readonly Token[],
+  schema: readonly SchemaEntry[],
+): boolean {
+  const table = tableIn(schema, shape.name);
+  if (counts.update === 0 || table === undefined) return false;
+  const names = new TableText(table.sql).columns.map(({ name }) => name);
+  return mentions(
+    tokens,
+    names.filter((name) => !untouched.has(foldedName(name))),
+  );
+}
