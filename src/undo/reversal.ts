@@ -416,7 +416,7 @@ class Planner {
         triggers.length > 0 ||
         (wasWritten && (rows !== undefined || (kinds ?? named) === undefined))
       : // What the range wrote to any other virtual table is reversed row by row, or refused.
-        (isNewer || !(isDropped || wasWritten || module.startsWith('rtree'))) &&
+        (isNewer || !(isDropped || (wasWritten && module !== 'fts5') || /^rtree/.test(module))) &&
         (content !== undefined ||
           ((isNewer || hasNewTriggers) && !triggers.every(({ isLog }) => isLog)));
     if (!isAffected) return undefined;

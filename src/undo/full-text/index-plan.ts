@@ -119,6 +119,8 @@ class IndexPlanner {
     const { after } = this.#versions;
     const sample = unlessFailing(() => new IndexSample(sql, source, this.#written(), after));
     if (sample === undefined) return { methods };
+    // The undo writes the earlier text of such an index itself, which new triggers may not want.
+    if (!isExternal && this.#facts.wasWritten) return { methods, rebuilt: { sample, methods: [] } };
     const wasUnused = sample.wasEmpty && !this.#facts.wasWritten;
     if (wasUnused && hasNewTriggers) return { methods: this.#following() };
     // Under the same triggers, only a mirror shows a new rule. The earlier entries show the old one.
@@ -151,7 +153,7 @@ class IndexPlanner {
     return [{ action: 'leave', requires }];
   }
 
-  /** The methods for an index without external content, which the range has not written. */
+  /** The methods for an index without external content. */
   #leaving(): IndexMethod[] | undefined {
     if (!this.#facts.changesContent) return undefined;
     return this.#facts.sql.isReadable ? [leave] : this.#ifUntouched(leave);

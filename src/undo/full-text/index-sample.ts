@@ -55,9 +55,8 @@ export class IndexSample {
   /** Compares the sample with the live index. It takes no lock. */
   async isRebuilt(leader: LeaderSql): Promise<boolean> {
     await leader.exec(this.#sql.createTerms);
-    const live = documentsOf(
-      await leader.query(this.#query).finally(() => leader.exec(`DROP TABLE ${this.#sql.terms}`)),
-    );
+    const live = documentsOf(await leader.query(this.#query));
+    await leader.exec(`DROP TABLE ${this.#sql.terms}`);
     return [...this.#documents.keys(), ...live.keys()].some((id) => {
       const [old = missing, now = missing] = [this.#documents.get(id), live.get(id)];
       return old.row === now.row && old.entries.toSorted().join() !== now.entries.toSorted().join();
