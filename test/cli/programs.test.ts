@@ -1,8 +1,11 @@
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
+import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
+import { freePort, startServer } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 const scripts = join(import.meta.dirname, '../../scripts');
 const { buildPrograms } = await import(join(scripts, 'build/programs.mjs'));
@@ -87,4 +90,29 @@ t.test('a module whose exports change cannot be a part', async (t) => {
   const name = `import { count, greeting } from './greeting.ts';\nexport const later = () => count + greeting();\nexport default 'one';`;
   const changed = { 'greeting.ts': greeting, 'name.ts': name };
   await t.rejects(build(t, changed), { message: /exports count, which changes/ });
+});
+
+t.test("a server's next start accepts the compiled code of both its threads", async (t) => {
+  // The runner's copy of the program changes a V8 flag while it starts.
+  const command = join(scripts, '../bin/dqlited');
+  const cache = await temporaryDirectory(t);
+  const ofChunk = (name: string) => compiled(cache).find(([path]) => path.includes(`/${name}-`));
+  /** Runs a server until it has saved the main thread's code, which it does after Raft's. */
+  const serve = async () => {
+    const directory = await temporaryDirectory(t);
+    const start = daemonCommand({ command, directory, port: await freePort() });
+    const server = await startServer({ ...start, environment: { CACHE_DIRECTORY: cache } });
+    await until(
+      () => ofChunk('run-daemon') !== undefined,
+      () => 'the code is saved',
+    );
+    await server.stop();
+    return compiled(cache);
+  };
+  const first = await serve();
+  t.ok(ofChunk('raft-worker'));
+  const [removed] = ofChunk('run-daemon');
+  rmSync(removed);
+  const others = (files) => files.filter(([path]) => path !== removed);
+  t.strictSame(others(await serve()), others(first), 'no other file is written again');
 });

@@ -242,9 +242,13 @@ export class RaftThread {
     this.#thread.tell('wantSnapshot');
   }
 
-  /** Makes the Raft thread save its V8 code cache, to speed up the next startup. */
-  keepCompiledCode(): void {
-    this.#thread.tell('keepCompiledCode');
+  /**
+   * Makes the Raft thread save its V8 code cache, to speed up the next startup. Wait for the result
+   * before changing a V8 flag, or the next startup rejects the cache.
+   */
+  async keepCompiledCode(): Promise<void> {
+    // A failure of the Raft thread is reported through the `fatal` callback.
+    await this.#thread.call('keepCompiledCode').catch(() => {});
   }
 
   /**
