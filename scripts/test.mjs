@@ -100,7 +100,8 @@ if (isListing) {
   process.exit(0);
 }
 
-const program = installedProgram(root);
+// The nightly run leaves V8 as users have it.
+const program = installedProgram(root, { tiersUpLate: !isNightly });
 if (!['real', 'inherited'].includes(inherited.TEST_CLOCK)) {
   clock = await startTestClock().catch(({ message }) => {
     process.stdout.write(`The test clock is unavailable, so tests run in real time: ${message}\n`);

@@ -35,9 +35,10 @@ export function daemonCommand(options: DaemonOptions & { readonly port: number }
     ...['--data-dir', directory, ...(flags ?? [])],
   ];
   const { command = program, preload } = options;
-  if (preload === undefined) return { command, args, port, ready: 'ready' };
-  const loading = ['--import', preload, program, ...args];
-  return { command: process.execPath, args: loading, port, ready: 'ready' };
+  // A test that downloads packages keeps this variable, with which Node.js starts much more slowly.
+  const common = { port, ready: 'ready', environment: { NODE_EXTRA_CA_CERTS: undefined } };
+  if (preload === undefined) return { ...common, command, args };
+  return { ...common, command: process.execPath, args: ['--import', preload, program, ...args] };
 }
 
 /** Starts a daemon and resolves once it is ready. */

@@ -34,7 +34,7 @@ export interface ServerCommand {
   readonly port: number;
   /** The text that the server prints on stdout when it is ready. */
   readonly ready: string;
-  readonly environment?: Readonly<Record<string, string>>;
+  readonly environment?: Readonly<Record<string, string | undefined>>;
 }
 
 const startTimeoutMs = 60_000;
