@@ -2,15 +2,18 @@
 import { readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 
-/** The number of tasks that run concurrently even if the machine has no idle CPU. */
-const minTasks = 2;
+/**
+ * The number of tasks that run concurrently even if the machine has no idle CPU. With only one for
+ * each of two CPUs, a CPU would be idle whenever a task waits for a disk, a download or a timer.
+ */
+const minTasks = 3;
 /**
  * Cluster tests spend much of their time waiting for timeouts, so there can be more tasks than
  * CPUs.
  */
 const maxTasks = 6;
 /** Start another task if at least this fraction of a CPU was idle during the last sample. */
-const idleCpusNeeded = 0.35;
+const idleCpusNeeded = 0.25;
 const sampleMs = 500;
 
 /**
