@@ -25,7 +25,8 @@ export class Listed {
     return new Listed(await TestCluster.empty(t, ['--role-interval', '200', ...flags]), ports);
   }
 
-  private constructor(cluster: TestCluster, ports: number[]) {
+  /** @param cluster an empty cluster, which starts the processes */
+  constructor(cluster: TestCluster, ports: number[]) {
     this.#cluster = cluster;
     this.#ports = ports;
   }
@@ -62,8 +63,9 @@ export class Listed {
   }
 
   async kill(at: number): Promise<void> {
-    await this.processes[at]?.kill();
+    const process = this.processes[at];
     this.processes[at] = undefined;
+    await process?.kill();
   }
 
   /**

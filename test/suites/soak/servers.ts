@@ -1,6 +1,5 @@
 import { execFile } from 'node:child_process';
 import { appendFileSync, writeFileSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,12 +7,15 @@ import { promisify } from 'node:util';
 import { connect, type Database } from '../../../packages/client/src/index.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import type { Status } from '../../../src/observe/status.ts';
+import { settings } from '../../../src/settings/options.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
-import { program, startDaemon } from '../../support/daemon.ts';
+import { program } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
+import { Listed } from '../multi-server/listed.ts';
 
 export const faults = ['killed', 'frozen', 'loses its disk'] as const;
 export type Fault = (typeof faults)[number];
@@ -24,54 +26,60 @@ const recoveryMinutes = 5;
 /** One of the servers. `process` is undefined while it is down on purpose. */
 export interface Server {
   readonly name: string;
-  readonly port: number;
   readonly directory: string;
-  readonly certificate: TestCertificate;
-  process?: ServerProcess;
+  readonly process: ServerProcess | undefined;
 }
 
-/** Three servers with TLS and an archive, and otherwise with the default settings. */
+/**
+ * The faults, logs and clients of three `Listed` servers with TLS and an archive, and otherwise with
+ * the default settings.
+ */
 export class Servers {
   readonly all: readonly Server[];
   readonly archive: string;
+  readonly #listed: Listed;
   readonly #client: TestCertificate;
   readonly #logs: string;
 
   /** @param logs the directory that receives the log of each server */
   static async start(base: string, ports: readonly number[], logs: string): Promise<Servers> {
     const authority = await TestAuthority.create(join(base, 'certificates'));
-    const all: Server[] = [];
-    for (const [index, port] of ports.entries()) {
-      const name = `server-${index + 1}`;
-      const certificate = await authority.issue(name, true);
-      all.push({ name, port, directory: join(base, name), certificate });
+    const archive = join(base, 'archive');
+    // `TestCluster` turns the handover off, but the soak has the disk to itself.
+    const handover = ['--slow-disk-handover', String(settings.slowDiskHandover.fallback)];
+    const cluster = TestCluster.in(base, [...handover, '--backup-to', archive]);
+    const listed = new Listed(cluster, [...ports]);
+    const servers = new Servers(listed, archive, await authority.issue('client', false), logs);
+    for (const [at, { name }] of servers.all.entries()) {
+      listed.ownFlags.set(at, (await authority.issue(name, true)).flags);
       writeFileSync(join(logs, `${name}.log`), '');
     }
-    const client = await authority.issue('client', false);
-    const servers = new Servers(all, join(base, 'archive'), client, logs);
-    await Promise.all(all.map((server) => servers.#start(server)));
+    await listed.startAll();
     await servers.untilHealthy();
     return servers;
   }
 
-  private constructor(all: Server[], archive: string, client: TestCertificate, logs: string) {
-    this.all = all;
+  private constructor(listed: Listed, archive: string, client: TestCertificate, logs: string) {
+    this.all = listed.addresses.map((_, at) => ({
+      name: `server-${at + 1}`,
+      directory: listed.directory(at),
+      get process() {
+        return listed.processes[at];
+      },
+    }));
     this.archive = archive;
+    this.#listed = listed;
     this.#client = client;
     this.#logs = logs;
   }
 
-  get #addresses(): string[] {
-    return this.all.map(({ port }) => `127.0.0.1:${port}`);
-  }
-
   /** The flags with which a command reaches the cluster. */
   get clientFlags(): string[] {
-    return ['--servers', this.#addresses.join(), ...this.#client.flags];
+    return ['--servers', this.#listed.addresses.join(), ...this.#client.flags];
   }
 
   connect(database: string): Promise<Database> {
-    return connect({ servers: this.#addresses, database, tls: this.#client.texts });
+    return connect({ servers: this.#listed.addresses, database, tls: this.#client.texts });
   }
 
   /**
@@ -110,10 +118,11 @@ export class Servers {
       await sleep(durationMs);
       process.kill(server.process.processId, 'SIGCONT');
     } else {
+      const at = this.all.indexOf(server);
       await this.#kill(server);
-      if (fault === 'loses its disk') await rm(server.directory, { recursive: true });
+      if (fault === 'loses its disk') await this.#listed.lose(at);
       await sleep(durationMs);
-      await this.#start(server);
+      await this.#listed.start(at);
     }
     await this.untilHealthy();
   }
@@ -150,17 +159,9 @@ export class Servers {
     await Promise.all(this.all.map((server) => this.#kill(server)));
   }
 
-  async #start(server: Server): Promise<void> {
-    const { directory, port, certificate } = server;
-    const cluster = ['--cluster', this.#addresses.join(), '--backup-to', this.archive];
-    const flags = [...cluster, ...certificate.flags];
-    server.process = await startDaemon({ id: 'generated', directory, port, flags });
-  }
-
   async #kill(server: Server): Promise<void> {
     const { process, name } = server;
-    server.process = undefined;
-    await process?.kill();
+    await this.#listed.kill(this.all.indexOf(server));
     appendFileSync(join(this.#logs, `${name}.log`), process?.log() ?? '');
   }
 }
