@@ -57,9 +57,9 @@ export async function setWrongDataAside(directory: DataDirectory, disk: Disk): P
 }
 
 /**
- * If this server has set aside logs that conflicted with a leader's, returns the highest term of
- * those leaders. The server then votes only for candidates whose last entry is from that term or
- * later (see `RaftOptions.minLastTerm`). Returns undefined if nothing has been set aside.
+ * Returns the term of the leader for whose history this server last set its log aside (see
+ * `RaftOptions.minLastTerm`), or undefined if nothing has been set aside. An earlier term does not
+ * count even if it is higher, because it belongs to a history that the server has abandoned.
  */
 export async function minLastTerm(directory: DataDirectory): Promise<Term | undefined> {
   const directories = await asideDirectories(directory.path);
@@ -68,7 +68,7 @@ export async function minLastTerm(directory: DataDirectory): Promise<Term | unde
   const own = directories.filter(
     (directory) => directory.server === server && directory.cluster === cluster,
   );
-  return Math.max(0, ...own.map(({ term = 0 }) => term)) as Term;
+  return (own.findLast(({ term }) => term !== undefined)?.term ?? 0) as Term;
 }
 
 async function mark(directory: DataDirectory, why: string, term: Term | undefined): Promise<void> {

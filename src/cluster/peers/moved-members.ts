@@ -99,7 +99,9 @@ export class MovedMembers {
     const [here, there] = await Promise.all([this.#ask(address), this.#stateOf(member)]);
     if (here?.id !== id || here.cluster !== cluster) return false;
     const rules = this.#deps.rules?.() ?? {};
-    const refusal = moveRefusal(isListed ? { isPinned: rules.isPinned } : rules, here);
+    // Two members that take each other for outdated must not both refuse the other's connection.
+    const isContacted = isListed || this.#moved.get(id)?.to === address;
+    const refusal = moveRefusal(isContacted ? { isPinned: rules.isPinned } : rules, here);
     if (refusal !== undefined) {
       if (this.#isLost())
         this.refusal = `${this.#deps.self.address} has refused server ${id}, because ${refusal}`;

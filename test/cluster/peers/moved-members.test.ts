@@ -21,6 +21,7 @@ const [a, b, c] = [server(1), server(2), server(3)];
 function worldWith(
   responses: Readonly<Record<string, Introduction>>,
   list: readonly string[] = [],
+  rules = {},
 ) {
   const clock = new TestClock();
   const asked: string[] = [];
@@ -28,6 +29,7 @@ function worldWith(
     self: a,
     warn: () => {},
     listed: async () => list,
+    rules: () => rules,
     limits,
     clock,
     queries: {
@@ -85,6 +87,16 @@ t.test('a certificate that names another member proves nothing', async (t) => {
   const { moved } = worldWith({ [there.address]: there });
   t.ok(await moved.hasMoved({ ...there, hosts: ['10.0.0.9'] }));
   t.notOk(await moved.hasMoved({ ...there, hosts: ['10.0.0.9', '10.0.0.3'] }));
+});
+
+t.test('an outdated copy may connect once the search has found it in the list', async (t) => {
+  const copy = { ...server(2, 'new:1'), cluster, lineage: [{ starts: 1 }] };
+  const milestones = { 2: { address: b.address, starts: 5, run: 7, index: 9 } };
+  const { clock, moved } = worldWith({ 'new:1': copy }, ['new:1'], { milestones });
+  t.notOk(await moved.hasMoved(copy));
+  clock.advance(limits.searchIntervalMs);
+  await turns(10);
+  t.ok(await moved.hasMoved(copy));
 });
 
 t.test('without a leader, members are looked for in the list', async (t) => {

@@ -164,8 +164,10 @@ class CopyWorld implements Surroundings {
       new Set(this.#processes().map(({ applied }) => applied.at(-1)?.index)).size === 1;
     const isOver = () => hasClone() || (counts.writes >= wanted && hasAll());
     await this.#wait(recoveryMs, isOver);
-    if (!isOver())
+    if (!isOver()) {
+      for (const process of this.#processes()) this.log(() => process.describe());
       throw new Violation('the servers do not agree on new writes after the last fault');
+    }
     if (!this.#hasCopies && counts.forks > 0) throw new Violation('write 0 is lost');
   }
 

@@ -88,6 +88,16 @@ export class ServerProcess {
     this.node.driver.request({ type: 'propose', term: this.transition.term, proposals });
   }
 
+  /** Returns whom this server takes for the members, and how it is connected to them. */
+  describe(): string {
+    const { peers, refusedMove } = this.node.status();
+    const members = this.transition?.configuration.servers.map(({ address, id, role }) => {
+      const { address: dialed, inbound, outbound } = peers.find((one) => one.id === id) ?? {};
+      return `${role} ${id} at ${address} (${outbound} to ${dialed}, inbound: ${inbound})`;
+    });
+    return `${this.directory.id} at ${this.address} has ${members?.join(', ')}; ${refusedMove}`;
+  }
+
   report(): Report {
     const { cluster, id } = this.directory;
     const { leader } = this.transition ?? {};
@@ -281,8 +291,7 @@ export class ServerProcess {
     this.clock.after(10, () => {
       this.#log(() => `sets its log aside: ${contradiction.why}`);
       this.kill();
-      const minLastTerm = Math.max(contradiction.term, directory.minLastTerm ?? 0);
-      Object.assign(directory, { entries: [], note: undefined, minLastTerm });
+      Object.assign(directory, { entries: [], note: undefined, minLastTerm: contradiction.term });
       new ServerProcess(this.#around, directory, address, list);
     });
   }
