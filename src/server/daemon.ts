@@ -325,7 +325,7 @@ export class Daemon {
 
   async #serve(): Promise<void> {
     const { config, logger } = this.#deps;
-    const { dial, identity } = this.#resources;
+    const { dial, identity, memberDial } = this.#resources;
     const { log, machine, raftState, raft, scrub } = this.#replication;
     const { signal } = this.#stopping;
     await this.#frontEnds.serve();
@@ -347,6 +347,7 @@ export class Daemon {
       logger,
       consensus: raft.consensus,
       dial,
+      memberDial,
       signal,
     });
   }

@@ -52,8 +52,10 @@ export interface ArchiveDependencies {
   readonly log: MessagePort | undefined;
   readonly consensus: Pick<Consensus, 'latest'>;
   readonly machine: SqlStateMachine;
-  /** Connects to other servers. */
+  /** Connects to any server, for its report. */
   readonly dial: Dial;
+  /** Connects only to the servers of this cluster. */
+  readonly memberDial: Dial;
   /** Aborted when this server stops. */
   readonly signal: AbortSignal;
   readonly logger: Logger;
@@ -79,9 +81,9 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
   const { fingerprints, keys } = readKeyring(data.location.keyFile);
   // Query the leader over a dedicated connection, so as not to delay client reads, which also have
   // to query it.
-  const questions = new NewestEntryQueries(deps);
+  const questions = new NewestEntryQueries({ ...deps, dial: deps.memberDial });
   const digests = new DatabaseDigests(deps.machine, nodeClock, deps.signal);
-  const heartbeats = new ArchiveHeartbeats(deps.dial, () => silentMembers(deps));
+  const heartbeats = new ArchiveHeartbeats(deps.memberDial, () => silentMembers(deps));
   deps.signal.addEventListener('abort', () => heartbeats.close());
   const responses = {
     sendHeartbeat: (heartbeat: Heartbeat) =>
