@@ -112,7 +112,7 @@ t.test('so does a concurrent transaction that is replayed at its commit', async 
 
 t.test('a slow call marks its function as slow for a while', async (t) => {
   let now = 0;
-  const timer = new CallTimer(() => now);
+  const timer = new CallTimer(() => now, 1);
   const call = (ms) => {
     const outcome = [timer.isCheckDue(), timer.isSlow];
     const startedAt = timer.start();
@@ -129,4 +129,25 @@ t.test('a slow call marks its function as slow for a while', async (t) => {
   now += 2 * callTimes.slowMs * callTimes.penaltyFactor;
   call(0);
   t.strictSame(call(0), [false, false]);
+});
+
+t.test('a function that turns slow is checked within the calls of one clock reading', async (t) => {
+  for (const callsPerReading of [1, 4]) {
+    const delays = [100, 101, 102, 103].map((quickCalls) => {
+      let now = 0;
+      const timer = new CallTimer(() => now, callsPerReading);
+      const isChecked = (ms) => {
+        const isDue = timer.isCheckDue();
+        const startedAt = timer.start();
+        now += ms;
+        timer.ended(startedAt);
+        return isDue;
+      };
+      for (let i = 0; i < quickCalls; i++) isChecked(0);
+      const checks = Array.from({ length: 10 }, () => isChecked(1));
+      t.notOk(checks.slice(callsPerReading).includes(false), 'and then before every call');
+      return checks.indexOf(true);
+    });
+    t.equal(Math.max(...delays), callsPerReading);
+  }
 });

@@ -1,6 +1,7 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
+import { sqlThreadLimits } from '../../sql/engines/limits.ts';
 import type { FromSqlThread, ToSqlThread } from '../../sql/thread/messages.ts';
 import { transferListOf } from '../../sql/thread/running-statement.ts';
 import { StatementRunner } from '../../sql/thread/statement-runner.ts';
@@ -56,7 +57,8 @@ function run(port: MessagePort, data: SqlThreadData, definitions: readonly Defin
   let requestBytes = 0;
   const block = (wait: () => void): void => slice.withoutCpu(wait);
   const mayGrow = headroom && turn && headroomWaiter(headroom, turn, block, () => requestBytes);
-  const all = { ...limits, mayGrow, cachePages, readerCachePages: cachePages, countsMemory: true };
+  const caches = { cachePages, readerCachePages: cachePages };
+  const all = { ...limits, ...sqlThreadLimits, ...caches, mayGrow };
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory), undefined, definitions)(),
     store: threadStore(pageLimits, crc),

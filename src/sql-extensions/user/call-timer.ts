@@ -14,14 +14,18 @@ export class CallTimer {
   /** True if the next call is likely to be slow. */
   isSlow = false;
   readonly #now: () => number;
+  readonly #callsPerReading: number;
+  #callsSinceReading = 0;
   #checkedAt = Number.NEGATIVE_INFINITY;
   #slowUntil = Number.NEGATIVE_INFINITY;
   #endedAt = Number.NEGATIVE_INFINITY;
-  /** True while calls follow each other so closely that one reading of the clock per call will do. */
+  /** True while calls follow each other so closely that their ends alone need to be timed. */
   #isInLoop = false;
 
-  constructor(now: () => number) {
+  /** @param callsPerReading see `EngineLimits.callsPerClockReading` */
+  constructor(now: () => number, callsPerReading: number) {
     this.#now = now;
+    this.#callsPerReading = callsPerReading;
   }
 
   /** Call this before each call. Returns true if the statement's time must be checked first. */
@@ -39,6 +43,8 @@ export class CallTimer {
   }
 
   ended(startedAt: number | undefined): void {
+    if (this.#isInLoop && ++this.#callsSinceReading < this.#callsPerReading) return;
+    this.#callsSinceReading = 0;
     const now = this.#now();
     this.#isInLoop = !this.isSlow && now - this.#endedAt < callTimes.betweenChecksMs;
     this.#endedAt = now;

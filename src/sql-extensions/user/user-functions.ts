@@ -74,14 +74,14 @@ interface Group {
 class UserCallbacks {
   readonly #core: SqliteCore;
   readonly #api: ExtensionApi;
-  readonly #now: () => number;
+  readonly #newTimer: () => CallTimer;
   readonly #values: Values;
   readonly #failAllocation: (connection: number) => void;
 
   constructor(core: SqliteCore, api: ExtensionApi, now: () => number) {
     this.#core = core;
     this.#api = api;
-    this.#now = now;
+    this.#newTimer = () => new CallTimer(now, core.limits.callsPerClockReading);
     this.#values = new Values(core, api);
     this.#failAllocation = allocationFailure(core.build);
   }
@@ -105,7 +105,7 @@ class UserCallbacks {
   }
 
   #scalar({ deterministic, name, run, useBigIntArguments }: FunctionDefinition) {
-    const timer = new CallTimer(this.#now);
+    const timer = this.#newTimer();
     const host = this.#core.replayableHost;
     return (context: number, count: number, array: number): void => {
       try {
@@ -125,7 +125,7 @@ class UserCallbacks {
   /** Returns the pointers to xStep, xFinal, xValue and xInverse. */
   #aggregate({ inverse, result, start, step, useBigIntArguments }: AggregateDefinition): number[] {
     const api = this.#api;
-    const timer = new CallTimer(this.#now);
+    const timer = this.#newTimer();
     // Keyed by the address of the aggregate context. SQLite calls xFinal before it frees one.
     const groups = new Map<number, Group>();
     const groupOf = (context: number): Group => {
@@ -176,7 +176,7 @@ class UserCallbacks {
   #comparison({ compare, name }: CollationDefinition) {
     const core = this.#core;
     const values = this.#values;
-    const timer = new CallTimer(this.#now);
+    const timer = this.#newTimer();
     const mustStop = (connection: CoreConnection): boolean =>
       connection.confined
         ? connection.confinement.refuses(0, true, false)

@@ -2,6 +2,7 @@ import { outOfMemory } from '../../sql/connection-errors.ts';
 import { storageClass } from '../../sql/engine.ts';
 import type { ExtensionApi } from '../../sql/engines/build.ts';
 import type { SqliteCore } from '../../sql/engines/core.ts';
+import { flags, offsets } from '../../sql/engines/private-structs.ts';
 import type { SqlValue } from '../../sql/own-sql.ts';
 import { statementError } from './user-code.ts';
 
@@ -11,6 +12,10 @@ const transient = -1;
 /** A string of up to this many UTF-16 code units is encoded straight into SQLite's memory. */
 const shortLength = 1024;
 const maxBytesPerUnit = 3;
+/** Up to this length, a loop copies ASCII faster than a call of Node.js's encoder does. */
+const tinyLength = 32;
+
+const utf8 = 1;
 
 /** Converts between SQLite's values and JavaScript's, by the rules of `node:sqlite`. */
 export class Values {
@@ -34,13 +39,16 @@ export class Values {
     const { memory } = this.#core.build;
     const values = new Array<SqlValue>(count);
     for (let i = 0; i < count; i++) {
-      values[i] = this.#valueAt(memory.readUint32(array + 4 * i), useBigInts);
+      const { view } = memory;
+      const value = view.getUint32(array + 4 * i, true);
+      values[i] = this.#plainValueAt(view, value, useBigInts) ?? this.#valueAt(value, useBigInts);
     }
     return values;
   }
 
   textAt(pointer: number, length: number): string {
-    return this.#memory().toString('utf8', pointer, pointer + length);
+    // The default encoding is UTF-8, and needs no lookup.
+    return this.#memory().toString(undefined, pointer, pointer + length);
   }
 
   /**
@@ -52,8 +60,7 @@ export class Values {
     if (typeof value === 'number') api.sqlite3_result_double(context, value);
     else if (typeof value === 'bigint') api.sqlite3_result_int64(context, value);
     else if (typeof value === 'string' && value.length <= shortLength) {
-      const length = this.#memory().write(value, this.#shortText, shortLength * maxBytesPerUnit);
-      api.sqlite3_result_text(context, this.#shortText, length, transient);
+      api.sqlite3_result_text(context, this.#shortText, this.#encodeShort(value), transient);
     } else if (value !== null) {
       const isText = typeof value === 'string';
       const bytes = isText ? Buffer.from(value) : value;
@@ -62,6 +69,39 @@ export class Values {
       const set = isText ? api.sqlite3_result_text : api.sqlite3_result_blob;
       set(context, pointer, bytes.length, transient);
     }
+  }
+
+  /** Writes a text to `#shortText`, and returns its length in bytes. */
+  #encodeShort(text: string): number {
+    const memory = this.#memory();
+    const start = this.#shortText;
+    if (text.length <= tinyLength) {
+      let allBits = 0;
+      for (let i = 0; i < text.length; i++) {
+        const unit = text.charCodeAt(i);
+        allBits |= unit;
+        memory[start + i] = unit;
+      }
+      if (allBits < 0x80) return text.length;
+    }
+    return memory.write(text, start, shortLength * maxBytesPerUnit);
+  }
+
+  /**
+   * Reads a number or a text straight from SQLite's `Mem`, because calls into WebAssembly would cost
+   * more than a small function does. Returns undefined for any other value.
+   */
+  #plainValueAt(view: DataView, value: number, useBigInts: boolean): SqlValue | undefined {
+    const { Mem } = offsets;
+    const type = view.getUint16(value + Mem.flags, true) & flags.MEM_AffMask;
+    if (type === flags.MEM_Real) return view.getFloat64(value + Mem.u, true);
+    if (type === flags.MEM_Int) {
+      if (useBigInts) return view.getBigInt64(value + Mem.u, true);
+      const low = view.getInt32(value + Mem.u, true);
+      return view.getInt32(value + Mem.u + 4, true) === low >> 31 ? low : undefined;
+    }
+    if (type !== flags.MEM_Str || view.getUint8(value + Mem.enc) !== utf8) return undefined;
+    return this.textAt(view.getUint32(value + Mem.z, true), view.getInt32(value + Mem.n, true));
   }
 
   #valueAt(value: number, useBigInts: boolean): SqlValue {
