@@ -1,6 +1,7 @@
 // Plan: long
 
 import t from 'tap';
+import { needsFullEngine } from '../../src/base/missing-sql.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import {
   addedFunctionNames,
@@ -48,7 +49,7 @@ t.test('every registered function has a costly call', async (t) => {
     /^(fts5|rtree|bm25$|highlight$|match$|snippet$|json|pragma_|sqlite_|dbstat$|bytecode$|tables_used$)/;
   run(
     'SELECT name FROM pragma_function_list WHERE NOT builtin UNION SELECT name FROM pragma_module_list',
-    (name) => ofSqlite.test(name) || registered.push(name),
+    (name) => ofSqlite.test(name) || needsFullEngine(name) || registered.push(name),
   );
   t.strictSame(registered, [...addedFunctionNames, ...addedTableFunctionNames].sort());
   t.strictSame([...new Set(costlyCalls.map(({ name }) => name))].sort(), registered);
