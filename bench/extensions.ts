@@ -1,25 +1,38 @@
 /**
  * Measures the engines, a JavaScript function and a vector search, in one process without a server:
  *
- *   node --import=tsx bench/extensions.ts [ROWS] [ROUNDS]
+ *   node --import=tsx bench/extensions.ts [--rows N] [--rounds N] [engine] [functions] [vectors]
  *
  * It needs `npm run sqlite`, and installs the Node.js and the sqlite-vec that it compares with. The
  * vector search uses a tenth as many rows.
  */
+import { deepStrictEqual } from 'node:assert';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
+import { parseArgs } from 'node:util';
 import type { Sqlite } from '../src/base/extension-api.ts';
+import { seededRandom } from '../src/base/random.ts';
 import { type EngineName, loadEngine } from '../src/runtime/sql-threads/engine-loader.ts';
 import type { CoreConnection } from '../src/sql/engines/core.ts';
+import { sqlThreadLimits } from '../src/sql/engines/limits.ts';
 import { runOwn } from '../src/sql/own-sql.ts';
 import { scratchDatabase } from '../src/sql/schema-queries.ts';
 import { definitionsOf } from '../src/sql-extensions/user/definitions.ts';
 import { nodePackages, shippedNode, type Tool } from '../test/suites/interop/tools.ts';
+import { spreadOf } from './comparison/report.ts';
+import { number, table } from './comparison/table.ts';
 
-const [rows = 1_000_000, rounds = 5] = process.argv.slice(2).map(Number);
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: {
+    rows: { type: 'string', default: '1000000' },
+    rounds: { type: 'string', default: '5' },
+  },
+});
+const [rows, rounds] = [Number(values.rows), Number(values.rounds)];
 const dimensions = 384;
 
-type Run = (sql: string) => unknown;
+type Run = (sql: string) => readonly object[];
 
 const counting = (count: number): string =>
   `WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT ${count})`;
@@ -27,11 +40,9 @@ const tables = [
   'CREATE TABLE t (id INTEGER PRIMARY KEY, kind, price, note, day)',
   `${counting(rows)} INSERT INTO t SELECT x, x * 7919 % 1000, x % 997 / 10.0, json_object('Name', 'Item ' || x), 1e9 + x FROM c`,
 ];
-const vectorOf = (seed: string): string =>
-  `(${counting(dimensions)} SELECT json_group_array((x * x * 31 + x * ${seed}) % 1009) FROM c)`;
 const vectors = [
   `CREATE VIRTUAL TABLE v USING vec0(e float[${dimensions}])`,
-  `INSERT INTO v (rowid, e) SELECT id, ${vectorOf('t.id')} FROM t LIMIT ${Math.ceil(rows / 10)}`,
+  `${counting(Math.ceil(rows / 10))} INSERT INTO v (rowid, e) SELECT x, embedding(x) FROM c`,
 ];
 const queries = {
   sum: 'SELECT sum(price) FROM t',
@@ -43,10 +54,10 @@ const queries = {
   'top ten': 'SELECT id FROM t ORDER BY price DESC, kind LIMIT 10',
 };
 const calls = {
-  'function of a number': 'SELECT sum(twice(price)) FROM t',
-  'function of a text': 'SELECT max(slug(note)) FROM t',
+  'a JavaScript function of a number': 'SELECT sum(twice(price)) FROM t',
+  'a JavaScript function of a text': 'SELECT max(slug(note)) FROM t',
 };
-const search = `SELECT rowid FROM v WHERE e MATCH ${vectorOf('5')} AND k = 10`;
+const search = `SELECT rowid FROM v WHERE e MATCH embedding(0) AND k = 10`;
 
 function define(sqlite: Sqlite): void {
   const deterministic = true;
@@ -54,6 +65,10 @@ function define(sqlite: Sqlite): void {
   sqlite.function('slug', { deterministic }, (text: string) =>
     text.toLowerCase().replaceAll(' ', '-'),
   );
+  sqlite.function('embedding', { deterministic }, (seed: number) => {
+    const random = seededRandom(seed);
+    return new Uint8Array(new Float32Array(dimensions).map(() => random.int(0, 999)).buffer);
+  });
 }
 
 function commandOf(tool: Tool): string {
@@ -61,11 +76,11 @@ function commandOf(tool: Tool): string {
   return tool.command;
 }
 
-/** The page cache is that of an SQL thread, where such statements run. */
+/** The limits are those of an SQL thread, where such statements run. */
 async function ours(name: EngineName, setup: readonly string[]): Promise<Run> {
   const engine = loadEngine(
     name,
-    { cachePages: 2048 },
+    { ...sqlThreadLimits, cachePages: 2048 },
     undefined,
     undefined,
     await definitionsOf(define),
@@ -82,7 +97,7 @@ function native(setup: readonly string[]): Run {
       ...args: unknown[]
     ) => Sqlite & {
       loadExtension(path: string): void;
-      prepare(sql: string): { all(): unknown };
+      prepare(sql: string): { all(): object[] };
     };
   };
   const database = new DatabaseSync(':memory:', { allowExtension: true });
@@ -92,41 +107,77 @@ function native(setup: readonly string[]): Run {
   const library = `node_modules/sqlite-vec-${process.platform}-${process.arch}/vec0`;
   database.loadExtension(join(commandOf(packages), library));
   define(database);
-  for (const sql of setup) database.prepare(sql).all();
+  for (const sql of ['BEGIN', ...setup]) database.prepare(sql).all();
   return (sql) => database.prepare(sql).all();
 }
 
-/** Prints the median CPU times of alternating runs, and their ratio. */
-function compare(title: string, sql: string, subject: Run, reference: Run): void {
-  const times = [subject, reference].map((run) => ({ run, ms: [] as number[] }));
-  for (let round = 0; round <= rounds; round++) {
-    for (const { ms, run } of times) {
-      const before = process.cpuUsage();
-      run(sql);
-      const { system, user } = process.cpuUsage(before);
-      // The first round warms up.
-      if (round > 0) ms.push((system + user) / 1000);
-    }
-  }
-  const [own = 0, other = 0] = times.map(({ ms }) => ms.sort((a, b) => a - b)[ms.length >> 1]);
-  const cells = [own.toFixed(1), other.toFixed(1), (own / other).toFixed(2)];
-  process.stdout.write(`${title.padEnd(22)}${cells.map((cell) => cell.padStart(9)).join('')}\n`);
+/** The CPU times of one round, in milliseconds. The control is a second run of the baseline. */
+type Round = Record<'subject' | 'baseline' | 'control', number>;
+
+function cpuMs(run: Run, sql: string): number {
+  const before = process.cpuUsage();
+  run(sql);
+  const { system, user } = process.cpuUsage(before);
+  return (system + user) / 1000;
 }
+
+function measure(sql: string, subject: Run, baseline: Run): Round[] {
+  // These runs also warm up.
+  deepStrictEqual(firstValues(subject(sql)), firstValues(baseline(sql)), `${sql} differs`);
+  return Array.from({ length: rounds }, (_, round) => {
+    const order = [subject, baseline, baseline];
+    const isReversed = round % 2 === 1;
+    const times = (isReversed ? order.toReversed() : order).map((run) => cpuMs(run, sql));
+    const [own = 0, other = 0, control = 0] = isReversed ? times.toReversed() : times;
+    return { subject: own, baseline: other, control };
+  });
+}
+
+/** Sums may differ in their last digits between versions of SQLite. */
+function firstValues(rows: readonly object[]): unknown[] {
+  return rows
+    .map((row) => Object.values(row)[0])
+    .map((value) => (/bigint|number/.test(typeof value) ? Number(value).toPrecision(10) : value));
+}
+
+function rowOf(title: string, baseline: string, measured: readonly Round[]): string[] {
+  const ratio = (run: keyof Round): string => {
+    const { max, median, min } = spreadOf(measured.map((round) => round[run] / round.baseline));
+    return `${median.toFixed(2)} (${min.toFixed(2)}-${max.toFixed(2)})`;
+  };
+  const { median } = spreadOf(measured.map(({ subject }) => subject));
+  return [title, `${number(median)} ms`, baseline, ratio('subject'), ratio('control')];
+}
+
+const goals: Readonly<Record<string, () => Promise<string[][]>>> = {
+  async engine() {
+    const [full, usual] = [await ours('sqlite-full', tables), await ours('sqlite-wasm', tables)];
+    return Object.entries(queries).map(([title, sql]) =>
+      rowOf(`\`sqlite-full\`: ${title}`, 'the default engine', measure(sql, full, usual)),
+    );
+  },
+  async functions() {
+    const [usual, reference] = [await ours('sqlite-wasm', tables), native(tables)];
+    return Object.entries(calls).map(([title, sql]) =>
+      rowOf(title, '`node:sqlite`', measure(sql, usual, reference)),
+    );
+  },
+  async vectors() {
+    const measured = measure(search, await ours('sqlite-full', vectors), native(vectors));
+    return [rowOf('the ten nearest vectors', 'native sqlite-vec', measured)];
+  },
+};
 
 if (process.getBuiltinModule('node:sqlite') === undefined) {
   execFileSync(commandOf(shippedNode()), [...process.execArgv, ...process.argv.slice(1)], {
     stdio: 'inherit',
   });
 } else {
-  const usual = await ours('sqlite-wasm', tables);
-  const full = await ours('sqlite-full', [...tables, ...vectors]);
-  const reference = native([...tables, ...vectors]);
-  process.stdout.write(
-    'CPU ms of sqlite-full and of the default engine, and their ratio (goal: 1.1)\n',
-  );
-  for (const [title, sql] of Object.entries(queries)) compare(title, sql, full, usual);
-  process.stdout.write('\nof the default engine and of node:sqlite (goal: 1.5)\n');
-  for (const [title, sql] of Object.entries(calls)) compare(title, sql, usual, reference);
-  process.stdout.write('\nof sqlite-full and of native sqlite-vec (goal: 2)\n');
-  compare('vector search', search, full, reference);
+  const results = [['workload', 'CPU time', 'baseline', 'relative time', 'control']];
+  for (const name of positionals.length > 0 ? positionals : Object.keys(goals)) {
+    const goal = goals[name];
+    if (goal === undefined) throw new Error(`${name} is none of ${Object.keys(goals)}`);
+    results.push(...(await goal()));
+  }
+  process.stdout.write(`Node.js ${process.versions.node}, ${rows} rows\n\n${table(results)}`);
 }
