@@ -50,7 +50,8 @@ const goTo = (page: Page, name: string): Promise<unknown> =>
   page.evaluate(`location.hash = '#/${name}'`);
 
 t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) => {
-  const cluster = await TestCluster.of(t, 3);
+  const extension = join(import.meta.dirname, '../../../examples/unicode/unicode.mjs');
+  const cluster = await TestCluster.of(t, 3, ['--extension', extension]);
   const leader = await cluster.leader();
   const database = await connect({ servers: cluster.addresses, database: 'shop' });
   t.teardown(() => database.close());
@@ -80,6 +81,13 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     for (const { id } of cluster.nodes) {
       await page.getByRole('row', { name: new RegExp(`^${id} .* healthy 0 `) }).waitFor();
     }
+  });
+
+  await t.test("it lists the server's extensions", async (t) => {
+    const page = await open(t, browser, leader.address);
+    await goTo(page, 'server');
+    const name = /^unicode\.mjs \w{12} lower, upper unicode, unicode_nocase$/;
+    await page.getByRole('row', { name }).waitFor();
   });
 
   await t.test('every page fits on a phone, in light and in dark', async (t) => {

@@ -1,5 +1,6 @@
 import { useState } from 'preact/hooks';
 import { type LogEntry, type Setting, sendCommand } from '../api.ts';
+import { Extensions } from '../components/extensions.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { clock, details } from '../format.ts';
@@ -7,7 +8,7 @@ import { usePolled } from '../live.ts';
 import { hasShortId } from '../server-names.ts';
 import type { PageProps } from './page-props.ts';
 
-/** Shows this server's log and settings. */
+/** Shows this server's extensions, log and settings. */
 export function Server({ live: { status }, viewer }: PageProps) {
   return (
     <>
@@ -18,6 +19,7 @@ export function Server({ live: { status }, viewer }: PageProps) {
           Its data is in <code>{status.dataDir}</code>, and its log is written with {status.disk}.
         </p>
       </section>
+      <Extensions status={status} />
       <Log />
       <Settings mayChange={viewer.mayChange} />
     </>
