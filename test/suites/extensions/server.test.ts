@@ -4,9 +4,10 @@
 import { appendFile, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { loadSql, sharedSql } from '../../../src/server/load-sql.ts';
 import { builtDqlited } from '../../support/built-program.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { packageModule } from '../../support/embedded.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { Subscriber } from '../../support/subscriber.ts';
@@ -70,6 +71,8 @@ t.test('every protocol and command has the definitions', async (t) => {
   const sorted = 'SELECT lower(g) FROM t ORDER BY w';
   t.equal(await site.sql('app', sorted), 'äpfel!\nbirne!\nzoo!');
   t.equal(await site.sql('app', "SELECT 'É' = 'é' COLLATE unicode_nocase, upper('é')"), '1|É');
+  const others = "SELECT quote(lower(column1)) FROM (VALUES (7), (2.0), (0.5), (x'41'), (NULL))";
+  t.equal(await site.sql('app', others), "'7'\n'2.0'\n'0.5'\n'a'\nNULL", 'as in SQLite');
   const socket = await HranaSocket.withStream(`ws://${address}/app`);
   t.equal(await socket.value('SELECT product(n) FROM t'), 24);
   socket.socket.terminate();
@@ -142,13 +145,30 @@ t.test('a thread refuses to run a module that has changed since the start', asyn
 t.test('status lists the extensions, and reports members that differ', async (t) => {
   const cluster = await TestCluster.empty(t);
   const first = await cluster.add(1, both);
-  await cluster.add(2, ['--extension', unicode]);
+  const second = await startDaemon({
+    id: 2,
+    directory: await temporaryDirectory(t),
+    flags: ['--join', first.address, '--extension', unicode],
+    preload: await moduleWith(
+      'other-icu.mjs',
+      "Object.defineProperty(process.versions, 'icu', { value: '1.0' });",
+    ),
+  });
+  t.teardown(() => second.kill());
   const { out } = await dqlited(['status', '--data-dir', first.directory]);
   t.match(
     out,
     /extension +own\.mjs \(\w{12}\): shout\(\), product\(\), thread_after\(\), COLLATE slowly/,
   );
   t.match(out, /--extension is own\.mjs \(\w+\) and unicode\.mjs \(\w+\) on \S+; unicode\.mjs/);
+  const { icu } = process.versions;
+  t.match(out, `ICU version is ${icu} on ${first.address}; 1.0 on ${second.address}`);
+});
+
+t.test('members without collations may differ in ICU', async (t) => {
+  const path = await moduleWith('plain.mjs', "export default (s) => s.function('one', () => 1);");
+  const loaded = await loadSql({ engine: 'sqlite-wasm', extensions: [path] });
+  t.strictSame(Object.keys(sharedSql(loaded)), ['--extension']);
 });
 
 t.test('a test cluster takes extensions', async (t) => {
