@@ -109,6 +109,7 @@ function addDocuments(tree, node) {
   )) {
     copy(join(root, 'packaging', name), join(tree, docs, 'examples', name));
   }
+  copy(join(root, 'examples/unicode'), join(tree, docs, 'examples/unicode'));
   write(join(tree, `${docs}/changelog.gz`), zipped(readFileSync(join(root, 'CHANGELOG.md'))));
   write(join(tree, `${docs}/copyright`), licenses(node));
 }

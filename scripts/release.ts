@@ -7,7 +7,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { architectures, parseArchitecture } from './packages/architectures.ts';
@@ -49,10 +49,17 @@ async function buildEngine(isRequired: boolean): Promise<void> {
   if (needs === '') return void buildSqlite();
   if (isRequired) throw new Error(`the engine sqlite-full needs ${needs}`);
   // An earlier build may be out of date.
-  for (const name of ['sqlite-full.wasm', 'LICENSES']) {
-    rmSync(join(root, 'sqlite-full', name), { force: true });
-  }
+  for (const name of ['sqlite-full.wasm', 'LICENSES'])
+    hideUntilExit(join(root, 'sqlite-full', name));
   process.stderr.write(`dqlited: the release has no engine sqlite-full, which needs ${needs}\n`);
+}
+
+/** Keeps a file out of the packages, without taking it from the checkout for good. */
+function hideUntilExit(path: string): void {
+  if (!existsSync(path)) return;
+  const content = readFileSync(path);
+  rmSync(path);
+  process.on('exit', () => writeFileSync(path, content));
 }
 
 interface Options {

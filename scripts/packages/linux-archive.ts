@@ -43,7 +43,8 @@ export function buildLinuxArchive(
     for (const file of ['packaging/dqlited.service', 'packaging/dqlited.yaml', 'CHANGELOG.md']) {
       copy(join(root, file), join(home, file));
     }
-    copy(join(root, 'docs'), join(home, 'docs'));
+    // The guide to extensions uses this example.
+    for (const path of ['docs', 'examples/unicode']) copy(join(root, path), join(home, path));
     write(join(home, 'LICENSE'), licenses(node, runtimeLicenses(toolchain)));
     const owner = ['--owner=0', '--group=0', '--mode=u+w,go-w,a+rX'];
     run('tar', '-czf', join(out, `${name}.tar.gz`), ...owner, '-C', parent, name);

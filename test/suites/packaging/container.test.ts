@@ -102,6 +102,18 @@ t.test('the image has the notices of what it bundles', async (t) => {
   t.match(await read('packages/console/dist/LICENSES'), 'Permission is hereby granted');
   const crates = await read('native-aio/LICENSES');
   for (const name of ['io-uring', 'libloading', 'napi-sys', "Rust's"]) t.match(crates, name);
+  t.match(await read('sqlite-full/LICENSES'), /sqlite-vec.*wasi-libc/s);
+});
+
+t.test('the image has the engine sqlite-full', async (t) => {
+  await podman(
+    ...['run', '--detach', '--name=full', '--network=none', '--env=DQLITED_LISTEN=127.0.0.1:9001'],
+    ...['dqlited', 'start', '--engine', 'sqlite-full'],
+  );
+  t.teardown(() => podman('rm', '--force', '--time=0', 'full'));
+  await untilSuccess(() => podman('exec', 'full', 'dqlited', 'health'));
+  const sql = "CREATE VIRTUAL TABLE f USING fts4(text); SELECT vec_length('[1, 2, 3]') AS n";
+  t.equal(await podman('exec', 'full', 'dqlited', 'sql', '--format=csv', 'app', sql), 'n\n3\n');
 });
 
 /** Returns commands for the Compose project, which is removed when the test ends. */

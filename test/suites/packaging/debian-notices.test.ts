@@ -4,6 +4,7 @@ import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { temporaryDirectory } from '../../support/daemon.ts';
+import { noFullEngine } from '../../support/engines.ts';
 import { root } from '../docs/page.ts';
 import { command } from './machine.ts';
 
@@ -21,4 +22,10 @@ t.test('the Debian package has the notices of the Rust crates and of Node.js', a
   for (const name of ['io-uring', 'libloading', 'napi-sys', 'the license of Node.js']) {
     t.ok(notices.includes(name), name);
   }
+  // The Debian package takes its files from the npm package, which is thereby checked too.
+  await t.test('and the engine sqlite-full with its notices', { skip: noFullEngine }, async (t) => {
+    const engineIn = (home: string) => readFileSync(join(home, 'sqlite-full/sqlite-full.wasm'));
+    t.ok(engineIn(join(directory, 'usr/lib/dqlited')).equals(engineIn(root)));
+    t.match(notices, /The engine sqlite-full.*sqlite-vec.*wasi-libc/s);
+  });
 });

@@ -63,7 +63,12 @@ t.test('one script makes the files of a release in a fresh clone', slow, async (
 
   // Without cargo there is no Linux archive, which has its own test.
   const build = ['npm', 'run', 'package', '--', '--out', release, '--node', node];
-  await run(source, build, withoutCargo);
+  const earlierEngine = join(source, 'sqlite-full/sqlite-full.wasm');
+  writeFileSync(earlierEngine, 'out of date');
+  const { stderr } = await run(source, build, withoutCargo);
+  t.match(stderr, 'the release has no engine sqlite-full, which needs cargo');
+  t.notMatch((await run(release, ['tar', '-tf', tarball('dqlited')])).stdout, 'sqlite-full.wasm');
+  t.ok(existsSync(earlierEngine), 'the checkout keeps its own build');
 
   const { stdout } = await run(release, ['sha256sum', '--check', 'SHA256SUMS']);
   t.match(stdout.trim().split('\n'), [
@@ -147,6 +152,7 @@ t.test('a git URL as a dependency', needsCargo, async (t) => {
   const program = "import 'dqlited'; import 'dqlited/server'; import 'dqlited/testing';";
   await run(app, [process.execPath, '--input-type=module', '--eval', program]);
   t.ok(existsSync(join(app, 'node_modules/dqlited/dist/types/server.d.ts')));
+  t.notOk(existsSync(join(app, 'node_modules/dqlited/sqlite-full')), 'SQLite is not compiled');
 });
 
 t.test('a git URL, globally, first without cargo', needsCargo, async (t) => {
