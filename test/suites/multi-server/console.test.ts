@@ -86,7 +86,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
   await t.test("it lists the server's extensions", async (t) => {
     const page = await open(t, browser, leader.address);
     await goTo(page, 'server');
-    const name = /^unicode\.mjs \w{12} lower, upper unicode, unicode_nocase$/;
+    const name = /^unicode\.mjs \w{12} lower\(\), upper\(\), COLLATE unicode, /;
     await page.getByRole('row', { name }).waitFor();
   });
 

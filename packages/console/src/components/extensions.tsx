@@ -15,14 +15,16 @@ export function Extensions({ status: { extensions = [] } }: { readonly status: S
         columns={[
           { title: 'File', cell: ({ name }) => <span class="long-name">{name}</span> },
           { title: 'Hash', minor: true, cell: ({ digest }) => <code>{digest}</code> },
-          { title: 'Functions', cell: ({ functions }) => <Names names={functions} /> },
-          { title: 'Collations', cell: ({ collations }) => <Names names={collations} /> },
+          {
+            title: 'Definitions',
+            cell: ({ collations, functions }) =>
+              [
+                ...functions.map((name) => `${name}()`),
+                ...collations.map((name) => `COLLATE ${name}`),
+              ].join(', ') || 'none',
+          },
         ]}
       />
     </section>
   );
-}
-
-function Names({ names }: { readonly names: readonly string[] }) {
-  return <span class="long-name">{names.join(', ') || 'none'}</span>;
 }
