@@ -154,7 +154,7 @@ export class Gateway implements LeadershipListener {
   /** @throws DqliteError `tooManyConnections`, `noDescriptors` */
   #admit(session: Session, output: Output): void {
     if (this.#admitted.has(session)) return;
-    if (output.isSurplus) throw DqliteError.of('noDescriptors');
+    if (output.refusal !== undefined) throw DqliteError.of(output.refusal);
     if (this.isFull) throw DqliteError.of('tooManyConnections');
     this.#admitted.add(session);
   }

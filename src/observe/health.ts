@@ -27,7 +27,7 @@ export interface HealthFacts {
   readonly raft: RaftStatus | undefined;
   /** The leader that this server knows of or has discovered. */
   readonly leader: { readonly address: string } | undefined;
-  /** Set if a new connection to that leader would not be served. */
+  /** Set if that leader does not respond on a new connection. */
   readonly leaderFailure?: ContactFailure | undefined;
   /** If this server refuses new clients, the limit that it has reached. */
   readonly reachedLimit?: string | undefined;
@@ -42,7 +42,8 @@ export interface HealthFacts {
 
 /**
  * Runs the health checks. A server is ready if it is the leader or can reach it, keeps up with the
- * log, can serve its databases, and has room for another client.
+ * log, and can serve its databases. A full server is ready, because load balancers cut the sessions
+ * of one that is not.
  */
 export function healthOf(facts: HealthFacts): Health {
   const checks = [leaderCheck(facts), logCheck(facts), databasesCheck(facts)];
@@ -52,8 +53,8 @@ export function healthOf(facts: HealthFacts): Health {
     checks.push({ name: 'forwarding', ok: false, message });
   }
   if (reachedLimit !== undefined) {
-    const message = `this server has reached ${reachedLimit}, and refuses new clients`;
-    checks.push({ name: 'connections', ok: false, message });
+    const message = `this server has reached ${reachedLimit}, and serves only its present clients`;
+    checks.push({ name: 'connections', ok: true, message });
   }
   return { ready: checks.every(({ ok }) => ok), checks };
 }

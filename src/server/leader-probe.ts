@@ -2,15 +2,12 @@ import type { Dial } from '../../packages/client/src/internal.ts';
 import { contactFailureOf } from '../admin/contact-failure.ts';
 import { reportIfSupported } from '../admin/member-reports.ts';
 import type { Leader } from '../gateway/ports/cluster-view.ts';
-import type { ConditionName } from '../observe/condition-table.ts';
 import type { ContactFailure } from '../protocol/report.ts';
 
 /** Anyone may ask for readiness, so a result is reused for this long. */
 const reusedMs = 500;
 /** A failure is reported for this long, unless another probe succeeds. */
 const reportedMs = 15_000;
-
-const isFull: ConditionName = 'connections_exhausted';
 
 interface Probe {
   readonly leader: Leader;
@@ -60,10 +57,7 @@ export class LeaderProbe {
 
   async #ask({ address, id }: Leader): Promise<ContactFailure | undefined> {
     const report = await reportIfSupported(address, this.#dial);
-    if (report !== undefined && report.id !== id) {
-      return { step: 'lookup', reason: `the address leads to server ${report.id}` };
-    }
-    const full = report?.member?.conditions?.find(({ name }) => name === isFull);
-    return full && { step: 'response', reason: full.cause };
+    if (report === undefined || report.id === id) return undefined;
+    return { step: 'lookup', reason: `the address leads to server ${report.id}` };
   }
 }

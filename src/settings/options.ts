@@ -227,7 +227,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Maximum number of client connections that have a database open',
-    note: 'The server accepts 64 additional connections for other servers and for operators. When it has too many, it closes those that have not sent a request yet. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.',
+    note: 'A full server refuses new clients, keeps its sessions, and stays ready. It accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.',
   }),
   maxSubscriptions: setting({
     kind: integer('N', 0, 1_000_000),

@@ -29,7 +29,7 @@ export function addHealthCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-A server is ready if it reaches the leader, has applied the committed log, and serves new clients. The exit code
+A server is ready if it reaches the leader, has applied the committed log, and serves its databases. The exit code
 is 0 if every selected server is ready, and 1 otherwise. The HTTP endpoint /readyz runs the same checks.
 
 Examples:

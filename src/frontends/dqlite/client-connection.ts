@@ -162,8 +162,8 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     return (this.#http ?? this.#successor ?? this.#requests)?.stage ?? 'silent';
   }
 
-  get isSurplus(): boolean {
-    return this.#origin.isSurplus === true;
+  get refusal(): Accepted['refusal'] {
+    return this.#origin.refusal;
   }
 
   /** The number of chunks received so far. */

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { unmapped } from '../../base/address.ts';
+import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
 
 /** What the server knows about the remote end of a connection before receiving any request. */
@@ -24,10 +25,10 @@ export interface ClientOrigin {
    */
   readonly tls: TlsClient | undefined;
   /**
-   * Set if the server was short of descriptors, and accepted the connection only because it may be
-   * from a peer or an operator. It cannot use databases.
+   * Set if the server was full, and accepted this surplus connection only because it may be from a
+   * peer, a probe or an operator. The connection cannot use databases.
    */
-  readonly isSurplus?: true;
+  readonly refusal?: ClientRefusal;
 }
 
 /** The origin of the application in which this server is embedded. */

@@ -72,7 +72,7 @@ function startHttps(
   acceptor: Acceptor,
   deps: HttpPortDependencies,
 ): Accepted {
-  const handshaking: Accepted = { socket, stage: 'silent', isSurplus: origin.isSurplus };
+  const handshaking: Accepted = { socket, stage: 'silent', refusal: origin.refusal };
   acceptor.accept(
     socket,
     (secure, client) => {
@@ -89,12 +89,12 @@ function startHttps(
 /** Returns the listener's entry for a connection whose protocol may not have started yet. */
 function acceptedAs(
   socket: Socket,
-  { isSurplus }: ClientOrigin,
+  { refusal }: ClientOrigin,
   started: () => Accepted | undefined,
 ): Accepted {
   return {
     socket,
-    isSurplus,
+    refusal,
     get stage() {
       return started()?.stage ?? 'silent';
     },

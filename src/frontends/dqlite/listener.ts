@@ -2,6 +2,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { parseAddress } from '../../base/address.ts';
 import { assert } from '../../base/assert.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import type { ClientStage } from '../../gateway/sessions/input.ts';
 import { rateLimited } from '../../observe/warnings.ts';
 import { listenOn } from '../../runtime/native/endpoints.ts';
@@ -24,6 +25,11 @@ const backlog = 4096;
  * A client on such a connection gets an error if it opens a database.
  */
 const extraConnections = 64;
+/**
+ * The newest connections of each stage are never evicted to make room. A health check or a peer
+ * passes through the same stages as an unused connection, only quickly.
+ */
+const sparedPerStage = extraConnections / 4;
 
 /** The listener's view of an accepted connection. */
 export interface Accepted {
@@ -34,7 +40,7 @@ export interface Accepted {
    */
   readonly stage: ClientStage | 'idle';
   /** See `ClientOrigin`. */
-  readonly isSurplus?: boolean | undefined;
+  readonly refusal?: ClientRefusal | undefined;
 }
 
 type OnConnection = (accepted: Socket, origin: ClientOrigin) => Accepted;
@@ -49,7 +55,8 @@ export interface ListenerDependencies {
 
 /**
  * Accepts connections from clients and peers. When there are too many, it evicts the least
- * important one.
+ * important one, and never an established session. If none can be evicted, a new connection is
+ * surplus: it serves peers, probes and diagnostic commands, but no client.
  */
 export class Listener {
   #onConnection: OnConnection | undefined;
@@ -116,7 +123,7 @@ export class Listener {
     // Evict a connection so that the next accept succeeds.
     this.#server.on('error', (error) => {
       this.#warn('cannot accept a connection', { err: error });
-      if (!this.#closeUnused()) this.#closeOldest('asking');
+      this.#evict(0);
     });
   }
 
@@ -148,19 +155,30 @@ export class Listener {
     // Drop a TCP client that has already disconnected. Its bytes are still readable, but its socket
     // has no remote address, so it would be mistaken for a local client on a unix socket.
     const hasLeft = remoteAddress === undefined && !this.#isUnixSocket;
-    if (this.#onConnection === undefined || hasLeft || !this.#hasCapacity()) {
+    if (this.#onConnection === undefined || hasLeft) {
       accepted.destroy();
       return;
     }
     const origin = originOf(accepted);
-    const isServed = this.#deps.descriptors.admitsClient() || this.#closeOldest('silent');
-    if (!isServed) this.#makeRoomForSurplus();
-    this.add(this.#onConnection(accepted, isServed ? origin : { ...origin, isSurplus: true }));
+    const refusal = this.#makeRoom();
+    if (refusal !== undefined) this.#makeRoomForSurplus();
+    this.add(this.#onConnection(accepted, refusal === undefined ? origin : { ...origin, refusal }));
+  }
+
+  /** Evicts a connection if a new one needs its place. Returns the limit that remains reached, if any. */
+  #makeRoom(): ClientRefusal | undefined {
+    const { descriptors, maxConnections } = this.#deps;
+    const beyond = this.#sockets.size - this.#surplus.size - maxConnections;
+    if (beyond >= 0) this.#warn('too many connections: see --max-connections', {});
+    if (beyond >= extraConnections && !this.#evict(sparedPerStage)) return 'tooManyConnections';
+    if (descriptors.admitsClient() || this.#closeOldest('silent', sparedPerStage)) return undefined;
+    const { limit } = descriptors;
+    this.#warn('too many open files, so new clients are refused: raise LimitNOFILE', { limit });
+    return 'noDescriptors';
   }
 
   #makeRoomForSurplus(): void {
-    const { limit, maxSurplus } = this.#deps.descriptors;
-    this.#warn('too many open files, so new clients are refused: raise LimitNOFILE', { limit });
+    const { maxSurplus } = this.#deps.descriptors;
     for (const oldest of this.#surplus) {
       if (this.#surplus.size < maxSurplus) return;
       this.#surplus.delete(oldest);
@@ -174,7 +192,7 @@ export class Listener {
    */
   add(connection: Accepted, before?: Accepted): void {
     const { socket } = connection;
-    const group = connection.isSurplus ? this.#surplus : this.#closable.silent;
+    const group = connection.refusal ? this.#surplus : this.#closable.silent;
     if (before !== undefined) this.#forget(before);
     if (socket.destroyed) return;
     this.#sockets.add(socket);
@@ -191,29 +209,31 @@ export class Listener {
     for (const group of Object.values(this.#closable)) group.delete(connection);
   }
 
-  /** Returns true if there is room for another connection, evicting an old one if necessary. */
-  #hasCapacity(): boolean {
-    const beyond = this.#sockets.size - this.#deps.maxConnections;
-    if (beyond < 0) return true;
-    this.#warn('too many connections: see --max-connections', {});
-    return this.#closeUnused() || beyond < extraConnections || this.#closeOldest('asking');
+  /**
+   * Closes the least advanced connection. Closing an idle HTTP connection is harmless, since its
+   * client simply reconnects.
+   */
+  #evict(spared: number): boolean {
+    const stages = ['silent', 'idle', 'asking'] as const;
+    return stages.some((stage) => this.#closeOldest(stage, spared));
   }
 
-  /** Closing an idle HTTP connection is harmless, since its client simply reconnects. */
-  #closeUnused(): boolean {
-    return this.#closeOldest('silent') || this.#closeOldest('idle');
-  }
-
-  /** Closes the oldest connection in the given stage. Returns false if there is none. */
-  #closeOldest(stage: 'silent' | 'idle' | 'asking'): boolean {
+  /** Closes the oldest connection in the given stage. Returns false if it has at most `spared`. */
+  #closeOldest(stage: 'silent' | 'idle' | 'asking', spared: number): boolean {
     const closable = this.#closable[stage];
+    let oldest: Accepted | undefined;
+    let count = 0;
     for (const connection of closable) {
-      closable.delete(connection);
-      if (connection.stage === stage) {
-        connection.socket.destroy();
-        return true;
+      if (connection.stage !== stage) {
+        closable.delete(connection);
+        if (connection.stage !== 'admitted') this.#closable[connection.stage].add(connection);
+        continue;
       }
-      if (connection.stage !== 'admitted') this.#closable[connection.stage].add(connection);
+      oldest ??= connection;
+      if (++count <= spared) continue;
+      closable.delete(oldest);
+      oldest.socket.destroy();
+      return true;
     }
     return false;
   }

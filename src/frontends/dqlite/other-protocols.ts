@@ -119,7 +119,7 @@ export class OtherProtocols {
     let secured: Accepted | undefined;
     const waiting: Accepted = {
       socket,
-      isSurplus: origin.isSurplus,
+      refusal: origin.refusal,
       get stage() {
         return secured?.stage ?? 'silent';
       },

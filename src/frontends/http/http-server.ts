@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Timer } from '../../base/clock.ts';
+import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import { errorTable } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { unauthenticated } from '../../gateway/ports/access.ts';
@@ -244,9 +245,9 @@ export class HttpServer {
       refuseForeignPages(request, site);
       if (admitListedPage(trip, site)) return;
       const { route, names } = find(this.#router, request);
-      if (origin.isSurplus) {
+      if (origin.refusal !== undefined) {
         announceClose(trip.response);
-        if (route.needs !== 'nothing' && !route.isDiagnostic) throw noDescriptors();
+        if (route.needs !== 'nothing' && !route.isDiagnostic) throw refused(origin.refusal);
       }
       const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
       // Routes that need no login run under an identity that cannot open databases.
@@ -282,7 +283,7 @@ export class HttpServer {
     const { login, site } = this.#deps;
     try {
       if (this.#stopping) throw new HttpError(503, 'BUSY', 'the server is stopping: try another');
-      if (connection.origin.isSurplus) throw noDescriptors();
+      if (connection.origin.refusal !== undefined) throw refused(connection.origin.refusal);
       toOriginForm(request);
       const error = protocolErrorOf(request);
       if (error !== undefined) throw error;
@@ -366,8 +367,8 @@ function endLingering(response: ServerResponse, body: Buffer): void {
   response.req.once('end', () => response.end()).resume();
 }
 
-function noDescriptors(): HttpError {
-  return new HttpError(503, 'BUSY', errorTable.noDescriptors.message);
+function refused(refusal: ClientRefusal): HttpError {
+  return new HttpError(503, 'BUSY', errorTable[refusal].message);
 }
 
 /** @throws HttpError */

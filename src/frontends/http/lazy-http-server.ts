@@ -18,7 +18,7 @@ export class LazyHttpServer {
   readonly accept: ServeHttp = (reading, origin, track) => {
     const entryFor = (socket: Socket): AcceptedHttp => ({
       socket,
-      isSurplus: origin.isSurplus,
+      refusal: origin.refusal,
       get stage() {
         return client.isBusy ? 'admitted' : 'idle';
       },

@@ -1,6 +1,9 @@
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { RelayableOutput } from './relay.ts';
 
+/** The error with which a full server refuses a new client. */
+export type ClientRefusal = 'noDescriptors' | 'tooManyConnections';
+
 /**
  * The outgoing side of a client connection. The transport implements it over a socket, and calls
  * `receive`, `drained` and `close` on the client's `RequestLoop`.
@@ -8,8 +11,8 @@ import type { RelayableOutput } from './relay.ts';
 export interface Output extends Partial<RelayableOutput> {
   /** The client's address. */
   readonly client: string;
-  /** Whether the server lacks the descriptors to let this connection open a database. */
-  readonly isSurplus?: boolean;
+  /** Set if the server has no room to let this connection open a database. */
+  readonly refusal?: ClientRefusal | undefined;
   /**
    * Sends bytes, in order. Returns true if they have been sent and the caller may reuse the buffer.
    * Returns false if the transport has retained the buffer, which must then not be modified.

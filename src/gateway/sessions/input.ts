@@ -55,7 +55,10 @@ export class Input {
     return this.#stage;
   }
 
-  /** Raises the message size limit when the client opens a database. */
+  /**
+   * Raises the message size limit, and protects the client from eviction, when it opens a database
+   * or is relayed.
+   */
   admit(): void {
     this.#stage = 'admitted';
     this.#framer.maxMessageBytes = this.#limits.maxMessageBytes;

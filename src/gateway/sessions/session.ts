@@ -165,7 +165,8 @@ export class Session implements MemoryHolder, Requester {
     if (readOnlyFor !== undefined && !this.shared.machine.replicas.has(name)) {
       throw DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(name));
     }
-    this.admit();
+    this.#events.admit(this);
+    this.input.admit();
     this.replies.describes = format === 'described';
     this.#database = OpenDatabase.open(this.shared, {
       name,
@@ -178,15 +179,6 @@ export class Session implements MemoryHolder, Requester {
       accepted: () => this.accepted,
       cancelled: () => this.input.cancelled(),
     });
-  }
-
-  /**
-   * Counts the client toward --max-connections, which protects it from eviction.
-   * @throws DqliteError `tooManyConnections`
-   */
-  admit(): void {
-    this.#events.admit(this);
-    this.input.admit();
   }
 
   /**

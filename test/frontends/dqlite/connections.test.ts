@@ -24,7 +24,8 @@ t.test('with too many connections, the server closes those without a request', a
   const client = await SqlConnection.open(port, 'app');
   const withRequest = await asking(port);
   const silent: WireConnection[] = [];
-  for (let i = 0; i < 3; i++) silent.push(await WireConnection.connect(port));
+  // The server accepts 64 additional connections.
+  for (let i = 0; i < 3 + 64; i++) silent.push(await WireConnection.connect(port));
   const [first, second, third] = silent as [WireConnection, WireConnection, WireConnection];
   second.send(handshake);
   third.send(Buffer.concat([handshake, request.leader().subarray(0, 9)]));
@@ -38,7 +39,7 @@ t.test('with too many connections, the server closes those without a request', a
   withRequest.send(request.cluster());
   t.equal((await withRequest.receive()).kind, 'message');
   for (const other of [client, ...others]) other.close();
-  withRequest.destroy();
+  for (const wire of [withRequest, ...silent]) wire.destroy();
 });
 
 t.test('at --max-connections clients get an error, but another server can join', async (t) => {

@@ -60,25 +60,24 @@ t.test('a server without descriptors refuses only new clients', onLinux, async (
   // Files that the server has closed, and silent connections, may have made room for a few more.
   await t.rejects(fill);
   t.match(await http(server, '/app', 'SELECT 1'), /^503 .*limit on open files/);
-  t.match(await http(server, '/readyz'), /^503 .*limit of 300 open files/s);
+  t.match(await http(server, '/readyz?verbose'), /^200 .*limit of 300 open files/s);
   t.match(await http(server, '/livez'), /^200/);
   t.match((await dqlited(['status', '--servers', server.address])).out, 'connections_exhausted');
 
   const peer = await daemonFor(t, ['--id', '2', '--join', server.address]);
   await new Cluster([server.address]).assign(2n, 'voter').catch(() => {});
   await until(
-    async () => /forwarding failed.*refuses new clients/.test(await http(peer, '/readyz')),
-    () => 'a new member follows the full leader, and is not ready either',
+    async () => (await http(peer, '/readyz')).startsWith('200'),
+    () => 'a new member follows the full leader',
   );
   t.same(await clients[0].query('SELECT count(*) FROM t'), [[20n]]);
 
   for (const client of clients) client.close();
   for (const socket of [...flood, agent]) socket.destroy();
   await until(
-    async () => (await http(peer, '/readyz')).startsWith('200'),
-    () => 'both are ready again',
+    async () => (await http(peer, '/app', 'DELETE FROM t')).startsWith('200'),
+    () => 'the leader serves new clients again',
   );
-  t.match(await http(peer, '/app', 'DELETE FROM t'), /^200/);
   t.same(errorLines(server), []);
 });
 
