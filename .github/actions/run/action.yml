@@ -11,6 +11,10 @@ runs:
       with: { node-version: 26 }
     - uses: actions/setup-go@v5
       with: { go-version: stable, cache: false }
+    - uses: actions/setup-python@v5
+      with: { python-version: "3.13" }
+    - run: rustup toolchain install stable --no-self-update --component clippy,rustfmt
+      shell: bash
     - uses: mamba-org/setup-micromamba@v2
     - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" sh -c "$COMMAND"
       shell: bash
