@@ -33,10 +33,15 @@ function load() {
       if (error.code !== 'MODULE_NOT_FOUND') problems.push(error.message);
     }
   }
-  if (process.env.NATIVE_AIO === 'building') return { reason: 'the addon for io_uring is being built, and the next start will use it' };
   const state = problems.length === 0 ? 'is not built' : `cannot be loaded (${problems.join('; ')})`;
   const command = `node ${join(__dirname, 'build.mjs')}`;
-  return { reason: `the addon for io_uring ${state}: install cargo, run "${command}", and start the server again` };
+  return {
+    // The setup loads this module to learn whether a build is needed, and only then sets the variable.
+    get reason() {
+      if (process.env.NATIVE_AIO === 'building') return 'the addon for io_uring is being built, and the next start will use it';
+      return `the addon for io_uring ${state}: run "${command}", which needs cargo, and start the server again`;
+    },
+  };
 }
 
 module.exports = load();

@@ -7,6 +7,7 @@ import { anySignal } from '../base/signals.ts';
 import type { OperationName, OperationResult, Operations } from '../observe/operations.ts';
 import type { Report } from '../protocol/report.ts';
 import { settings, variableOf } from '../settings/options.ts';
+import type { TlsFiles } from '../settings/tls-files.ts';
 import { askLocalServer, type LocalServerOptions } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
 import { askRemoteServer } from './remote-server.ts';
@@ -109,15 +110,29 @@ async function addressesBehind(entry: string, dial: Dial, lookupMs: number): Pro
  * Returns the options with which a suggested command reaches the same cluster as this one. A token
  * is left out, because it is a secret.
  * @param address the address of a member, for commands that cannot use a control socket
+ * @param files that member's TLS files, which such commands find only without `--servers`
  */
-export function connectionOptions(command: Command, address: string | undefined): string[] {
+export function connectionOptions(
+  command: Command,
+  address: string | undefined,
+  files?: TlsFiles,
+): string[] {
   const given = command.options.flatMap((option) => {
     const name = option.attributeName();
     const isGiven = /^(servers$|tls)/.test(name) && command.getOptionValueSource(name) === 'cli';
     return isGiven ? [String(option.long), String(command.getOptionValue(name))] : [];
   });
   const needsAddress = command.getOptionValueSource('dataDir') === 'cli' && address !== undefined;
-  return needsAddress ? ['--servers', address, ...given] : given;
+  if (!needsAddress) return given;
+  const own = files && [
+    '--tls-cert',
+    files.cert,
+    '--tls-key',
+    files.key,
+    '--tls-ca',
+    files.ca.join(),
+  ];
+  return ['--servers', address, ...(given.length > 0 ? given : (own ?? []))];
 }
 
 /**

@@ -1,5 +1,6 @@
 import { majority } from '../raft/quorum.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
+import { advisedCommand } from './condition-table.ts';
 import { remedyFor } from './contact-steps.ts';
 
 /**
@@ -81,7 +82,7 @@ function adviceForMajority(missing: readonly MemberOverview[], lacking: number):
     return `nothing can be written, because the data of ${outdated.join(' and ')} is an outdated copy: the newest data wins once every voter is present, so ${next}`;
   }
   if (withData.length < lacking) {
-    return 'nothing can be written, because too many voters have lost their data: `dqlited recover --help` explains how to continue with the others';
+    return `nothing can be written, because too many voters have lost their data: ${advisedCommand('no_leader', 'recover', '--help')} explains how to continue with the others`;
   }
   const all = withData.length === lacking;
   const which = all ? withData.join(' and ') : `${lacking} of ${withData.join(', ')}`;

@@ -1,17 +1,38 @@
 import { noKey, unknownKey } from '../protocol/backup.ts';
-import { type Condition, condition } from './condition-table.ts';
+import { advisedCommand, type Condition, condition } from './condition-table.ts';
 import type { ArchiveEncryption, ArchiveStatus } from './status.ts';
 
-const acknowledge = '`dqlited backup snapshot --acknowledge`';
+/** The server that reports a condition. */
+interface Reporter {
+  readonly address: string;
+  /** The data directory. */
+  readonly directory: string;
+}
 
-/** Returns the conditions of the archive, as the server at `address` sees it. */
+function acknowledge(
+  name: 'archive_vanished' | 'archive_predecessor' | 'archive_plaintext',
+): string {
+  return advisedCommand(name, 'backup snapshot', '--acknowledge');
+}
+
+/** Returns the options with which a command opens the archive as the server does. */
+function accessOptions({ encryption, endpoint, region }: ArchiveStatus): string[] {
+  return Object.entries({
+    '--backup-endpoint': endpoint,
+    '--backup-region': region,
+    '--backup-key-file': encryption?.keyFileProblem ? undefined : encryption?.keyFile,
+  }).flatMap(([flag, value]) => (value === undefined ? [] : [flag, value]));
+}
+
+/** Returns the conditions of the archive, as one server sees it. */
 export function archiveConditions(
-  address: string,
+  server: Reporter,
   archive: ArchiveStatus | undefined,
 ): Condition[] {
   if (archive === undefined) return [];
+  const { address } = server;
   return [
-    ...lossConditions(address, archive),
+    ...lossConditions(server, archive),
     ...keyConditions(address, archive),
     ...writingConditions(address, archive),
     ...(archive.writer === address ? verificationConditions(address, archive) : []),
@@ -20,18 +41,28 @@ export function archiveConditions(
 
 /** Returns the conditions that say that this is not the archive that the operator expects. */
 export function lossConditions(
-  address: string,
-  { hasVanished, predecessor, to, writer }: ArchiveStatus,
+  { address, directory }: Reporter,
+  archive: ArchiveStatus,
 ): Condition[] {
+  const { hasVanished, predecessor, to, writer } = archive;
   const found: Condition[] = [];
   if (hasVanished) {
     const cause = `the archive that was in ${to} is gone, and with it all earlier restore points`;
-    const next = `mount ${to} or put the archive back; if it is lost for good, accept the new one with ${acknowledge}`;
+    const next = `mount ${to} or put the archive back; if it is lost for good, accept the new one with ${acknowledge('archive_vanished')}`;
     found.push(condition('archive_vanished', { address, cause, next }));
   }
   if (predecessor !== undefined && writer === address) {
     const cause = `this cluster started empty, but ${to} holds the archive of an earlier cluster, ${predecessor}`;
-    const next = `if the servers have lost their data, get it back with \`dqlited restore --from ${to} --cluster ${predecessor}\`; if this cluster is meant to be new, run ${acknowledge}`;
+    const source = ['--from', to, '--cluster', predecessor, ...accessOptions(archive)];
+    const restore = advisedCommand(
+      'archive_predecessor',
+      'restore',
+      ...source,
+      '--address',
+      address,
+      directory,
+    );
+    const next = `if the servers have lost their data, stop them all, move their data directories away, run ${restore} on ${address}, and start that server first; if this cluster is meant to be new, run ${acknowledge('archive_predecessor')}`;
     found.push(condition('archive_predecessor', { address, cause, next }));
   }
   return found;
@@ -75,7 +106,7 @@ function plaintextConditions(
 ): Condition[] {
   if (ownKeys.length === 0 && isExpected && key === noKey) {
     const cause = 'the data comes from an encrypted archive, but is now archived as plaintext';
-    const next = `restart all servers with --backup-key-file; if plaintext is intended, run ${acknowledge}`;
+    const next = `restart all servers with --backup-key-file; if plaintext is intended, run ${acknowledge('archive_plaintext')}`;
     return [condition('archive_plaintext', { address, cause, next })];
   }
   if (key !== noKey || obstacle === undefined) return [];
@@ -108,18 +139,21 @@ export function differingArchives(writers: readonly string[]): Condition[] {
   return [condition('archive_differs', { cause, next })];
 }
 
-function writingConditions(
-  address: string,
-  { ageMs, damage, lags, problem, to, writer }: ArchiveStatus,
-): Condition[] {
-  const next = `the newest writes are not backed up: \`dqlited check backup ${to}\` on ${writer ?? address} diagnoses the problem`;
+function writingConditions(address: string, archive: ArchiveStatus): Condition[] {
+  const { ageMs, damage, lags, problem, to, writer } = archive;
+  const found = (name: 'archive_failing' | 'archive_lagging', cause: string): Condition => {
+    const check = advisedCommand(name, 'check backup', to, ...accessOptions(archive));
+    const next = `the newest writes are not backed up: to test the storage, run ${check} on ${writer ?? address} as the server's user`;
+    return condition(name, { address, cause, next });
+  };
   const pending = damage === undefined ? 'written' : 'repaired';
   const age =
     ageMs === undefined ? `has not been ${pending} yet` : `is ${Math.round(ageMs / 1000)} s old`;
-  const failing = { address, cause: `it cannot use the archive: ${problem}`, next };
   return [
-    ...(problem === undefined ? [] : [condition('archive_failing', failing)]),
-    ...(lags ? [condition('archive_lagging', { address, cause: `the archive ${age}`, next })] : []),
+    ...(problem === undefined
+      ? []
+      : [found('archive_failing', `it cannot use the archive: ${problem}`)]),
+    ...(lags ? [found('archive_lagging', `the archive ${age}`)] : []),
   ];
 }
 

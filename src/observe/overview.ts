@@ -6,7 +6,7 @@ import { adviceFor } from './advice.ts';
 import { differingArchives, differingKeys } from './archive-conditions.ts';
 import { bottlenecksOf } from './bottlenecks.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
-import { byUrgency, type Condition, condition } from './condition-table.ts';
+import { advisedCommand, byUrgency, type Condition, condition } from './condition-table.ts';
 import { dataSetAside, expiredElsewhere } from './own-conditions.ts';
 import { differingSettings } from './shared-settings.ts';
 import { knownProgress } from './status-report.ts';
@@ -136,7 +136,8 @@ function splitConditions({ foreign, servers }: OverviewDependencies): Condition[
   if (addresses.length === 0) return [];
   const others = addresses.join(' and ');
   const cause = `a different cluster is running at ${others}, so clients may write to both`;
-  const next = `if \`dqlited recover\` or \`restore\` was run on ${others}, stop the servers of this old cluster, move their data directories away and start them again; otherwise remove that member with \`dqlited cluster remove\``;
+  const removals = addresses.map((one) => advisedCommand('cluster_split', 'cluster remove', one));
+  const next = `if ${others} was recovered or restored to replace this cluster, stop the servers of this cluster, move their data directories away and start them again; otherwise run ${removals.join(' and ')}`;
   return [condition('cluster_split', { cause, next })];
 }
 

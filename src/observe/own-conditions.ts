@@ -1,6 +1,10 @@
-import { shellWord } from '../base/shell-word.ts';
 import { archiveConditions } from './archive-conditions.ts';
-import { type Condition, type ConditionName, condition } from './condition-table.ts';
+import {
+  advisedCommand,
+  type Condition,
+  type ConditionName,
+  condition,
+} from './condition-table.ts';
 import type { ArchiveStatus } from './status.ts';
 
 /** The expiry times of a server's certificates, in milliseconds since the epoch. */
@@ -15,6 +19,8 @@ export type CertificateEnds = {
 /** What a server knows about itself without asking others. */
 export interface OwnFacts {
   readonly address: string;
+  /** The data directory. */
+  readonly directory: string;
   readonly nowMs: number;
   readonly lacksSpace: boolean;
   /** Whether the server has been throttling requests for some time to stay within --memory-limit. */
@@ -25,8 +31,8 @@ export interface OwnFacts {
   readonly space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
   /** The number of corrupt regions found in the server's files since it started. */
   readonly damagedRegions: number;
-  /** The losses of acknowledged data that no operator has accepted, and where they are recorded. */
-  readonly losses?: { readonly directory: string; readonly what: readonly string[] };
+  /** The losses of acknowledged data that no operator has accepted. */
+  readonly losses?: readonly string[];
   readonly archive: ArchiveStatus | undefined;
   readonly certificateEnds: CertificateEnds;
   readonly hasSetAside: boolean;
@@ -43,18 +49,22 @@ const dayMs = 24 * 3_600_000;
  */
 const nearlyFull = { share: 0.1, minBytes: 16 * mib, maxBytes: 5 * 1024 * mib } as const;
 
+const besideCa = 'in the directory that contains dqlited-certs';
+
 const certificates = {
   ca: {
     what: 'the CA certificate',
     names: ['ca_expiring', 'ca_expired'],
     warningDays: 30,
-    next: 'replace the CA with `dqlited cert rotate`, and copy the new certificates to all servers and users',
+    expiring: `replace the CA: run ${advisedCommand('ca_expiring', 'cert rotate')} three times ${besideCa}, and follow its instructions after each run`,
+    expired: `replace the CA: run ${advisedCommand('ca_expired', 'cert rotate')} ${besideCa}, and follow its instructions`,
   },
   server: {
     what: 'the certificate',
     names: ['certificate_expiring', 'certificate_expired'],
     warningDays: 30,
-    next: 'renew the certificates with `dqlited cert renew`, and copy each tls.crt to its server',
+    expiring: `run ${advisedCommand('certificate_expiring', 'cert renew')} ${besideCa}, and follow its instructions`,
+    expired: `run ${advisedCommand('certificate_expired', 'cert renew')} ${besideCa}, and follow its instructions`,
   },
   // Warn only 14 days ahead for this certificate. Certificates from public CAs are routinely
   // renewed about 30 days before they expire, so an earlier warning would be noise.
@@ -62,11 +72,18 @@ const certificates = {
     what: 'the certificate of --http-tls-cert',
     names: ['certificate_expiring', 'certificate_expired'],
     warningDays: 14,
-    next: 'renew the certificate of --http-tls-cert with its CA',
+    expiring: 'renew the certificate of --http-tls-cert with its CA',
+    expired: 'renew the certificate of --http-tls-cert with its CA',
   },
 } as const satisfies Record<
   keyof CertificateEnds,
-  { what: string; names: readonly ConditionName[]; warningDays: number; next: string }
+  {
+    what: string;
+    names: readonly ConditionName[];
+    warningDays: number;
+    expiring: string;
+    expired: string;
+  }
 >;
 
 /** Returns the conditions that a server can detect locally. */
@@ -80,7 +97,7 @@ export function ownConditions(facts: OwnFacts): Condition[] {
     ...damageConditions(facts),
     ...admissionConditions(facts),
     ...(facts.hasSetAside ? [dataSetAside(facts.address)] : []),
-    ...archiveConditions(facts.address, facts.archive),
+    ...archiveConditions(facts, facts.archive),
   ];
 }
 
@@ -92,7 +109,7 @@ export function dataSetAside(address: string): Condition {
   return condition('data_set_aside', {
     address,
     cause: 'its data diverged from the cluster, so it has set its files aside',
-    next: `${address} had data that diverged from the cluster, which may have LOST ACKNOWLEDGED WRITES: \`dqlited status\` on that server says how to read the files that it has set aside`,
+    next: `${address} had data that diverged from the cluster, which may have LOST ACKNOWLEDGED WRITES: ${advisedCommand('data_set_aside', 'status')} on that server says how to read the files that it has set aside`,
   });
 }
 
@@ -102,7 +119,7 @@ export function dataSetAside(address: string): Condition {
  */
 export function expiredElsewhere(address: string): Condition {
   const cause = 'it is running, but its certificate or CA has expired';
-  return condition('certificate_expired', { address, cause, next: certificates.server.next });
+  return condition('certificate_expired', { address, cause, next: certificates.server.expired });
 }
 
 /**
@@ -116,11 +133,12 @@ function certificateConditions({ address, certificateEnds, nowMs }: OwnFacts): C
   const hasCaExpired = certificateEnds.ca !== undefined && certificateEnds.ca < nowMs;
   return Object.entries(certificates).flatMap(([kind, certificate]) => {
     const { names, warningDays, what } = certificate;
-    // An expired CA cannot renew the server's certificate.
-    const { next } = kind === 'server' && hasCaExpired ? certificates.ca : certificate;
     const endMs = certificateEnds[kind as keyof CertificateEnds];
     if (endMs === undefined || endMs - nowMs >= warningDays * dayMs) return [];
     const hasExpired = endMs < nowMs;
+    const own = hasExpired ? certificate.expired : certificate.expiring;
+    // An expired CA cannot renew the server's certificate.
+    const next = kind === 'server' && hasCaExpired ? certificates.ca.expired : own;
     const cause = `${what} ${hasExpired ? 'expired' : 'expires'} at ${new Date(endMs).toISOString()}`;
     return condition(names[hasExpired ? 1 : 0], { address, cause, next });
   });
@@ -162,10 +180,11 @@ function admissionConditions({ address, awaitsAdmission }: OwnFacts): Condition[
   return [condition('awaiting_admission', { address, cause, next })];
 }
 
-function lossConditions({ address, losses }: OwnFacts): Condition[] {
-  if (losses === undefined || losses.what.length === 0) return [];
-  const cause = `it has lost acknowledged data: ${losses.what.join('; ')}`;
-  const next = `restore the data from a backup or, to continue without it, run on ${address}: dqlited doctor ${shellWord(losses.directory)} --accept-loss`;
+function lossConditions({ address, directory, losses = [] }: OwnFacts): Condition[] {
+  if (losses.length === 0) return [];
+  const cause = `it has lost acknowledged data: ${losses.join('; ')}`;
+  const accept = advisedCommand('data_lost', 'doctor', directory, '--accept-loss');
+  const next = `restore the data from a backup if you can, and then run ${accept} on ${address}`;
   return [condition('data_lost', { address, cause, next })];
 }
 

@@ -1,4 +1,5 @@
 import type { ServerId } from '../base/ids.ts';
+import { shellWord } from '../base/shell-word.ts';
 import type { RaftNodeStatus } from '../cluster/consensus/raft-node.ts';
 import type { PeerStatus } from '../cluster/peers/peers.ts';
 import type { Server } from '../protocol/log.ts';
@@ -50,6 +51,10 @@ export function toleratedFailures(servers: readonly ServerStatus[]): number {
   return Math.max(0, voters.filter(works).length - needed);
 }
 
+/** What to do with a server that was removed from its cluster. */
+export const afterRemoval =
+  'stop it, and never start its data directory again; the machine can join as a new server, with an empty one';
+
 /** Explains in one sentence why this server has no leader. Returns undefined if it has one. */
 export function reasonForNoLeader(
   { address, id: self }: Pick<Server, 'address' | 'id'>,
@@ -62,8 +67,9 @@ export function reasonForNoLeader(
   if (transition.isOutdated) {
     return 'this server runs on an outdated copy of its data, and waits for a leader or for all voters: start the other voters';
   }
+  const add = `\`dqlited cluster add ${self} ${shellWord(address)}\``;
   if (transition.awaitsAdmission) {
-    return `this server is not a member yet, or has lost data, and does not vote until a leader admits it: start the other voters, and run \`dqlited status\` there; if it is new, run \`dqlited cluster add ${self} ADDRESS\` on a member`;
+    return `this server is not a member yet, or has lost data, and does not vote until a leader admits it: start the other voters, and run \`dqlited status\` there; if it is new, run ${add} on a member`;
   }
   const { servers } = raft.configuration;
   const member = servers.find(({ id }) => id === self);
@@ -71,8 +77,9 @@ export function reasonForNoLeader(
   if (member === undefined && listed !== undefined) {
     return `this server has id ${self}, but its log lists server ${listed.id} at this address: unless it is replacing that server, stop it and correct the ID in its info.yaml`;
   }
+  if (servers.length === 0) return `this server is not a member: run ${add} on a member`;
   if (member === undefined) {
-    return `this server is not a member: run \`dqlited cluster add ${self} ADDRESS\` on a member`;
+    return `this server is not a member, according to its log: if it was removed, ${afterRemoval}`;
   }
   if (member.role !== 'voter') {
     return `no leader has contacted this server, and a ${member.role} does not vote`;

@@ -116,6 +116,9 @@ export type LeaseStatus = {
 export type ArchiveStatus = {
   /** The archive's location, from --backup-to. */
   readonly to: string;
+  /** The values of --backup-endpoint, without credentials, and of --backup-region. */
+  readonly endpoint?: string | undefined;
+  readonly region?: string | undefined;
   /** The address of the server that is writing the archive. Undefined if none is. */
   readonly writer: string | undefined;
   /**

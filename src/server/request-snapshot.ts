@@ -13,6 +13,8 @@ interface SnapshotDependencies {
   /** Undefined until the server has entered its cluster. */
   readonly archive: ArchiveThread | undefined;
   readonly address: string;
+  /** The data directory. */
+  readonly directory: string;
   readonly members: readonly Server[];
   readonly dial: Dial;
   /** Asks all members for the conditions of the cluster. */
@@ -34,7 +36,7 @@ export async function requestSnapshot(
 /** Passes a request for a snapshot to the archive's writer, on this server or another member. */
 async function askWriter(
   request: SnapshotRequest,
-  { address, archive, dial, isEnabled, members }: SnapshotDependencies,
+  { address, archive, dial, directory, isEnabled, members }: SnapshotDependencies,
 ): Promise<SnapshotProgress> {
   if (!isEnabled) {
     return { state: 'refused', problem: `backups are off: start ${address} with --backup-to` };
@@ -44,7 +46,10 @@ async function askWriter(
     const progress = await archive.snapshot(request);
     if (progress?.state === 'done') {
       const { status } = archive;
-      const [loss] = [...lossConditions(address, status), ...keyConditions(address, status)];
+      const [loss] = [
+        ...lossConditions({ address, directory }, status),
+        ...keyConditions(address, status),
+      ];
       const isMisplaced = loss?.name === 'archive_vanished';
       return { ...progress, isMisplaced, problem: loss && `${loss.cause}: ${loss.next}` };
     }

@@ -25,7 +25,12 @@ import type { LogEntry } from '../observe/server-log.ts';
 import { sharedSettings } from '../observe/shared-settings.ts';
 import type { SlowStatements, SlowText } from '../observe/slow-statements.ts';
 import type { ArchiveContents, Status } from '../observe/status.ts';
-import { reasonForNoLeader, serverStatuses, toleratedFailures } from '../observe/status-report.ts';
+import {
+  afterRemoval,
+  reasonForNoLeader,
+  serverStatuses,
+  toleratedFailures,
+} from '../observe/status-report.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
@@ -145,13 +150,14 @@ export class ServerOperations implements Operations {
     const atStart = Math.max(raft.damageAtStart.files, verifiesAll || wasDamaged ? 1 : 0);
     return ownConditions({
       address: identity.address,
+      directory: directory.path,
       nowMs: Date.now(),
       lacksSpace: this.#modules.replication.raft.consensus.latest.lacksSpace === true,
       lacksMemory: this.#modules.memoryGuard?.isExhausted === true,
       reachedLimit: this.#reachedLimit(),
       space: freeSpaceOf(directory.path),
       damagedRegions: atStart + scrub.status.damaged,
-      losses: { directory: directory.path, what: readLosses(directory.path) },
+      losses: readLosses(directory.path),
       archive: this.#modules.archive()?.status,
       certificateEnds: this.#certificateEnds(),
       hasSetAside,
@@ -241,6 +247,8 @@ export class ServerOperations implements Operations {
       waitsBecause,
       isLockedOut: this.#isLockedOut(),
     });
+    if (leader === undefined && known !== undefined && (await this.#wasRemoved(known)))
+      return { ...overview, advice: [`this server was removed from the cluster: ${afterRemoval}`] };
     const { loopbackAdvice } = this.#modules.replication.names;
     const cloneAdvice = entry.clone.state === 'isolated' ? entry.clone.advice : undefined;
     const advice = [cloneAdvice ?? [], loopbackAdvice ?? [], overview.advice].flat();
@@ -251,6 +259,19 @@ export class ServerOperations implements Operations {
         'the leader has not contacted this server: if that lasts, check that its address leads here from the other members',
       );
     return { ...overview, advice };
+  }
+
+  /** Asks the leader, because a server that was down at the time never learns of its removal. */
+  async #wasRemoved(leader: { readonly address: string }): Promise<boolean> {
+    const { identity, memberDial } = this.#modules.resources;
+    const { servers } = this.#modules.replication.raft.consensus.latest.configuration;
+    // A server that has yet to join has an empty log, or is replacing the member at its address.
+    const replaces = servers.some(
+      (one) => one.address === identity.address && one.id !== identity.id,
+    );
+    if (servers.length === 0 || replaces) return false;
+    const members = await membersFromLeader(leader.address, memberDial);
+    return members?.every(({ id }) => id !== identity.id) === true;
   }
 
   async health(isLocal = false): Promise<Health> {
@@ -362,6 +383,7 @@ export class ServerOperations implements Operations {
       isEnabled: this.#deps.config.backupTo !== undefined,
       archive: archive(),
       address: resources.identity.address,
+      directory: resources.directory.path,
       members: replication.raft.consensus.latest.configuration.servers,
       dial: resources.memberDial,
       conditions: async () => (await this.overview()).conditions ?? [],

@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/internal.ts';
 import { reportOf } from '../admin/cluster.ts';
@@ -202,6 +203,7 @@ function threadData({
     location,
     cluster,
     self: { server: String(identity.id), address: identity.address, cluster: clusterName },
+    dataDir: resolve(config.dataDir),
     verifyIntervalMs: config.backupVerifyInterval,
     verifyBytesPerSecond: config.backupVerifyRate,
     startedAt: (nodeClock.now() - performance.now()) as Instant,

@@ -6,6 +6,7 @@ import t, { type Test } from 'tap';
 import { fingerprintOf, readKeyring } from '../../src/archive/format/keyring.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { followAdvice } from '../support/follow-advice.ts';
 import { steadyProgram } from '../support/steady-clock.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -110,7 +111,7 @@ t.test('commands that are given a key warn of plaintext, until a key is in use',
 t.test(
   'a restored cluster that has lost its key says so, until an operator accepts it',
   async (t) => {
-    const { cluster, file, from, node, servers, to } = await archivingServer(t, keyA);
+    const { cluster, file, from, node, to } = await archivingServer(t, keyA);
     await node.process.stop();
     rmSync(node.directory, { recursive: true });
     const restored = await dqlited([
@@ -126,7 +127,7 @@ t.test(
     t.teardown(() => again.process.kill());
     await cluster.start(again);
     t.match(await untilCondition(node, 'archive_plaintext'), { next: '--backup-key-file' });
-    t.equal((await dqlited(['backup', 'snapshot', '--acknowledge', ...servers])).code, 0);
+    await followAdvice('archive_plaintext', 'backup snapshot', node);
     t.equal(readdirSync(to).length, 2);
     t.same(await archiveConditionsOf(node), []);
   },

@@ -22,6 +22,7 @@ import { browserProgram } from '../suites/interop/tools.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { followAdvice } from '../support/follow-advice.ts';
 import { lastingPort } from '../support/ports.ts';
 import { steadyCluster, steadyProgram } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
@@ -143,14 +144,30 @@ t.test('damage, an unmounted share and lost data directories', async (t) => {
   await untilConditions(node, ['archive_vanished']);
   t.match(await snapshot(), { code: 1, err: /the archive that was in .* is gone.*--acknowledge/ });
   t.equal(await rows(), 3);
-  t.match(await snapshot('--acknowledge'), { code: 0 });
+  await followAdvice('archive_vanished', 'backup snapshot', node);
   await untilConditions(node, []);
 
-  await node.process.kill();
-  rmSync(node.directory, { recursive: true });
-  await cluster.start(node);
-  await untilConditions(node, ['archive_predecessor']);
-  await snapshot('--acknowledge');
+  // A restored server has a new id.
+  const restarted = { ...node, id: 'generated' };
+  t.teardown(() => restarted.process.kill());
+  const loseData = async () => {
+    await restarted.process.kill();
+    rmSync(node.directory, { recursive: true });
+  };
+  await loseData();
+  await cluster.start(restarted);
+  await followAdvice('archive_predecessor', 'restore', node, async (run) => {
+    await loseData();
+    await run();
+    await cluster.start(restarted);
+    t.match(await snapshot(), { code: 0 });
+  });
+  const count = ['sql', '-s', node.address, '--format', 'csv', 'app', 'SELECT count(*) FROM t'];
+  t.match((await dqlited(count)).out, /^3\s*$/m);
+
+  await loseData();
+  await cluster.start(restarted);
+  await followAdvice('archive_predecessor', 'backup snapshot', node);
   await untilConditions(node, []);
 });
 

@@ -192,6 +192,21 @@ t.test('a server does not wait for the addon, which is built once beside it', as
   await run(directory, [], 'scripts/setup.mjs');
 });
 
+t.test('a server says that its addon is being built, and does not ask for cargo', async (t) => {
+  const directory = checkoutWithAddon(t);
+  tool(directory, 'cargo', 'exit 0');
+  const loader = join(directory, 'native-aio/index.js');
+  cpSync(join(root, 'native-aio/index.js'), loader);
+  const reason = `createRequire(import.meta.url)(${JSON.stringify(loader)}).reason`;
+  writeFileSync(
+    join(directory, 'src/cli/main.ts'),
+    `import { createRequire } from 'node:module';
+    export async function main(): Promise<void> { process.stdout.write(${reason}); }`,
+  );
+  t.match((await run(directory, ['start'])).out, /^the addon .* is being built/);
+  await untilBuilt(directory);
+});
+
 t.test('whoever needs the addon waits until it is built', async (t) => {
   const directory = checkoutWithAddon(t);
   tool(directory, 'cargo', 'exit 0');

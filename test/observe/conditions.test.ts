@@ -1,10 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { parse } from 'yaml';
 import { conditionTable } from '../../src/observe/condition-table.ts';
 import { overviewOf } from '../../src/observe/overview.ts';
 import { ownConditions } from '../../src/observe/own-conditions.ts';
+import { plansUnder } from '../plan.ts';
 
 const read = (path: string) => readFileSync(join(import.meta.dirname, '../..', path), 'utf8');
 
@@ -22,8 +23,38 @@ t.test('each condition has an alert of its severity, and a row in the manual', a
   }
 });
 
+t.test('a test follows each command that a condition advises', async (t) => {
+  const calls = plansUnder('test')
+    .filter(({ kind }) => kind !== 'nightly')
+    .flatMap(({ file }) => [
+      ...read(file).matchAll(/await followAdvice\(\s*'(\w+)',\s*'([a-z ]+)'/g),
+    ]);
+  const advised = Object.entries(conditionTable).flatMap(([name, { commands = [] }]) =>
+    commands.map((command) => `${name}: ${command}`),
+  );
+  t.same(
+    [...new Set(calls.map(([, name, command]) => `${name}: ${command}`))].sort(),
+    advised.sort(),
+  );
+});
+
+t.test('advice names only the commands of the table', async (t) => {
+  const sources = readdirSync(join(import.meta.dirname, '../../src'), { recursive: true })
+    .filter((path) => path.endsWith('.ts'))
+    .map((path) => read(`src/${path}`))
+    .filter((text) =>
+      /^import \{[^}]*\b(condition|advisedCommand)\b[^}]*\} from '.*condition-table/m.test(text),
+    );
+  const spelledOut = sources.flatMap(
+    (text) => text.replace(/^\s*(\/\*|\*|\/\/).*/gm, '').match(/dqlited [a-z][a-z -]*/g) ?? [],
+  );
+  // These two only show more, and are not the remedy for a condition.
+  t.same(spelledOut, ['dqlited status', 'dqlited cluster upgrade-check']);
+});
+
 const healthy = {
   address: 'a:1',
+  directory: '/data',
   nowMs: 1e12,
   lacksSpace: false,
   lacksMemory: false,
@@ -58,6 +89,26 @@ t.test('a server finds its own conditions', async (t) => {
   });
   t.same(namesWith(inDays(29)), [], 'a public CA has not renewed it yet');
   t.same(namesWith(inDays(13)), ['certificate_expiring']);
+});
+
+t.test('a command for the archive opens it as the server does', async (t) => {
+  const encryption = { keyFile: '/key', key: 'k', ownKeys: ['k'], missingKeys: [] };
+  const inBucket = {
+    ...archive,
+    to: 's3://b/p',
+    endpoint: 'https://s3.test',
+    region: 'r',
+    encryption,
+  };
+  const found = ownConditions({
+    ...healthy,
+    archive: { ...inBucket, writer: 'a:1', predecessor: 'old' },
+  });
+  const access = '--backup-endpoint https://s3.test --backup-region r --backup-key-file /key';
+  t.match(found, [
+    { next: `\`dqlited restore --from s3://b/p --cluster old ${access} --address a:1 /data\`` },
+    { next: `\`dqlited check backup s3://b/p ${access}\`` },
+  ]);
 });
 
 t.test('a leader that an expired certificate hides is still the leader', async (t) => {

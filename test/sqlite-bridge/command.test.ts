@@ -42,7 +42,7 @@ t.test('native code that is left over from another release is refused', async (t
   const options = { cwd: copy, encoding: 'utf8' } as const;
   const result = spawnSync(join(copy, 'bin/dqlited'), [...mapped, '--', 'true'], options);
   t.equal(result.status, 1);
-  t.match(result.stderr, /the addon is version [\d.]+, not 99.0.0: install cargo, and run/);
+  t.match(result.stderr, /the addon is version [\d.]+, not 99.0.0: run "node .*build.mjs"/);
 });
 
 t.test('mistakes in the command line are explained', async (t) => {

@@ -19,6 +19,7 @@ export interface ArchiveThreadData {
   /** The name of the cluster. */
   readonly cluster: string;
   readonly self: ArchiveWriterDependencies['self'];
+  readonly dataDir: string;
   readonly knownCreatedMs: number | undefined;
   readonly verifyIntervalMs: number;
   readonly verifyBytesPerSecond: number;

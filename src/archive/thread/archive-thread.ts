@@ -105,8 +105,11 @@ export class ArchiveThread {
     const ageMs =
       completeAt === undefined || damage !== undefined ? undefined : Math.max(0, Math.ceil(since));
     const lags = since > Math.max(lagMs, 10 * this.#data.intervalMs);
+    const { endpoint, region, to } = this.#data.location;
     return {
-      to: this.#data.location.to,
+      to,
+      endpoint: endpoint?.replace(/\/\/.*@/, '//'),
+      region,
       writer,
       ageMs,
       timeline,
@@ -228,7 +231,7 @@ export class ArchiveThread {
     }
     const { address } = this.#data.self;
     const losses = [
-      ...lossConditions(address, this.status),
+      ...lossConditions({ address, directory: this.#data.dataDir }, this.status),
       ...keyConditions(address, this.status),
     ];
     for (const { cause, name, next } of losses) {

@@ -34,6 +34,10 @@ const operatorName = 'ops';
 export const defaultDirectory = 'dqlited-certs';
 const dayMs = 86_400_000;
 
+/** How renewed certificates reach their holders. */
+const handOut = `Copy each tls.crt and ca.crt to its server or user.
+On a server that joined with a token, run \`dqlited cert renew --join TOKEN DIRECTORY\` instead, with a new token from \`dqlited cluster invite\`.`;
+
 /** Describes the syntax of a server argument, for help and error messages. */
 export const hostForm =
   'a host name or an IP address, or a comma-separated list of names for one server';
@@ -150,23 +154,23 @@ function addRenew(cert: Command, terminal: Terminal): void {
       for (const directory of given.length > 0 ? given : await directoriesOf(dir)) {
         await tell(await renew(authority, directory), directory);
       }
-      say(
-        terminal,
-        'Copy each tls.crt and ca.crt to its server or user. The keys have not changed.',
-      );
+      say(terminal, `The keys have not changed.\n${handOut}`);
     });
 }
 
 /** The instructions that are printed for the operator after each step of rotating the CA. */
 const rotationSteps: { readonly [step in RotationStep]: string } = {
   introduced: `Step 1 of 3: a new CA has been created, but certificates are still signed by the old one.
-Copy each tls.crt and ca.crt to its server or user. When all have them, run this command again.`,
+${handOut}
+When all have them, run this command again.`,
   'in use': `Step 2 of 3: certificates are now signed by the new CA, and the old one is still trusted.
-Copy each tls.crt and ca.crt to its server or user. When all have them, run this command again.`,
+${handOut}
+When all have them, run this command again.`,
   alone: `Step 3 of 3: the old CA is no longer trusted.
-Copy each tls.crt and ca.crt to its server or user, and you are done.`,
+${handOut}
+Then you are done.`,
   replaced: `The CA had expired, so it has been replaced in a single step.
-Copy each tls.crt and ca.crt to its server or user. On a server that joined with a token, run \`dqlited cert renew --join\` with a new token.`,
+${handOut}`,
 };
 
 function addRotate(cert: Command, terminal: Terminal): void {

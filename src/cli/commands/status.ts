@@ -50,9 +50,10 @@ Examples:
     );
   withJson(withRunningServer(command, timeoutMs)).action(async (options: StatusOptions) => {
     const { cluster, status } = await serverOverview(options, terminal.environment);
+    const connection = connectionOptions(command, status.address, status.tls?.files);
     const text = options.json
       ? `${toJson({ ...status, conditions: cluster.conditions, cluster })}\n`
-      : `${clusterText(cluster, connectionOptions(command, status.address))}\n${statusText(status)}`;
+      : `${clusterText(cluster, connection)}\n${statusText(status)}`;
     await print(terminal, text);
   });
 }

@@ -1,3 +1,4 @@
+import { shellWord } from '../../base/shell-word.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import type { ClusterOverview, MemberOverview } from '../../observe/cluster-overview.ts';
 import type { Condition } from '../../observe/condition-table.ts';
@@ -40,8 +41,15 @@ export function clusterText(
   const table = members.length === 0 ? '' : textTable(heads, rows);
   const next = advice.length + bottlenecks.length === 0 ? [allIsWell] : advice;
   const limits = bottlenecks.map((one) => bottleneckText(one, options)).join('');
-  const steps = next.map((line) => `next: ${escaped(line)}\n`).join('');
+  const steps = next.map((line) => `next: ${escaped(withOptions(line, options))}\n`).join('');
   return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${members.map(failuresText).join('')}${witnessText(members)}${conditions.map(conditionText).join('')}${steps}${limits}`;
+}
+
+/** Appends the connection options to the commands in a piece of advice that act on the cluster. */
+function withOptions(advice: string, options: readonly string[]): string {
+  return advice.replaceAll(/(?<=`)dqlited (backup snapshot|cluster) [^`]+/g, (command) =>
+    [command, ...options.map(shellWord)].join(' '),
+  );
 }
 
 /** Says at which step the attempts to reach a member, and its attempts to reach others, have failed. */

@@ -1,11 +1,11 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Timer } from '../../base/clock.ts';
-import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import { errorTable } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { unauthenticated } from '../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
+import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
 import { checkEvery } from '../../runtime/process/node-clock.ts';

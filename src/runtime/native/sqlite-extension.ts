@@ -47,7 +47,7 @@ function findBuilt(title: string, stem: string, suffix: string): string {
 
 function needsBuild(problem: string): Failure {
   const script = join(nativeDirectory(), 'build.mjs');
-  return new Failure(`${problem}: install cargo, and run "node ${script}"`);
+  return new Failure(`${problem}: run "node ${script}", which needs cargo`);
 }
 
 function nativeDirectory(): string {

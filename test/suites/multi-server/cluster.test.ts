@@ -190,7 +190,10 @@ t.test('a cluster of three', async (t) => {
     const longestElectionTimeoutMs = 3000;
     await new Promise((resolve) => setTimeout(resolve, 4 * longestElectionTimeoutMs));
     t.equal((await cluster.status(leader)).term, term);
-    t.match((await cluster.status(removed)).noLeaderBecause ?? '', /not a member/);
+    t.match(
+      (await cluster.status(removed)).noLeaderBecause ?? '',
+      /not a member.* removed, stop it/,
+    );
     await load.stop();
     t.strictSame(load.failed, []);
     t.strictSame(await load.check(), allWell);

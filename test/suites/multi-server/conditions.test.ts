@@ -1,15 +1,22 @@
 // Plan: long
 
 import { execFile } from 'node:child_process';
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { allIsWell, clusterText } from '../../../src/cli/output/cluster-text.ts';
 import { askControl } from '../../../src/observe/control.ts';
+import {
+  createAuthority,
+  publicKeyOf,
+  signCertificate,
+} from '../../../src/security/certificates/authority.ts';
 import { breakArchive } from '../../archive/break-archive.ts';
-import { TestAuthority } from '../../support/certificates.ts';
+import { dqlited } from '../../support/command-line.ts';
 import { program, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { followAdvice, runAsPrinted } from '../../support/follow-advice.ts';
+import { replaceFile } from '../../support/replace-file.ts';
 import { fill, smallFileSystem } from '../../support/small-file-system.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -75,6 +82,18 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
   const status = ['status', '--json', '--data-dir', first.directory];
   const { stdout } = await promisify(execFile)(program, status);
   t.match(JSON.parse(stdout).conditions, [{ name: 'no_leader', severity: 'critical' }]);
+
+  for (const { directory, id, process } of [second, third]) {
+    rmSync(directory, { recursive: true });
+    const place = { directory, id, port: process.port };
+    cluster.launch(place, ['--cluster', cluster.addresses.join()]).ready.catch(() => {});
+  }
+  await followAdvice('no_leader', 'recover', first, async (run) => {
+    const [example] = (await run()).match(/dqlited recover \/var\/lib\/dqlited$/m);
+    await first.process.kill();
+    await runAsPrinted(example.replace('/var/lib/dqlited', first.directory));
+    await cluster.start(first);
+  });
 });
 
 t.test('old servers that come back after a recovery', async (t) => {
@@ -89,6 +108,32 @@ t.test('old servers that come back after a recovery', async (t) => {
     t.match(text, 'survives no loss of a voter');
     t.notMatch(text, /check the network|start it/);
   }
+  await followAdvice('cluster_split', 'cluster remove', old[0]);
+  await recovered.process.kill();
+
+  await t.test('a removed server joins again as a new one', async (t) => {
+    const [kept, removed] = old;
+    const statusOf = async ({ directory }) =>
+      (await dqlited(['status', '--data-dir', directory])).out;
+    const remove = ['cluster', 'remove', removed.address, '--force', '-s', kept.address];
+    t.match(await dqlited(remove), { code: 0 });
+    await until(
+      async () => /^next: this server was removed.* stop it/m.test(await statusOf(removed)),
+      () => 'the server says that it was removed',
+    );
+    t.notMatch(await statusOf(removed), /cluster add/);
+
+    await removed.process.kill();
+    const added = { ...removed, id: 9, directory: `${removed.directory}-new` };
+    await cluster.start(added, ['--no-bootstrap']);
+    t.teardown(() => added.process.kill());
+    const [add] = (await statusOf(added)).match(/dqlited cluster add [^`]+/);
+    await runAsPrinted(add, { variables: [`DQLITED_DATA_DIR=${kept.directory}`] });
+    await until(
+      async () => (await cluster.status(added)).noLeaderBecause === undefined,
+      () => 'the new server follows the leader',
+    );
+  });
 });
 
 t.test('standalone servers that are later given the same list', async (t) => {
@@ -142,15 +187,18 @@ t.test('a disk that fills up', async (t) => {
 
 t.test('certificates that expire, and an archive that fails', async (t) => {
   const dir = await temporaryDirectory(t);
-  const { flags } = await (await TestAuthority.create(dir)).issue('server', true);
+  const [certificates, tlsDir] = [join(dir, 'dqlited-certs'), join(dir, 'tls')];
+  await dqlited(['cert', 'init', '127.0.0.1', '--dir', certificates]);
+  const issued = join(certificates, '127.0.0.1');
+  cpSync(issued, tlsDir, { recursive: true });
   const setDays = (days: number) => writeFileSync(join(dir, 'days'), String(days));
   setDays(0);
-  const archive = join(dir, 'archive');
+  const archive = join(dir, "bob's archive");
   mkdirSync(archive);
   const directory = join(dir, 'data');
   const daemon = await startDaemon({
     directory,
-    flags: [...flags, '--tls', 'optional', '--backup-to', archive],
+    flags: ['--tls-dir', tlsDir, '--tls', 'optional', '--backup-to', archive],
     preload: join(import.meta.dirname, 'shifted-date.mjs'),
   });
   t.teardown(() => daemon.kill());
@@ -167,12 +215,64 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   t.match(expired, /^next: .*cert rotate/m);
   t.notMatch(expired, /cert renew/);
   setDays(0);
+
+  const handOut = () => {
+    for (const name of ['ca.crt', 'tls.crt'])
+      replaceFile(join(tlsDir, name), readFileSync(join(issued, name), 'utf8'));
+    process.kill(daemon.processId, 'SIGHUP');
+  };
+  const runAndHandOut = async (run) => {
+    t.match(await run({ cwd: dir }), 'Copy each tls.crt and ca.crt');
+    handOut();
+  };
+  const storeAuthority = ({ certificate, key }) => {
+    writeFileSync(join(certificates, 'ca.crt'), certificate);
+    writeFileSync(join(certificates, 'ca.key'), key);
+  };
+  /** Gives the server a new CA and a new certificate, which are valid for so many days. */
+  const install = async (caDays: number, days: number) => {
+    const authority = await createAuthority(caDays);
+    const holder = { name: 'server', hosts: ['127.0.0.1'], isServer: true };
+    const key = publicKeyOf(readFileSync(join(issued, 'tls.key'), 'utf8'));
+    storeAuthority(authority);
+    writeFileSync(join(issued, 'ca.crt'), authority.certificate);
+    writeFileSync(join(issued, 'tls.crt'), await signCertificate(authority, holder, key, days));
+    handOut();
+    await shows(t, server, [caDays < days ? 'ca_expiring' : 'certificate_expiring']);
+  };
+  await install(3650, 10);
+  await followAdvice('certificate_expiring', 'cert renew', server, runAndHandOut);
+  await install(10, 825);
+  await followAdvice('ca_expiring', 'cert rotate', server, async (run) => {
+    for (let i = 0; i < 3; i++) await runAndHandOut(run);
+  });
+  await install(3650, 10);
+  setDays(20);
+  await followAdvice('certificate_expired', 'cert renew', server, runAndHandOut);
+  setDays(0);
+  await install(10, 825);
+  setDays(20);
+  // The command runs on the real date, so it needs a CA that has really expired.
+  storeAuthority(await createAuthority(0.5));
+  await followAdvice('ca_expired', 'cert rotate', server, runAndHandOut);
+  setDays(0);
+  await shows(t, server, []);
+
   await breakArchive(archive);
   // An idle server would notice only after its rest.
   await fetch(`http://${server.address}/app`, { method: 'POST', body: 'CREATE TABLE t (v)' });
   await shows(t, server, ['archive_failing']);
   process.kill(daemon.processId, 'SIGUSR2');
   await shows(t, server, ['archive_failing', 'archive_lagging']);
+  const findsFault = (run) => t.rejects(run(), { stderr: /bob's archive cannot keep an archive/ });
+  await followAdvice('archive_lagging', 'check backup', server, async (run) => {
+    await findsFault(run);
+    await followAdvice('archive_failing', 'check backup', server, async (run) => {
+      await findsFault(run);
+      rmSync(archive);
+      await run();
+    });
+  });
 });
 
 t.test('a server that stays close to its memory limit', async (t) => {

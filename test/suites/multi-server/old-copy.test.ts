@@ -11,6 +11,7 @@ import { allIsWell } from '../../../src/cli/output/cluster-text.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
+import { followAdvice } from '../../support/follow-advice.ts';
 import { freePort, startServer } from '../../support/server-process.ts';
 import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
@@ -138,6 +139,7 @@ async function readAside(t: Test, status: string): Promise<string> {
   const reader = await startServer({ command: program, args: start, port, ready: 'ready' });
   t.teardown(() => reader.kill());
   await run(program, dump, { cwd, timeout: 60_000 });
+  await reader.kill();
   return rowsIn(join(cwd, 'recovered/app.db'));
 }
 
@@ -169,13 +171,19 @@ for (const [name, fork] of sampleOf('FORKS', Object.entries(forks), 1)) {
     t.match(elsewhere, /^CRITICAL data_set_aside on /m);
     t.match(await http('/metrics'), 'dqlited_condition{name="data_set_aside"} 1');
     t.match(await http('/api/overview'), '"data_set_aside"');
-    t.equal(await readAside(t, await statusOn(a)), `${lost}+0`, 'the lost writes can be read');
 
     // The old leader is a voter again, so the cluster must survive the loss of another server.
     await servers.kill(b);
     await write(servers.addresses, 'INSERT INTO u VALUES (1)');
-    const names = await readdir(servers.directory(a));
-    t.equal(names.filter((one) => one.startsWith('aside-')).length, 1);
+
+    const directory = servers.directory(a);
+    const asides = (await readdir(directory)).filter((one) => one.startsWith('aside-'));
+    t.equal(asides.length, 1);
+    await followAdvice('data_set_aside', 'status', { directory }, async (run) => {
+      const status = await run({ variables: [`DQLITED_DATA_DIR=${directory}`] });
+      t.equal(await readAside(t, status), `${lost}+0`, 'the lost writes can be read');
+      await rename(join(directory, asides[0]), join(await temporaryDirectory(t), 'aside'));
+    });
   });
 }
 

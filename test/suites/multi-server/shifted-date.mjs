@@ -1,7 +1,7 @@
 /**
  * Preloading this module shifts a server's date forward by the number of days in the file `days`,
- * which is next to its data directory. SIGUSR2 advances the monotonic clock of the main thread by a
- * minute.
+ * which is next to its data directory. SIGUSR2 advances the monotonic clock of the main thread by 55 s,
+ * so that a stalled archive soon counts as lagging, whereas a working one does not.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +13,6 @@ if (isMainThread) {
   Date.now = () => now() + Number(readFileSync(join(directory, '../days'), 'utf8')) * 86_400_000;
   process.on('SIGUSR2', () => {
     const before = performance.now.bind(performance);
-    performance.now = () => before() + 60_000;
+    performance.now = () => before() + 55_000;
   });
 }

@@ -163,7 +163,7 @@ t.test('a git URL, globally, first without cargo', needsCargo, async (t) => {
   const builder = join(installed, 'native-aio/build.mjs');
   t.match(await serves(t, join(prefix, 'bin/dqlited')), {
     disk: 'node',
-    diskReason: `the addon for io_uring is not built: install cargo, run "node ${builder}", and start the server again`,
+    diskReason: `the addon for io_uring is not built: run "node ${builder}", which needs cargo, and start the server again`,
   });
 
   // The `diskReason` above tells the user to run the addon's build script. `npm rebuild` runs that

@@ -110,7 +110,8 @@ t.test('a server whose additional connections are in use too', async (t) => {
   await t.test('serves probes, operators and peers if it can close nothing', async (t) => {
     const webSockets: HranaSocket[] = [];
     const openAll = async () => {
-      while (webSockets.length < 200) webSockets.push(await HranaSocket.withStream(`ws://${address}/app`));
+      while (webSockets.length < 200)
+        webSockets.push(await HranaSocket.withStream(`ws://${address}/app`));
     };
     await t.rejects(openAll, /503/);
     t.same(await probe(address), [200, 200, 200, 200, 200]);

@@ -10,6 +10,7 @@ import { readLosses } from '../../../../src/storage/directory/losses.ts';
 import { NodeDisk } from '../../../../src/storage/disk/node-disk.ts';
 import { dqlited } from '../../../support/command-line.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../../support/daemon.ts';
+import { followAdvice } from '../../../support/follow-advice.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
 import { launchServer } from '../../../support/server-process.ts';
 import { TestCluster } from '../../../support/test-cluster.ts';
@@ -191,11 +192,9 @@ await t.test(
     const [, timeline] = /no longer has: .* --timeline (\d+)/.exec((await restore()).err);
     t.equal((await restore('--timeline', timeline)).rows, '40');
 
-    t.match(await dqlited(['doctor', directory, '--accept-loss']), {
-      code: 0,
-      err: /accepted: the end/,
-    });
-    t.notOk((await conditionsOf(directory)).has('data_lost'));
+    await followAdvice('data_lost', 'doctor', { directory }, async (run) =>
+      t.match(await run(), /accepted: the end/),
+    );
   },
 );
 
