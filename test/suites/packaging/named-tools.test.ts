@@ -31,7 +31,8 @@ async function aptArguments(t: Test, programs: readonly string[], NIGHTLY = '') 
     symlinkSync(stdout.trim(), join(PATH, name));
   }
   const script = '#!/bin/sh\necho "$@" >"$0.arguments"\n';
-  for (const name of ['apt-get', ...programs]) writeFileSync(join(PATH, name), script, { mode: 0o755 });
+  for (const name of ['apt-get', ...programs])
+    writeFileSync(join(PATH, name), script, { mode: 0o755 });
   t.equal(spawnSync(join(root, '.ci/install'), { env: { PATH, NIGHTLY } }).status, 0);
   return readFileSync(join(PATH, 'apt-get.arguments'), 'utf8').trim().split(' ');
 }
@@ -46,7 +47,8 @@ t.test("the installation leaves Docker's containerd alone", onLinux, async (t) =
 });
 
 t.test('the workflows provide each program that a test starts', async (t) => {
-  const essential = /^(bash|cat|env|flock|head|mkdir|mkfifo|u?mount|nsenter|prlimit|script|setpriv|sh|sleep|tar|unshare)$/;
+  const essential =
+    /^(bash|cat|env|flock|head|mkdir|mkfifo|u?mount|nsenter|prlimit|script|setpriv|sh|sleep|tar|unshare)$/;
   const action = read('.github/actions/run/action.yml');
   const steps = {
     cargo: 'rustup toolchain install',
@@ -70,9 +72,12 @@ t.test('the workflows provide each program that a test starts', async (t) => {
     .filter((path) => path.endsWith('.ts') && !/node_modules|named-tools/.test(path))
     .flatMap((path) => {
       const text = read(`test/${path}`);
-      const started = /\b(?:(?:spawn|execFile)(?:Sync)?\)?\(\s*|outside\(|command: )'([a-z][\w.+-]*)'/g;
+      const started =
+        /\b(?:(?:spawn|execFile)(?:Sync)?\)?\(\s*|outside\(|command: )'([a-z][\w.+-]*)'/g;
       const hinted = /\bapt install ([a-z0-9 -]+)/g;
-      return [...text.matchAll(started), ...text.matchAll(hinted)].flatMap(([, names]) => names.split(' '));
+      return [...text.matchAll(started), ...text.matchAll(hinted)].flatMap(([, names]) =>
+        names.split(' '),
+      );
     });
   const isProvided = (name: string) =>
     essential.test(name) || name in steps || packages.includes(packageOf[name] ?? name);
