@@ -160,11 +160,16 @@ class CopyWorld implements Surroundings {
     const wanted = counts.writes + 2;
     // A clone waits for the operator's decision.
     const hasClone = () => this.#current.some(({ original }) => original !== undefined);
+    // So does a server that has discarded its log for a history which every disk has since lost.
+    const lastTerm = () =>
+      Math.max(...this.#current.map(({ entries }) => entries.at(-1)?.term ?? 0));
+    const lacksHistory = () =>
+      this.#current.some(({ minLastTerm = 0 }) => minLastTerm > lastTerm());
     const hasAll = () =>
       new Set(this.#processes().map(({ applied }) => applied.at(-1)?.index)).size === 1;
     const isOver = () => hasClone() || (counts.writes >= wanted && hasAll());
     await this.#wait(recoveryMs, isOver);
-    if (!isOver()) {
+    if (!isOver() && !lacksHistory()) {
       for (const process of this.#processes()) this.log(() => process.describe());
       throw new Violation('the servers do not agree on new writes after the last fault');
     }
