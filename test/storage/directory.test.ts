@@ -12,6 +12,7 @@ import { DataDirectory } from '../../src/storage/directory/directory.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
 import { realDirectory } from '../suites/conformance/disk.ts';
+import { program } from '../support/daemon.ts';
 import { append, entry, members, storeOn } from './store-support.ts';
 
 const disk = new NodeDisk();
@@ -75,6 +76,22 @@ t.test('a directory that C dqlite has locked cannot be opened', async (t) => {
   await once(holder, 'exit');
   await (await DataDirectory.open(path)).close();
 });
+
+t.test(
+  "a directory that a container's first process holds calls for another container",
+  { skip: process.getuid?.() !== 0 && 'a PID namespace needs root' },
+  async (t) => {
+    const path = await realDirectory(t);
+    const container = ['--pid', '--fork', '--mount-proc'];
+    const holder = ['flock', '--no-fork', join(path, 'dqlite-lock')];
+    // The second command keeps the shell, which holds the lock, from becoming the program.
+    const recover = ['sh', '-c', '"$0" recover "$1" 2>&1; true', program, path];
+    t.match(
+      execFileSync('unshare', [...container, ...holder, ...recover], { encoding: 'utf8' }),
+      /in use by process 1: stop this container.*kubernetes-runbooks\.md/,
+    );
+  },
+);
 
 t.test('without the addon the lock works too, and ends when the process is killed', async (t) => {
   const path = await realDirectory(t);

@@ -62,6 +62,8 @@ Otherwise stop all servers, and recover the server with the newest log. \`dqlite
 last entry of a log: the newest log has the highest term, with ties broken by the highest index. Any data
 that existed only on the lost servers is gone, unless --backup-to names an archive that has it.
 
+On Kubernetes, follow "The majority is lost" in docs/operations/kubernetes-runbooks.md.
+
 Examples:
   dqlited recover /var/lib/dqlited --dry-run
   dqlited recover /var/lib/dqlited

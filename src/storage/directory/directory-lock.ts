@@ -12,6 +12,10 @@ import { isLockedBySocket, lockBySocket } from './socket-lock.ts';
  */
 export const lockFileName = 'dqlite-lock';
 
+/** A container ends with its first process, so that process cannot make way for a command. */
+const containerAdvice =
+  'stop this container, and run the command in another one with the same volume. On Kubernetes, follow "Stop a server" in docs/operations/kubernetes-runbooks.md';
+
 /** This process's exclusive lock on a data directory. */
 export interface DirectoryLock {
   release(): Promise<void>;
@@ -42,9 +46,9 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const release = outcome === 'no flock' ? await lockBySocket(directory) : undefined;
   if (release !== undefined) return { release };
   const user = (await directoryUser(directory)) ?? 'another process';
-  throw new UsageError(
-    `the data directory ${directory} is in use by ${user}: stop it, or give this server a directory of its own`,
-  );
+  const advice =
+    user === 'process 1' ? containerAdvice : 'stop it, or give this server a directory of its own';
+  throw new UsageError(`the data directory ${directory} is in use by ${user}: ${advice}`);
 }
 
 /**
