@@ -13,7 +13,7 @@ const header = `# A three-server cluster for Kubernetes, which tolerates the los
 #    single node, also remove "affinity".
 # 2. Create certificates for the servers and for yourself. Replace "default" with your namespace:
 #
-#      dqlited cert init 'dqlited,*.dqlited.default.svc,dqlited-client,dqlited-client.default.svc,localhost'
+#      dqlited cert init 'dqlited,*.dqlited.default.svc,dqlited-client,dqlited-client.default,dqlited-client.default.svc,dqlited-client.default.svc.cluster.local,localhost'
 #      kubectl create secret generic dqlited-tls --from-file=dqlited-certs/dqlited
 #
 # 3. Start the servers and check their status:
@@ -23,15 +23,19 @@ const header = `# A three-server cluster for Kubernetes, which tolerates the los
 #      kubectl exec dqlited-0 -- dqlited status
 #
 # Clients connect to dqlited-client:9001. To add servers, increase "replicas". Before you decrease
-# it, read docs/operations/kubernetes.md.
+# it, read docs/operations/kubernetes.md. If something goes wrong, read kubernetes-runbooks.md there.
 `;
 
-/** Renders the chart with its default values. */
+/** Renders the chart with its default values, and without the labels that claim it for Helm. */
 export function printManifest(helm = 'helm'): string {
   const args = ['template', 'dqlited', join(packaging, 'helm/dqlited')];
   const objects = execFileSync(helm, args, { encoding: 'utf8' });
-  // Releases of Helm differ in their blank lines.
-  return `${header}\n${objects.replace(/^---\n/, '').replace(/^(# Source: .*)?\n/gm, '')}`;
+  const plain = objects
+    .replace(/^---\n/, '')
+    // Releases of Helm differ in their blank lines.
+    .replace(/^(# Source: .*)?\n/gm, '')
+    .replace(/^ +(app.kubernetes.io\/managed-by|helm.sh\/chart): .*\n/gm, '');
+  return `${header}\n${plain}`;
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {

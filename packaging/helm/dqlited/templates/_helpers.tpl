@@ -1,25 +1,40 @@
-{{/* A StatefulSet's selector cannot change, so an existing cluster needs exactly this label. */}}
-{{- define "dqlited.labels" -}}
-{ app.kubernetes.io/name: {{ .Release.Name }} }
-{{- end }}
+{{- /*
+Any value may be null, or missing after `helm upgrade --reuse-values`. The templates therefore read
+nested values as (.Values.parent).child, and repeat the defaults that a server cannot do without.
+*/}}
 
 {{/* Formats a value for the command line. Without toJson, a large number would get an exponent. */}}
 {{- define "dqlited.text" -}}
 {{ if kindIs "slice" . }}{{ join "," . }}{{ else if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
 {{- end }}
 
+{{/* Prints the items of a list, which may be empty or null, so that they continue another list. */}}
+{{- define "dqlited.items" -}}
+{{ with compact (default list .) }}{{ toYaml . }}{{ end }}
+{{- end }}
+
+{{- define "dqlited.replicas" -}}
+{{ if kindIs "invalid" .Values.replicas }}3{{ else }}{{ int .Values.replicas }}{{ end }}
+{{- end }}
+
+{{/* Is nonempty if the release restores an archive instead of running servers. */}}
+{{- define "dqlited.restores" -}}
+{{ range .Values.restore }}{{ if not (kindIs "invalid" .) }}true{{ end }}{{ end }}
+{{- end }}
+
 {{- define "dqlited.claimSpec" -}}
 accessModes: [ReadWriteOnce]
-{{- with .Values.storage.className }}
+{{- with (.Values.storage).className }}
 storageClassName: {{ quote . }}
 {{- end }}
 resources:
-  requests: { storage: {{ .Values.storage.size }} }
+  requests: { storage: {{ (.Values.storage).size | default "10Gi" }} }
 {{- end }}
 
-{{/* The fields that the servers' pods share with the pod of a restore, merged with "podSpec". */}}
+{{/* The fields that all pods share, merged with "podSpec". */}}
 {{- define "dqlited.podSpec" -}}
-{{ mergeOverwrite (include "dqlited.podDefaults" . | fromYaml) .Values.podSpec | toYaml }}
+{{- $given := omit (.Values.podSpec | default dict) "containers" "initContainers" "volumes" -}}
+{{ mergeOverwrite (include "dqlited.podDefaults" . | fromYaml) $given | toYaml }}
 {{- end }}
 
 {{- define "dqlited.podDefaults" -}}
@@ -29,7 +44,7 @@ affinity:
     requiredDuringSchedulingIgnoredDuringExecution:
       - topologyKey: kubernetes.io/hostname
         labelSelector:
-          matchLabels: {{ include "dqlited.labels" . }}
+          matchLabels: {{ include "dqlited.selector" . }}
 {{- end }}
 automountServiceAccountToken: false
 # Otherwise Kubernetes would set variables such as DQLITED_PORT.
@@ -46,40 +61,54 @@ securityContext:
 terminationGracePeriodSeconds: 60
 {{- end }}
 
-{{/* Settings are variables, so that commands such as `kubectl exec ... dqlited undo` share them. */}}
-{{- define "dqlited.container" -}}
-{{- $name := .Release.Name }}
+{{/* The servers' settings, as a map of strings. */}}
+{{- define "dqlited.settings" -}}
+{{- $name := include "dqlited.fullname" . }}
 {{- $settings := dict "address" (printf "$(POD_NAME).%s.$(POD_NAMESPACE).svc:9001" $name) "cluster" (printf "%s:9001" $name) }}
-{{- if eq (int .Values.replicas) 1 }}{{ $_ := set $settings "voters" 1 }}{{ end }}
+{{- if eq (include "dqlited.replicas" .) "1" }}{{ $_ := set $settings "voters" 1 }}{{ end }}
 {{- if .Values.access }}{{ $_ := set $settings "access" "/etc/dqlited/access.yaml" }}{{ end }}
-{{- if .Values.archive.claim }}{{ $_ := set $settings "backup-to" "/mnt/backup" }}{{ end }}
-{{- with .Values.archive.to }}{{ $_ := set $settings "backup-to" . }}{{ end }}
+{{- if (.Values.archive).claim }}{{ $_ := set $settings "backup-to" "/mnt/backup" }}{{ end }}
+{{- with (.Values.archive).to }}{{ $_ := set $settings "backup-to" . }}{{ end }}
 {{- range $key, $value := .Values.settings }}
 {{- if not (kindIs "invalid" $value) }}{{ $_ := set $settings $key $value }}{{ end }}
-{{- end -}}
-image: {{ .Values.image }}
+{{- end }}
+{{- include "dqlited.strings" $settings }}
+{{- end }}
+
+{{/*
+The fields that all containers share. Takes the root context and a map of settings. The last field
+is "env", so that the caller can append variables. Settings are variables, so that the commands
+that `kubectl exec` runs share them.
+*/}}
+{{- define "dqlited.container" -}}
+{{- $values := (first .).Values -}}
+image: {{ $values.image | default "dqlited" }}
+{{- with $values.imagePullPolicy }}
+imagePullPolicy: {{ . }}
+{{- end }}
+securityContext:
+  allowPrivilegeEscalation: false
+  capabilities: { drop: [ALL] }
+  readOnlyRootFilesystem: true
+{{- with ($values.archive).credentialsSecret }}
+envFrom:
+  - secretRef: { name: {{ quote . }} }
+{{- end }}
 env:
   - name: POD_NAME
     valueFrom: { fieldRef: { fieldPath: metadata.name } }
   - name: POD_NAMESPACE
     valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-  {{- range $key, $value := $settings }}
-  - { name: DQLITED_{{ $key | replace "-" "_" | upper }}, value: {{ include "dqlited.text" $value | quote }} }
+  {{- with include "dqlited.items" $values.extraEnv }}{{ nindent 2 . }}{{ end }}
+  {{- range $key, $value := last . }}
+  - { name: DQLITED_{{ $key | replace "-" "_" | upper }}, value: {{ quote $value }} }
   {{- end }}
-  {{- if and ((.Values.resources).limits).memory (not (hasKey $settings "memory-limit")) }}
-  # Makes the server reject work before the kernel would kill it.
-  - name: DQLITED_MEMORY_LIMIT
-    valueFrom: { resourceFieldRef: { resource: limits.memory } }
-  {{- end }}
-{{- with .Values.archive.credentialsSecret }}
-envFrom:
-  - secretRef: { name: {{ quote . }} }
 {{- end }}
-resources: {{- toYaml .Values.resources | nindent 2 }}
-securityContext:
-  allowPrivilegeEscalation: false
-  capabilities: { drop: [ALL] }
-  readOnlyRootFilesystem: true
+
+{{/* A container with a server's volumes and settings. Here too, the last field is "env". */}}
+{{- define "dqlited.serverContainer" -}}
+{{- $settings := include "dqlited.settings" . | fromYaml -}}
+resources: {{- toYaml (.Values.resources | default dict) | nindent 2 }}
 volumeMounts:
   - { name: data, mountPath: /var/lib/dqlited }
   - { name: tls, mountPath: /var/lib/dqlited-tls, readOnly: true }
@@ -87,22 +116,35 @@ volumeMounts:
   {{- if .Values.access }}
   - { name: access, mountPath: /etc/dqlited, readOnly: true }
   {{- end }}
-  {{- if .Values.archive.claim }}
+  {{- if (.Values.archive).claim }}
   - { name: archive, mountPath: /mnt/backup }
+  {{- end }}
+  {{- with include "dqlited.items" .Values.extraVolumeMounts }}{{ nindent 2 . }}{{ end }}
+{{ include "dqlited.container" (list . $settings) }}
+  {{- if and ((.Values.resources).limits).memory (not (hasKey $settings "memory-limit")) }}
+  # Makes the server reject work before the kernel would kill it.
+  - name: DQLITED_MEMORY_LIMIT
+    valueFrom: { resourceFieldRef: { resource: limits.memory } }
   {{- end }}
 {{- end }}
 
+{{/* The volumes that all pods share. */}}
 {{- define "dqlited.volumes" -}}
-# Scratch space for `dqlited backup verify` and `dqlited restore --as`.
+# Scratch space for commands such as `dqlited backup verify` and `dqlited undo`.
 - { name: tmp, emptyDir: {} }
-- name: tls
-  secret: { secretName: {{ .Values.tlsSecret | default (printf "%s-tls" .Release.Name) }}, defaultMode: 0440 }
-{{- if .Values.access }}
-- name: access
-  secret: { secretName: {{ .Release.Name }}-access, defaultMode: 0440 }
-{{- end }}
-{{- with .Values.archive.claim }}
+{{- with (.Values.archive).claim }}
 - name: archive
   persistentVolumeClaim: { claimName: {{ quote . }} }
+{{- end }}
+{{- with include "dqlited.items" .Values.extraVolumes }}{{ nindent 0 . }}{{ end }}
+{{- end }}
+
+{{- define "dqlited.serverVolumes" -}}
+{{ include "dqlited.volumes" . }}
+- name: tls
+  secret: { secretName: {{ include "dqlited.tlsSecret" . }}, defaultMode: 0440 }
+{{- if .Values.access }}
+- name: access
+  secret: { secretName: {{ include "dqlited.fullname" . }}-access, defaultMode: 0440 }
 {{- end }}
 {{- end }}

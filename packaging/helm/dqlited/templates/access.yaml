@@ -3,8 +3,8 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ $.Release.Name }}-access
-  labels: {{ include "dqlited.labels" $ }}
+  name: {{ include "dqlited.fullname" $ }}-access
+  {{- include "dqlited.labels" $ | nindent 2 }}
 data:
   access.yaml: {{ b64enc . | quote }}
 {{- end }}

@@ -1,11 +1,12 @@
 {{- /* Rejects values that the schema allows, but that would not give a working cluster. */}}
-{{- if eq (int .Values.replicas) 2 }}
+{{- $replicas := include "dqlited.replicas" . | int }}
+{{- if eq $replicas 2 }}
 {{- fail "two servers tolerate no failure: set replicas to 3 or more, or to 1 for development" }}
 {{- end }}
 
 {{- /* A server ignores unknown variables, so a mistyped setting would go unnoticed. */}}
-{{- range $key, $_ := .Values.settings }}
-{{- if not (has $key ($.Files.Lines "setting-names.txt")) }}
+{{- range $key, $value := .Values.settings }}
+{{- if not (or (kindIs "invalid" $value) (has $key ($.Files.Lines "setting-names.txt"))) }}
 {{- fail (printf "there is no setting %q: see docs/reference/configuration.md" $key) }}
 {{- end }}
 {{- end }}
@@ -16,16 +17,22 @@
 {{- end }}
 {{- end }}
 
-{{- range list "containers" "volumes" }}
-{{- if hasKey (default dict $.Values.podSpec) . }}
-{{- fail (printf "podSpec cannot set %s, which the chart defines" .) }}
-{{- end }}
+{{- if (.Values.podSpec).containers }}
+{{- fail "podSpec cannot set containers, which the chart defines" }}
 {{- end }}
 
-{{- if and .Values.restore .Release.IsUpgrade }}
+{{- if (.Values.podSpec).volumes }}
+{{- fail "podSpec cannot set volumes, which the chart defines: use extraVolumes" }}
+{{- end }}
+
+{{- if get (.Values.podLabels | default dict) "app.kubernetes.io/name" }}
+{{- fail "podLabels cannot set app.kubernetes.io/name, by which the chart selects its pods" }}
+{{- end }}
+
+{{- if and (include "dqlited.restores" .) .Release.IsUpgrade }}
 {{- fail "restore works only with `helm install`: upgrade with --values, and without restore" }}
 {{- end }}
 
-{{- if and .Values.restore (gt (int .Values.replicas) 3) }}
+{{- if and (include "dqlited.restores" .) (gt $replicas 3) }}
 {{- fail "restore with 3 replicas, and add more once those run: three empty servers could form a new cluster before they find the restored one" }}
 {{- end }}

@@ -2,9 +2,9 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{ include "dqlited.labels" . }}
+  name: {{ include "dqlited.fullname" . }}
+  {{- include "dqlited.labels" . | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ include "dqlited.labels" . }}
+    matchLabels: {{ include "dqlited.selector" . }}

@@ -1,11 +1,12 @@
 {{- /* An init container would restore again after a lost volume, and so start a second cluster. */}}
-{{- if .Values.restore }}
+{{- if include "dqlited.restores" . }}
+{{- $name := include "dqlited.fullname" . }}
 # The StatefulSet later uses this claim for its first server.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: data-{{ .Release.Name }}-0
-  labels: {{ include "dqlited.labels" . }}
+  name: data-{{ $name }}-0
+  {{- include "dqlited.labels" . | nindent 2 }}
   annotations: { helm.sh/resource-policy: keep }
 spec:
   {{- include "dqlited.claimSpec" . | nindent 2 }}
@@ -13,21 +14,27 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-restore
+  name: {{ $name }}-restore
+  {{- include "dqlited.labels" . | nindent 2 }}
 spec:
   backoffLimit: 0
   template:
+    metadata:
+      {{- include "dqlited.podMetadata" (list . (printf "%s-restore" $name) "restore") | nindent 6 }}
     spec:
       {{- include "dqlited.podSpec" . | nindent 6 }}
       restartPolicy: Never
+      {{- with include "dqlited.items" (.Values.podSpec).initContainers }}
+      initContainers: {{- nindent 8 . }}
+      {{- end }}
       containers:
         - name: restore
-          {{- include "dqlited.container" . | nindent 10 }}
+          {{- include "dqlited.serverContainer" . | nindent 10 }}
           args:
             - restore
-            - --address={{ .Release.Name }}-0.{{ .Release.Name }}.$(POD_NAMESPACE).svc:9001
+            - --address={{ $name }}-0.{{ $name }}.$(POD_NAMESPACE).svc:9001
             {{- range $option, $value := .Values.restore }}
-            {{- if not (kindIs "bool" $value) }}
+            {{- if not (has (kindOf $value) (list "bool" "invalid")) }}
             - {{ printf "--%s=%s" $option (include "dqlited.text" $value) | quote }}
             {{- else if $value }}
             - --{{ $option }}
@@ -35,7 +42,7 @@ spec:
             {{- end }}
             - /var/lib/dqlited
       volumes:
-        {{- include "dqlited.volumes" . | nindent 8 }}
+        {{- include "dqlited.serverVolumes" . | nindent 8 }}
         - name: data
-          persistentVolumeClaim: { claimName: data-{{ .Release.Name }}-0 }
+          persistentVolumeClaim: { claimName: data-{{ $name }}-0 }
 {{- end }}

@@ -3,12 +3,12 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{ include "dqlited.labels" . }}
+  name: {{ include "dqlited.fullname" . }}
+  {{- include "dqlited.metadata" (list . .Values.headlessService) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {{ include "dqlited.labels" . }}
+  selector: {{ include "dqlited.selector" . }}
   ports:
     - { name: dqlited, port: 9001 }
 ---
@@ -16,9 +16,10 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-client
-  labels: {{ include "dqlited.labels" . }}
+  name: {{ include "dqlited.fullname" . }}-client
+  {{- include "dqlited.metadata" (list . .Values.service) | nindent 2 }}
 spec:
-  selector: {{ include "dqlited.labels" . }}
+  type: {{ (.Values.service).type | default "ClusterIP" }}
+  selector: {{ include "dqlited.selector" . }}
   ports:
     - { name: dqlited, port: 9001 }

@@ -10,15 +10,11 @@ import { textSetting } from '../../../support/settings.ts';
 import { condaPrograms } from '../../interop/tools.ts';
 import { pauseImage, present } from '../images.ts';
 import { command } from '../machine.ts';
+import { helmDirectory } from './helm.ts';
 
 const version = '1.34.3';
 const nodeIp = '10.244.0.1';
-const volumeCount = 24;
-
-/** Installs Helm, and returns the directory that contains it. */
-export function helmDirectory(): string {
-  return present(condaPrograms('kubernetes-helm=4.2.0')).command;
-}
+const volumeCount = 48;
 
 function kubernetesDirectory(): string {
   const parts = ['node', 'server', 'client'].map((part) => `kubernetes-${part}=${version}`);
@@ -111,12 +107,12 @@ export class KubernetesNode {
     return { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name }, spec };
   }
 
-  /** Creates the claim `backups`. Like a file server's export, it is the same in all namespaces. */
-  async addArchiveClaim(namespace: string): Promise<void> {
+  /** Creates the claim `backups`. Like a file server's export, `share` can serve several namespaces. */
+  async addArchiveClaim(namespace: string, share: string): Promise<void> {
     const volumeName = `backups-${namespace}`;
     const resources = { requests: { storage: '10Gi' } };
     await this.apply([
-      this.volume(volumeName, 'ReadWriteMany', 'backups'),
+      this.volume(volumeName, 'ReadWriteMany', `backups-${share}`),
       {
         apiVersion: 'v1',
         kind: 'PersistentVolumeClaim',

@@ -9,10 +9,12 @@ import { root } from '../../docs/page.ts';
 import type { KubernetesNode } from './node.ts';
 
 const writerCount = 8;
+/** Matches "dqlited" where it names Kubernetes objects, rather than the program or a directory. */
+const objectName = /(?<=[^-]|data-)dqlited(?=-\d|-stopped|-operator|:9001)|(?<=name=)dqlited/g;
 
 /** Types the manual's commands in one namespace, and checks what they do to a pod of writers. */
 export class Operator {
-  readonly acknowledged: { writer: number; id: string; atMs: number }[] = [];
+  acknowledged: { writer: number; id: string; atMs: number }[] = [];
   /** The pods whose containers a step has killed, by UID. */
   readonly #killed = new Set<string>();
   /** The name and restart count of every pod that has restarted, also of deleted ones, by UID. */
@@ -20,22 +22,25 @@ export class Operator {
   readonly #failures: string[] = [];
   readonly #node: KubernetesNode;
   readonly #namespace: string;
-  readonly #directory: string;
+  readonly #name: string;
+  readonly directory: string;
 
-  constructor(node: KubernetesNode, namespace: string) {
+  /** @param name the name of the StatefulSet, where the manual has "dqlited" */
+  constructor(node: KubernetesNode, namespace: string, name = 'dqlited') {
+    this.#name = name;
     this.#node = node;
     this.#namespace = namespace;
-    this.#directory = join(node.directory, namespace);
-    mkdirSync(this.#directory);
-    symlinkSync(join(root, 'packaging'), join(this.#directory, 'packaging'));
+    this.directory = join(node.directory, namespace);
+    mkdirSync(this.directory);
+    symlinkSync(join(root, 'packaging'), join(this.directory, 'packaging'));
   }
 
   /** Creates the namespace with Kubernetes' strictest security profile, and switches to it. */
-  async enter(): Promise<void> {
+  async enter(archiveShare = this.#namespace): Promise<void> {
     await this.type(`kubectl create namespace ${this.#namespace}
       kubectl label namespace ${this.#namespace} pod-security.kubernetes.io/enforce=restricted
       kubectl config set-context --current --namespace ${this.#namespace}`);
-    await this.#node.addArchiveClaim(this.#namespace);
+    await this.#node.addArchiveClaim(this.#namespace, archiveShare);
     const columns = ':metadata.uid,:metadata.name,:status.containerStatuses[0].restartCount';
     this.follow(`kubectl get pods --watch --no-headers -o 'custom-columns=${columns}'`, (line) => {
       const [uid, name, restarts] = line.split(/ +/);
@@ -44,8 +49,10 @@ export class Operator {
   }
 
   type(script: string): Promise<string> {
-    const own = script.replaceAll('.default.svc', `.${this.#namespace}.svc`);
-    return this.#node.run(own, this.#directory);
+    const own = script
+      .replaceAll(/\.default\b/g, `.${this.#namespace}`)
+      .replaceAll(objectName, this.#name);
+    return this.#node.run(own, this.directory);
   }
 
   /** Starts a command that runs until the node stops, at the latest. */
@@ -59,7 +66,8 @@ export class Operator {
   }
 
   async startWriters(image: string, service: string): Promise<void> {
-    await this.type('kubectl create secret generic ops --from-file=dqlited-certs/ops');
+    await this.type(`kubectl delete secret ops --ignore-not-found
+      kubectl create secret generic ops --from-file=dqlited-certs/ops`);
     const code = readFileSync(join(import.meta.dirname, 'writers.mjs'), 'utf8');
     const url = `dqlite://${service}:9001/app?tls=/tls`;
     const container = {
@@ -88,6 +96,28 @@ export class Operator {
     });
   }
 
+  /**
+   * Stops the writers, and waits for their last write to be archived, which happens asynchronously.
+   * Returns the name of the cluster's archive.
+   */
+  async stopWritersOnceArchived(): Promise<string> {
+    await this.type('kubectl delete pod writers');
+    const inPod = 'kubectl exec dqlited-0 --';
+    const ranges = JSON.parse(await this.type(`${inPod} dqlited backup list --json`));
+    const { cluster } = ranges.reduce((a, b) => (a.until > b.until ? a : b));
+    const restore = `dqlited restore --cluster ${cluster} --yes --database app /tmp/app.db`;
+    const last = this.acknowledged.at(-1).id;
+    await this.expect(`${inPod} sh -c '${restore} && grep -c ${last} /tmp/app.db'`, () => true);
+    return cluster;
+  }
+
+  /** Forgets the acknowledged writes that a recovery is allowed to lose, and returns their number. */
+  excuseWritesOutside(kept: ReadonlySet<string>): number {
+    const count = this.acknowledged.length;
+    this.acknowledged = this.acknowledged.filter(({ id }) => kept.has(id));
+    return count - this.acknowledged.length;
+  }
+
   /** Sends SIGKILL to the server in the leader's pod, and waits for the kubelet to restart it. */
   async killLeader(): Promise<void> {
     const pod = await this.leader();
@@ -109,8 +139,8 @@ export class Operator {
     return leader.address.split('.')[0];
   }
 
-  /** Repeats a command until it succeeds, and its output is as wanted. */
-  async expect(script: string, isWanted: (output: string) => boolean): Promise<void> {
+  /** Repeats a command until it succeeds, and its output is as wanted. Returns that output. */
+  async expect(script: string, isWanted: (output: string) => boolean): Promise<string> {
     let output = '';
     const attempt = async (): Promise<boolean> => {
       try {
@@ -123,6 +153,7 @@ export class Operator {
       return pause(2000, false);
     };
     await until(attempt, () => `${script}\n${output}`, 3);
+    return output;
   }
 
   /**
@@ -151,7 +182,7 @@ export class Operator {
       if (t.passing()) return;
       t.comment(
         await this.type(`kubectl get pods,pvc -o wide; kubectl events --types=Warning
-          for pod in $(kubectl get pods -o name); do kubectl logs --prefix --tail=30 $pod || true; done`),
+          for pod in $(kubectl get pods -o name); do kubectl logs --all-containers --prefix --tail=30 $pod || true; done`),
       );
     });
   }
