@@ -18,7 +18,7 @@ t.setTimeout(3_600_000);
 t.jobs = 2;
 
 const seed = testSeed;
-const rounds = numberSetting('DAMAGE_ROUNDS', { short: 1, full: 2, nightly: 15 });
+const rounds = numberSetting('DAMAGE_ROUNDS', { short: 1, full: 1, nightly: 15 });
 
 async function namesIn(store, directory = '') {
   const names = [];

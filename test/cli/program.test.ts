@@ -17,7 +17,7 @@ import { bufferedText } from '../support/buffered-text.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/server-process.ts';
-import { ciOnly } from '../support/settings.ts';
+import { ciOnly, numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const [done, failed, misused] = [0, 1, 2];
@@ -272,8 +272,9 @@ t.test('with one server', async (t) => {
       async function* script(): AsyncGenerator<Buffer> {
         yield Buffer.from("SELECT 'first';\n");
         await once(out, 'readable');
-        // Exceed V8's maximum string length.
-        for (let i = 0; i < 520; i++) yield blank;
+        // The nightly run exceeds V8's maximum string length.
+        const megabytes = numberSetting('SCRIPT_MEGABYTES', { short: 8, full: 8, nightly: 520 });
+        for (let i = 0; i < megabytes; i++) yield blank;
         yield Buffer.from("\nSELECT 'ü';\nSELECT nope;\n");
       }
       const input = Readable.from(script());

@@ -20,14 +20,14 @@ import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { numberSetting } from '../support/settings.ts';
+import { isNightly, numberSetting } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
 const orders = numberSetting('UNDO_ORDERS', { short: 10_000, full: 10_000, nightly: 100_000 });
 const deleted = numberSetting('UNDO_DELETED', orders / 10);
 /** Each client's pause between two writes. */
-const pauseMs = numberSetting('UNDO_PAUSE_MS', 20);
+const pauseMs = numberSetting('UNDO_PAUSE_MS', isNightly ? 20 : 100);
 const clientCount = 16;
 
 t.setTimeout(3_600_000);

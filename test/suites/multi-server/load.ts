@@ -1,12 +1,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect, type Database } from '../../../packages/client/src/database.ts';
 import type { TlsOptions } from '../../../packages/client/src/options.ts';
+import { isNightly } from '../../support/settings.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 
 /** How long the clients stay at full speed after `more`, so that the next fault interrupts writes. */
 const burstMs = 300;
 /** Each client's pause between writes while the test waits for something else, such as a restart. */
-const pauseMs = 25;
+const pauseMs = isNightly ? 25 : 100;
 
 /**
  * Clients that insert numbered rows and record the outcomes. The table has no unique index, so a

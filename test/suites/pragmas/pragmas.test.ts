@@ -11,7 +11,7 @@ import t from 'tap';
 import { Harness, show } from '../../gateway/harness.ts';
 import { required } from '../../sqlite-bridge/application.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting, textSetting } from '../../support/settings.ts';
+import { isNightly, numberSetting, textSetting } from '../../support/settings.ts';
 import { request } from '../../support/wire.ts';
 import { shippedNode } from '../interop/tools.ts';
 import { programsFor } from './programs.ts';
@@ -36,6 +36,8 @@ const paths = Object.entries({
   'compiled on a thread': { harness: moved, rewrite: (sql) => `/*${' '.repeat(100)}*/${sql}` },
 });
 const pathsEach = numberSetting('PRAGMA_PATHS', { short: 1, full: 1, nightly: paths.length });
+/** Only one in this many programs takes other paths too. Each pragma has more programs than that. */
+const stride = isNightly ? 1 : 5;
 const selected = new RegExp(textSetting('PRAGMAS', '.'));
 let databases = 0;
 let compared = 0;
@@ -132,6 +134,7 @@ async function check(t, program, number) {
     unused.delete(row);
     return row !== undefined;
   });
+  if (number % stride !== 0) return;
   for (let i = 0; i < pathsEach; i++) {
     const [name, path] = paths[(number + i) % paths.length];
     compare(name, await run(program, path), usual);

@@ -5,7 +5,7 @@ import { numberSetting, testSeed } from '../../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 
 const first = testSeed;
-const seeds = numberSetting('CONCURRENT_SEEDS', 12);
+const seeds = numberSetting('CONCURRENT_SEEDS', { short: 4, full: 4, nightly: 12 });
 
 t.setTimeout(120_000 + seeds * 10_000);
 

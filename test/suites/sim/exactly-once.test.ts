@@ -7,7 +7,7 @@ import { numberSetting, testSeed } from '../../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 
 /** The number of clusters to simulate. */
-const seeds = numberSetting('SIM_ONCE_SEEDS', { short: 10, full: 15, nightly: 40 });
+const seeds = numberSetting('SIM_ONCE_SEEDS', { short: 5, full: 5, nightly: 40 });
 
 t.setTimeout(300_000);
 

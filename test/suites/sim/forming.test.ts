@@ -5,7 +5,7 @@ import { numberSetting, testSeed } from '../../support/settings.ts';
 import { runForming } from './run-forming.ts';
 
 /** The default of 360 seeds covers each of the 120 start orders of five servers three times. */
-const seeds = numberSetting('FORMING_SEEDS', 360);
+const seeds = numberSetting('FORMING_SEEDS', { short: 120, full: 120, nightly: 360 });
 
 for (const count of [1, 2, 3, 5]) {
   for (const crashes of [false, true]) {
