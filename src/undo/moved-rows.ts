@@ -1,9 +1,9 @@
 import { foldedName } from '../base/sql-tokens.ts';
 import { literalOf } from './literals.ts';
-import type { TableReversal } from './reversal.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 import type { NetChange } from './table-history.ts';
+import type { TableReversal } from './table-reversal.ts';
 import { isSameRow, type Row } from './version-diff.ts';
 
 /** If a change that `leads` is skipped, then so is every change of its group that `follows`. */

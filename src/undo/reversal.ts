@@ -6,7 +6,7 @@ import { isSameValue, type RowChange, type SqlValue } from '../changes/diff/chan
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import type { Engine } from '../sql/engine.ts';
-import { noRows, type RowCounts, tableFilter } from './commit-summary.ts';
+import { noRows, tableFilter } from './commit-summary.ts';
 import type { ContentTable } from './full-text/earlier-index.ts';
 import { type IndexFacts, type IndexPlan, planIndex } from './full-text/index-plan.ts';
 import { IndexSql } from './full-text/index-sql.ts';
@@ -21,7 +21,8 @@ import { triggersOf } from './full-text/index-trigger.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
-import type { NetChange, TableHistory } from './table-history.ts';
+import type { NetChange } from './table-history.ts';
+import type { TableReversal } from './table-reversal.ts';
 import {
   foreignKeysOf,
   fullTextOf,
@@ -32,27 +33,6 @@ import {
 } from './table-shape.ts';
 import { has, headerFieldOf, isDeclared, isEmpty, tableIn, VersionDiff } from './version-diff.ts';
 import { type RangeSql, VersionSql } from './version-sql.ts';
-
-/** The changes to the rows of one table that are to be reversed. */
-export interface TableReversal {
-  readonly shape: TableShape;
-  readonly counts: RowCounts;
-  /** The number of replaced rows. `counts` includes each as a delete and an insert. */
-  readonly replacedCount: number;
-  readonly history: TableHistory;
-  /** The offset that makes the ids of this table's changes positive and unique among all tables. */
-  readonly firstId: number;
-  /** The stored columns that were added after the commit. A restored row gets their defaults. */
-  readonly laterColumns: readonly string[];
-  /** The case-folded names of the stored columns that no update changed. */
-  readonly untouched: ReadonlySet<string>;
-  /** Whether an UPDATE can reverse the updates, because their order cannot matter. */
-  readonly updatesInPlace: boolean;
-  /** The positions of the columns in which a new value is 0.0 or -0.0. */
-  readonly zeros: ReadonlySet<number>;
-  /** Reads the changes from disk again, so that they need not be held in memory. */
-  changes(): Iterable<NetChange>;
-}
 
 /** Everything that an undo does. */
 export interface Reversal {

@@ -3,8 +3,8 @@ import { isSameValue, type SqlValue } from '../changes/diff/change.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
 import type { OldOrphans } from './old-orphans.ts';
 import { sameRowAlias } from './recording/reuse-note.ts';
-import type { TableReversal } from './reversal.ts';
 import { type NetChange, reasons } from './table-history.ts';
+import type { TableReversal } from './table-reversal.ts';
 import { type ForeignKey, hasParent, type TableShape } from './table-shape.ts';
 import type { Upload } from './upload.ts';
 

@@ -1,6 +1,5 @@
 import type { SqlValue } from '../../changes/diff/change.ts';
 import { quotedName } from '../../formats/sql-names.ts';
-import type { LeaderSql } from '../undo-session.ts';
 import type { Row } from '../version-diff.ts';
 import type { VersionSql } from '../version-sql.ts';
 import type { ContentTable } from './earlier-index.ts';
@@ -8,6 +7,12 @@ import type { IndexSql } from './index-sql.ts';
 
 /** The most documents of each kind that a sample holds. */
 const maxPerKind = 50;
+
+/** Runs SQL on the live database. */
+interface LiveSql {
+  exec(sql: string): Promise<unknown>;
+  query(sql: string): Promise<Row[]>;
+}
 
 /** The row and the entries of each document, as texts. */
 type Documents = Map<string, { row: string; entries: string[] }>;
@@ -53,7 +58,7 @@ export class IndexSample {
   }
 
   /** Compares the sample with the live index. It takes no lock. */
-  async isRebuilt(leader: LeaderSql): Promise<boolean> {
+  async isRebuilt(leader: LiveSql): Promise<boolean> {
     await leader.exec(this.#sql.createTerms);
     const live = documentsOf(await leader.query(this.#query));
     await leader.exec(`DROP TABLE ${this.#sql.terms}`);

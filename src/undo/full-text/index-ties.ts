@@ -1,7 +1,7 @@
 import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from '../../base/sql-tokens.ts';
 import { mentions, TableText } from '../../base/table-text.ts';
 import type { SchemaEntry } from '../../changes/diff/schema.ts';
-import type { TableReversal } from '../reversal.ts';
+import type { TableReversal } from '../table-reversal.ts';
 import { tableIn } from '../version-diff.ts';
 import type { IndexTrigger } from './index-trigger.ts';
 
