@@ -104,21 +104,27 @@ export class HandshakeSlots {
     group.taken++;
     let isTaken = true;
     let timer: NodeJS.Timeout | undefined;
-    const leave = (): void => {
-      if (!isTaken) return;
+    let chargeMs = 0;
+    const release = (): void => {
       isTaken = false;
-      clearTimeout(timer);
       group.taken--;
       this.#schedule();
+    };
+    const leave = (): void => {
+      if (!isTaken) return;
+      clearTimeout(timer);
+      // Without this refund, busy clients with certificates would make other slots stay taken ever longer.
+      group.freeAt -= chargeMs;
+      release();
     };
     const took = (ms: number): void => {
       if (!isTaken) return;
       const now = performance.now();
       const at = Math.max(now + unauthenticatedHoldMs, group.freeAt);
       // Stagger the release of the slots when many unauthenticated clients connect at once.
-      group.freeAt =
-        at + Math.max(unauthenticatedHoldMs / this.#capacity, ms / unauthenticatedCpuShare);
-      timer = setTimeout(leave, at - now).unref();
+      chargeMs = Math.max(unauthenticatedHoldMs / this.#capacity, ms / unauthenticatedCpuShare);
+      group.freeAt = at + chargeMs;
+      timer = setTimeout(release, at - now).unref();
     };
     return { leave, took };
   }

@@ -88,3 +88,20 @@ t.test('when too many wait, the oldest is given up', (t) => {
   );
   t.end();
 });
+
+t.test("handshakes with a certificate do not prolong a stranger's slot", async (t) => {
+  const { enter, started, taken } = twoPlaces();
+  const handshake = async (client: string, ms: number): Promise<HandshakeSlot> => {
+    enter('a', client);
+    await until(() => started.includes(client));
+    taken.get(client).took(ms);
+    return taken.get(client);
+  };
+  // This handshake never ends, and so keeps the group alive.
+  enter('a', 'pending');
+  await turns(10);
+  (await handshake('trusted', 3_600_000)).leave();
+  await handshake('stranger', 1);
+  await handshake('next', 1);
+  t.strictSame(started, ['pending', 'trusted', 'stranger', 'next']);
+});
