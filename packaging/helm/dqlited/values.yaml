@@ -81,8 +81,8 @@ networkPolicy:
 
 # The pod for commands such as `dqlited undo`, which runs only when you start it.
 operator:
-  # The Secret with an administrator's tls.crt, tls.key and ca.crt. Defaults to the objects' name
-  # followed by "-operator".
+  # The Secret with an administrator's tls.crt, tls.key and ca.crt. Defaults to the name of the
+  # CronJob, which is the objects' name followed by "-operator".
   tlsSecret: ""
   # Defaults to the servers' resources.
   resources: {}

@@ -7,9 +7,8 @@ addresses depend on it, so it must never change for an existing release.
 {{- if .Values.fullnameOverride }}
 {{- .Values.fullnameOverride }}
 {{- else if or .Values.nameOverride (and $isSubchart (not (include "dqlited.ownsReleaseName" .))) }}
-{{- /* Kubernetes cannot create the pods of a StatefulSet whose name has more than 52 characters. */}}
-{{- $name := .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" | trunc 40 | trimSuffix "-" }}
-{{- .Release.Name | trunc (sub 51 (len $name) | int) | trimSuffix "-" }}-{{ $name }}
+{{- $name := .Values.nameOverride | default .Chart.Name | lower | replace "_" "-" }}
+{{- include "dqlited.shortened" (printf "%s-%s" .Release.Name $name) }}
 {{- else }}
 {{- .Release.Name }}
 {{- end }}
@@ -28,9 +27,16 @@ such a StatefulSet exists, and does not belong to another alias of this chart.
 {{- end }}
 {{- end }}
 
-{{/* A CronJob's name has at most 52 characters. */}}
 {{- define "dqlited.operatorName" -}}
-{{ include "dqlited.fullname" . | trunc 43 | trimSuffix "-" }}-operator
+{{ include "dqlited.shortened" (printf "%s-operator" (include "dqlited.fullname" .)) }}
+{{- end }}
+
+{{/*
+The name of a StatefulSet or a CronJob has at most 52 characters. A hash of the whole name keeps two
+longer names apart.
+*/}}
+{{- define "dqlited.shortened" -}}
+{{ if le (len .) 52 }}{{ . }}{{ else }}{{ trunc 43 . | trimSuffix "-" }}-{{ sha256sum . | trunc 8 }}{{ end }}
 {{- end }}
 
 {{- define "dqlited.tlsSecret" -}}

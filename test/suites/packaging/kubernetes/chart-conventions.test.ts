@@ -81,13 +81,12 @@ function selections(objects) {
 }
 
 t.test('the overrides decide the names', async (t) => {
-  const long = 'r'.repeat(53);
   for (const [chart, release, values, name] of [
     [currentChart, 'prod', {}, 'prod'],
     [currentChart, 'prod', { nameOverride: 'db' }, 'prod-db'],
     [currentChart, 'prod', { nameOverride: 'db', fullnameOverride: 'store' }, 'store'],
     [parent, 'prod', { dqlited: { nameOverride: 'db' } }, 'prod-db'],
-    [parent, long, {}, `${'r'.repeat(44)}-dqlited`],
+    [parent, 'r'.repeat(44), {}, `${'r'.repeat(44)}-dqlited`],
   ]) {
     const objects = renderChart(chart, release, values);
     const { metadata, spec } = ofKind(objects, 'StatefulSet');
@@ -95,6 +94,16 @@ t.test('the overrides decide the names', async (t) => {
     const { env } = spec.template.spec.containers[0];
     t.ok(env.some(({ value }) => value === `${name}:9001`));
     t.ok(ofKind(objects, 'CronJob').metadata.name.length <= 52);
+  }
+});
+
+t.test('long releases that differ only at the end share no name', async (t) => {
+  for (const chart of [currentChart, parent]) {
+    const objects = ['blue', 'cyan']
+      .flatMap((color) => renderChart(chart, `${'r'.repeat(47)}-${color}`, {}))
+      .filter(({ kind }) => ['StatefulSet', 'CronJob'].includes(kind));
+    t.equal(new Set(objects.map(idOf)).size, 4);
+    t.ok(objects.every(({ metadata }) => metadata.name.length <= 52));
   }
 });
 
