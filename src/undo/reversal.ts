@@ -16,6 +16,7 @@ import {
   tokensOfTriggers,
   viewsBehind,
   virtualTableOf,
+  writeEveryColumn,
 } from './full-text/index-ties.ts';
 import { triggersOf } from './full-text/index-trigger.ts';
 import { OldOrphans } from './old-orphans.ts';
@@ -415,7 +416,10 @@ class Planner {
       triggers,
       allTriggers,
       hasNewTriggers,
-      firesTriggers: fed.length > 0 && fed.every((one) => firesTriggers(one, triggers, remaining)),
+      firesTriggers:
+        fed.length > 0 &&
+        fed.every((one) => firesTriggers(one, triggers, remaining)) &&
+        (fullText === undefined || writeEveryColumn(triggers, options)),
       canMiscount: module === 'fts5' && hasSizes && !mentions(options, ['contentless_delete']),
       wasWritten,
       changesContent,

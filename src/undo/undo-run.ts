@@ -47,7 +47,7 @@ export class UndoRun {
 
   constructor(deps: UndoRunDependencies) {
     this.#deps = deps;
-    this.script = new UndoScript(deps.reversal, deps.options);
+    this.script = new UndoScript(deps.reversal, deps.options, new Map());
   }
 
   /**

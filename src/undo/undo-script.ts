@@ -74,7 +74,7 @@ export class UndoScript {
   constructor(
     reversal: Reversal,
     options: ScriptOptions,
-    methods: ReadonlyMap<IndexPlan, IndexMethod> = new Map(),
+    methods: ReadonlyMap<IndexPlan, IndexMethod>,
   ) {
     this.#reversal = reversal;
     this.#options = options;

@@ -105,6 +105,25 @@ t.test('an index that was built since gets the rows, by the command or its scrip
   }
 });
 
+t.test('an index that has gained a column which its triggers omit is rebuilt', async (t) => {
+  const copying = `${added}; ${removed}`.replaceAll("->> 'text'", "|| ''");
+  const id = await mistaken(
+    'wider',
+    `${posts}; ${copying}; INSERT INTO posts (id, body) VALUES (1, 'tea'), (2, 'milk')`,
+    'DELETE FROM posts WHERE id = 1',
+  );
+  const wider = index.replace('body', 'body, tag');
+  await sql(
+    'wider',
+    "ALTER TABLE posts ADD tag DEFAULT 'news'",
+    'DROP TABLE search',
+    wider,
+    rebuild,
+  );
+  t.match(await undo('wider', id, '--yes'), { code: 0 });
+  t.equal(await sql('wider', found.replace('tea OR milk', 'news')), 'found 1,2');
+});
+
 t.test('a script names the index that has become stale', async (t) => {
   const id = await mistaken('stale', plain, 'DELETE FROM posts WHERE id = 1');
   await sql('stale', index, rebuild);

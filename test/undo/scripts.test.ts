@@ -79,11 +79,9 @@ async function answer(directory, { imageCount, mistakeCount, skips }) {
       () => schemaQueries,
     );
     for (const commit of commits.slice(mistakeCount)) history.add(commit, 'later');
-    await new UndoScript(reversal, {
-      skipsConflicts: skips,
-      checksForeignKeys: true,
-      hasMath: true,
-    }).print((sql) => {
+    const options = { skipsConflicts: skips, checksForeignKeys: true, hasMath: true };
+    const methods = new Map(reversal.indexes.map((plan) => [plan, plan.methods[0]]));
+    await new UndoScript(reversal, options, methods).print((sql) => {
       script += `${sql};\n`;
     });
   } catch (error) {

@@ -56,7 +56,7 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods' | 'rebuilt'> {
   readonly allTriggers: readonly IndexTrigger[];
   /** Whether any of those triggers was created or changed after the range began. */
   readonly hasNewTriggers: boolean;
-  /** Whether each of the undo's writes that matters to the index would fire one of them. */
+  /** Whether they would pass on to the index all that the undo's writes change in it. */
   readonly firesTriggers: boolean;
   /** Whether FTS5 miscounts its documents if a trigger deletes one that the index lacks. */
   readonly canMiscount: boolean;

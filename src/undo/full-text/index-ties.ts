@@ -63,6 +63,16 @@ export function firesTriggers(
   );
 }
 
+/** Triggers that leave out an indexed column of an FTS5 table are not the rule that has filled it. */
+export function writeEveryColumn(
+  triggers: readonly IndexTrigger[],
+  options: readonly Token[],
+): boolean {
+  const written = tokensOfTriggers(triggers);
+  const indexed = itemsOf(options).filter(({ length }) => length === 1);
+  return indexed.flat().every(({ text }) => mentions(written, [text]));
+}
+
 export function tokensOfTriggers(triggers: readonly IndexTrigger[]): Token[] {
   return triggers.flatMap(({ definition }) => tokensOf(definition));
 }
