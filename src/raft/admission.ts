@@ -28,13 +28,24 @@ export function newAdmission(random: Random, isOutdated = false): Admission {
 /** Handles the news that this server's data directory is behind what another member remembers. */
 export function onOutdated(core: Core): void {
   if (core.admission !== undefined) return;
-  // A leader that has committed an entry has nobody's admission to wait for.
-  if (core.state.kind === 'leader' && core.commitIndex >= core.state.barrierIndex) {
+  if (upholdsLeader(core)) {
     admit(core);
     return;
   }
   core.admission = newAdmission(core.random, true);
   if (core.state.kind !== 'follower') becomeFollower(core, currentTerm(core), undefined);
+}
+
+/**
+ * Returns whether this server has elected the present leader, and holds all that it has committed in
+ * its term. The news then comes from another history, which yields (see contradiction.ts), and
+ * waiting for admission would only take the leader's quorum away.
+ */
+function upholdsLeader({ commitIndex, leaderCommit, log, state, vote }: Core): boolean {
+  if (state.kind === 'leader') return commitIndex >= state.barrierIndex;
+  if (state.kind !== 'follower' || state.leader === undefined) return false;
+  const isCaughtUp = commitIndex >= leaderCommit && log.termAt(commitIndex) === vote.term;
+  return isCaughtUp && vote.votedFor === state.leader.id;
 }
 
 /**

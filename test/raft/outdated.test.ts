@@ -46,6 +46,23 @@ t.test('the news ends a candidacy, but not a leadership that has committed', asy
   t.same([leader.state, leader.effects.persist.isAdmitted], ['leader', true]);
 });
 
+t.test(
+  "the news does not take an elector's support from a leader that has committed",
+  async (t) => {
+    const isOutdatedAfter = (votes: boolean, leaderCommit: number) => {
+      const server = new SingleServer().wait(1000);
+      if (votes) server.ask({ preVote: false, term: 9 }, 1);
+      const entries = [{ index: 3, term: 9, type: 'barrier', data: Buffer.alloc(8) }];
+      server.hear({ term: 9, entries, leaderCommit }).step({ type: 'outdated' });
+      return server.raft.transition.awaitsAdmission === true;
+    };
+    t.notOk(isOutdatedAfter(true, 3));
+    t.ok(isOutdatedAfter(false, 3), 'it has not voted for that leader');
+    t.ok(isOutdatedAfter(true, 2), 'the leader has committed nothing in its term');
+    t.ok(isOutdatedAfter(true, 4), 'it has not caught up');
+  },
+);
+
 t.test('a returning server yields to a running cluster with another history', async (t) => {
   const isWithdrawn = (server: SingleServer, index: number, term: number) =>
     server.step({ type: 'ledElsewhere', from: peer(1), entry: { index, term } }).raft.transition
