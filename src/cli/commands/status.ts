@@ -26,12 +26,6 @@ const timeoutMs = 5000;
 const sqlShown = 60;
 /** Lists that grow with the number of databases or clients are cut off after this many items. */
 const itemsShown = 10;
-/**
- * When a server's data diverges from the cluster's, it is moved to a separate directory. `dqlited
- * status` suggests this address for a temporary server with which to inspect that data.
- */
-const readingAddress = '127.0.0.1:9099';
-
 /** Adds `dqlited status`, which shows the state of the cluster as one server sees it. */
 export function addStatusCommand(program: Command, terminal: Terminal): void {
   const command = program
@@ -91,10 +85,9 @@ function statusText(status: AnyStatus): string {
 
 /**
  * Explains how to inspect data that the server moved to a separate directory because it diverged
- * from the cluster's. The suggested commands turn that directory into a single-server cluster with
- * a new name, so that the real cluster won't talk to it.
+ * from the cluster's. The command starts no server, so the settings in the environment do not matter.
  */
-function asideText({ at, isDamaged, path, server, why }: AsideStatus): string {
+function asideText({ at, isDamaged, path, why }: AsideStatus): string {
   const directory = shellWord(path);
   if (isDamaged) {
     return `
@@ -104,11 +97,9 @@ You can delete ${directory} once the data is complete again. Keep it while the c
   }
   return `
 SET ASIDE at ${at}, because ${escaped(why)}
-These files may be the only copy of acknowledged writes. To read them as SQLite files, with a free port:
-  dqlited recover ${directory} --member ${server}=${readingAddress}
-  dqlited start --data-dir ${directory} &
-  dqlited dump --all --servers ${readingAddress} recovered
-Then stop that server, and move that directory out of the data directory. No server deletes it.
+These files may be the only copy of acknowledged writes. To export them as SQLite files:
+  dqlited doctor ${directory} --salvage recovered
+Then move that directory out of the data directory. No server deletes it.
 `;
 }
 

@@ -12,7 +12,6 @@ import { askControl } from '../../../src/observe/control.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { followAdvice } from '../../support/follow-advice.ts';
-import { freePort, startServer } from '../../support/server-process.ts';
 import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
@@ -125,21 +124,12 @@ async function forked(t: Test, { away, flags, writes }: Fork) {
   return { servers, a, b };
 }
 
-/**
- * Runs the commands that `dqlited status` prints for reading the data that a server has set aside,
- * substituting a free port. Resolves to the rows in the database file that they produce.
- */
+/** Runs the command that `dqlited status` prints, as in a pod, and returns the rows that it exports. */
 async function readAside(t: Test, status: string): Promise<string> {
-  const port = await freePort();
   const cwd = await temporaryDirectory(t);
-  const [recover = [], start = [], dump = []] = [
-    ...status.matchAll(/^ {2}dqlited (.*?)( &)?$/gm),
-  ].map(([, line = '']) => line.replaceAll(':9099', `:${port}`).split(' '));
-  await run(program, recover, { cwd });
-  const reader = await startServer({ command: program, args: start, port, ready: 'ready' });
-  t.teardown(() => reader.kill());
-  await run(program, dump, { cwd, timeout: 60_000 });
-  await reader.kill();
+  const variables = ['DQLITED_ADDRESS=127.0.0.1:1', 'DQLITED_CLUSTER=127.0.0.1:1'];
+  const args = /^ {2}dqlited (.*)$/m.exec(status)[1].split(' ');
+  await run('env', [...variables, program, ...args], { cwd });
   return rowsIn(join(cwd, 'recovered/app.db'));
 }
 
