@@ -101,8 +101,16 @@ env:
     valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
   {{- with include "dqlited.items" $values.extraEnv }}{{ nindent 2 . }}{{ end }}
   {{- range $key, $value := last . }}
-  - { name: DQLITED_{{ $key | replace "-" "_" | upper }}, value: {{ quote $value }} }
+  {{- $name := printf "DQLITED_%s" ($key | replace "-" "_" | upper) }}
+  {{- if not (include "dqlited.inExtraEnv" (list $values $name)) }}
+  - { name: {{ $name }}, value: {{ quote $value }} }
   {{- end }}
+  {{- end }}
+{{- end }}
+
+{{/* Takes the values and a variable's name. Is nonempty if the user's variable replaces the chart's. */}}
+{{- define "dqlited.inExtraEnv" -}}
+{{ range compact (default list (first .).extraEnv) }}{{ if eq (toString .name) (last $) }}true{{ end }}{{ end }}
 {{- end }}
 
 {{/* A container with a server's volumes and settings. Here too, the last field is "env". */}}
@@ -121,7 +129,7 @@ volumeMounts:
   {{- end }}
   {{- with include "dqlited.items" .Values.extraVolumeMounts }}{{ nindent 2 . }}{{ end }}
 {{ include "dqlited.container" (list . $settings) }}
-  {{- if and ((.Values.resources).limits).memory (not (hasKey $settings "memory-limit")) }}
+  {{- if and ((.Values.resources).limits).memory (not (hasKey $settings "memory-limit")) (not (include "dqlited.inExtraEnv" (list .Values "DQLITED_MEMORY_LIMIT"))) }}
   # Makes the server reject work before the kernel would kill it.
   - name: DQLITED_MEMORY_LIMIT
     valueFrom: { resourceFieldRef: { resource: limits.memory } }

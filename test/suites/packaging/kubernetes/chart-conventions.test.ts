@@ -107,6 +107,17 @@ t.test('long releases that differ only at the end share no name', async (t) => {
   }
 });
 
+t.test("an extra variable replaces the chart's own", async (t) => {
+  const names = ['DQLITED_MEMORY_LIMIT', 'DQLITED_BACKUP_TO'];
+  const extraEnv = names.map((name) => ({ name, value: 'given' }));
+  const objects = renderChart(currentChart, 'prod', { ...firstValues, extraEnv });
+  const { env } = podOf(ofKind(objects, 'StatefulSet')).spec.containers[0];
+  t.strictSame(
+    env.filter(({ name }) => names.includes(name)),
+    extraEnv,
+  );
+});
+
 t.test('a subchart shares no name and no pod with its parent or another release', async (t) => {
   const objects = [
     ...renderChart(parent, 'shop', { dqlited: allValues }),
