@@ -370,7 +370,7 @@ export interface ServerSettings {
   readonly explainTimeout?: number | string;
   /**
    * Maximum number of client connections that have a database open.
-   * A full server refuses new clients, keeps its sessions, and stays ready. It accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.
+   * A full server refuses new clients, keeps its sessions, and stays ready. A session on a follower is a new client of the leader when it first writes, and after a failover. A server accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.
    * Default: `20000`
    */
   readonly maxConnections?: number;

@@ -227,7 +227,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Maximum number of client connections that have a database open',
-    note: 'A full server refuses new clients, keeps its sessions, and stays ready. It accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.',
+    note: 'A full server refuses new clients, keeps its sessions, and stays ready. A session on a follower is a new client of the leader when it first writes, and after a failover. A server accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.',
   }),
   maxSubscriptions: setting({
     kind: integer('N', 0, 1_000_000),

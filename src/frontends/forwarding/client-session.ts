@@ -399,6 +399,10 @@ export class ClientSession {
     this.#closed = true;
     this.#session?.close();
     this.#session = undefined;
+    this.#closeReader();
+  }
+
+  #closeReader(): void {
     this.#reader?.close();
     this.#reader = undefined;
   }
@@ -458,8 +462,7 @@ export class ClientSession {
       const isOver =
         isRefusal(error) || isInDoubt(error) || (await wasInterruptedByLoss(error, session));
       if (!isOver) throw error;
-      session.close();
-      this.#reader = undefined;
+      this.#closeReader();
       if (reader?.restart() === false) throw DqliteError.of('notLeader');
       return undefined;
     }
@@ -528,6 +531,8 @@ export class ClientSession {
     const { inTransaction, portableState } = this;
     this.#session = undefined;
     if (portableState === undefined) throw this.#lose(inTransaction);
+    // If this server now leads, the new session needs the reader's place under --max-connections.
+    if (!this.#sessions.follower.available) this.#closeReader();
     for (let repetition = 0; ; repetition++) {
       const session = await this.#sessions.leader.take(this.#opening);
       this.#session = session;
