@@ -18,7 +18,7 @@ import {
   virtualTableOf,
   writeEveryColumn,
 } from './full-text/index-ties.ts';
-import { triggersOf } from './full-text/index-trigger.ts';
+import { type IndexTrigger, triggersOf } from './full-text/index-trigger.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
@@ -376,8 +376,18 @@ class Planner {
     const triggers = triggersOf(name, standing).filter(({ table }) => reversalOf(table));
     const fed = reversals.filter((one) => triggers.some(({ table }) => reversalOf(table) === one));
     const allTriggers = triggersOf(name, remaining);
-    const oldTriggers = triggersOf(name, this.#before).map(({ definition }) => definition);
-    const hasNewTriggers = allTriggers.some(({ definition }) => !oldTriggers.includes(definition));
+    const oldRules = triggersOf(name, this.#before).map(({ rule }) => rule);
+    const isNew = ({ rule }: IndexTrigger): boolean => isNewer || !oldRules.includes(rule);
+    const hasNewTriggers = allTriggers.some(isNew);
+    const feeds = (trigger: IndexTrigger): boolean => {
+      const reversal = reversalOf(trigger.table);
+      return reversal !== undefined && changesAny(reversal, tokensOfTriggers([trigger]), remaining);
+    };
+    // A view's trigger may write to other tables as well, so the undo cannot run it.
+    const onViews = allTriggers.filter((one) => isNew(one) && !tableIn(remaining, one.table));
+    const relayed = onViews.flatMap(({ table }) => triggersOf(table, standing)).find(feeds);
+    if (relayed !== undefined)
+      throw new Refusal(`a view has fed the index ${name} since the commit`, [relayed.table]);
     const wasWritten = this.#hasChangedShadows(name);
     const rows = content === undefined ? fed[0] : reversalOf(content);
     const views = viewsBehind(content ?? '', remaining);
@@ -423,6 +433,7 @@ class Planner {
       canMiscount: module === 'fts5' && hasSizes && !mentions(options, ['contentless_delete']),
       wasWritten,
       changesContent,
+      changesInput: changesContent || triggers.some(feeds),
       updatesContent: (rows?.counts.update ?? 0) > 0,
       written: views.length > 0 ? undefined : () => (rows ? valuesIn(rows, idColumn) : []),
     };

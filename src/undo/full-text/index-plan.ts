@@ -10,7 +10,6 @@ import {
   type EarlierIndex,
   readEarlierIndex,
 } from './earlier-index.ts';
-import { IndexSample } from './index-sample.ts';
 import type { IndexSql } from './index-sql.ts';
 import type { IndexTrigger } from './index-trigger.ts';
 
@@ -42,12 +41,10 @@ export interface IndexPlan {
   readonly triggers: readonly IndexTrigger[];
   /** The methods to try, in order. If none applies, the index cannot be restored exactly. */
   readonly methods: readonly IndexMethod[];
-  /** The methods to try instead if the sample shows that the index has been built again. */
-  readonly rebuilt?: { readonly sample: IndexSample; readonly methods: readonly IndexMethod[] };
 }
 
 /** What the schema and the changed rows tell about an index. */
-export interface IndexFacts extends Omit<IndexPlan, 'methods' | 'rebuilt'> {
+export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   /** Whether it is an FTS5 index with external content. Triggers alone tie most others to a table. */
   readonly isExternal: boolean;
   /** The table or view whose rows are the documents. */
@@ -66,6 +63,8 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods' | 'rebuilt'> {
   readonly wasWritten: boolean;
   /** Whether the undo changes the text or the ids that the index is built from. */
   readonly changesContent: boolean;
+  /** Whether it changes those, or any other column that the triggers read. */
+  readonly changesInput: boolean;
   /** The ids of the rows of `source` that the undo writes. Undefined if that is a view. */
   readonly written: (() => Iterable<SqlValue>) | undefined;
 }
@@ -74,9 +73,9 @@ const rebuild: IndexMethod = { action: 'rebuild' };
 const leave: IndexMethod = { action: 'leave' };
 
 /**
- * An index must end up with the entries that it would have without the range. Those are its earlier
- * entries, unless it has been built since: it then knows only the wrong rows, and has to follow the
- * undo's writes by its present rule, as it would any others. Returns undefined if it needs nothing.
+ * An index must end up with its earlier entries. Those are no reference if the index or its triggers
+ * have been defined anew since the range, and it has been written to: it then has to follow the undo's
+ * writes by its present rule, as it would any others. Returns undefined if it needs nothing.
  */
 export function planIndex(
   facts: IndexFacts,
@@ -84,8 +83,8 @@ export function planIndex(
   file: RowFile,
 ): IndexPlan | undefined {
   const { content, isDropped, sql, triggers, updatesContent } = facts;
-  const planned = new IndexPlanner(facts, versions, file).plan();
-  return planned && { sql, content, isDropped, updatesContent, triggers, ...planned };
+  const methods = new IndexPlanner(facts, versions, file).methods();
+  return methods && { sql, content, isDropped, updatesContent, triggers, methods };
 }
 
 class IndexPlanner {
@@ -105,27 +104,25 @@ class IndexPlanner {
       facts.allTriggers.every((one) => one.isVerbatim && foldedName(one.table) === content);
   }
 
-  plan(): Pick<IndexPlan, 'methods' | 'rebuilt'> | undefined {
-    const { changesContent, hasNewTriggers, isDropped, isExternal, isNewer, source, sql } =
+  methods(): IndexMethod[] | undefined {
+    const { changesInput, hasNewTriggers, isDropped, isExternal, isNewer, sql, wasWritten } =
       this.#facts;
-    if (isNewer) {
-      const mayFire = isExternal && !this.#isVerbatim && this.#facts.firesTriggers;
-      return changesContent || mayFire ? { methods: this.#following() } : undefined;
-    }
-    const methods = isExternal ? this.#restoring() : this.#leaving();
-    if (methods === undefined) return undefined;
-    if (isDropped || !sql.isReadable || (methods.length === 1 && methods[0] === rebuild))
-      return { methods };
+    if (isNewer) return changesInput ? this.#following() : undefined;
+    const restoring = isExternal ? this.#restoring() : this.#leaving();
+    if (restoring === undefined || isDropped || !sql.isReadable) return restoring;
+    if (!hasNewTriggers && !this.#wasUnused()) return restoring;
+    if (!changesInput && !wasWritten) return undefined;
+    // The undo itself writes the earlier text of an index that stores it.
+    const following = wasWritten && !isExternal ? [] : this.#following();
+    return [...restoring.flatMap((method) => this.#ifUntouched(method)), ...following];
+  }
+
+  /** An index that had yet to be filled is as good as a newer one. */
+  #wasUnused(): boolean {
+    const { sql, wasWritten } = this.#facts;
     const { after } = this.#versions;
-    const sample = unlessFailing(() => new IndexSample(sql, source, this.#written(), after));
-    if (sample === undefined) return { methods };
-    // The undo writes the earlier text of such an index itself, which new triggers may not want.
-    if (!isExternal && this.#facts.wasWritten) return { methods, rebuilt: { sample, methods: [] } };
-    const wasUnused = sample.wasEmpty && !this.#facts.wasWritten;
-    if (wasUnused && hasNewTriggers) return { methods: this.#following() };
-    // Under the same triggers, only a mirror shows a new rule. The earlier entries show the old one.
-    const rebuilt = hasNewTriggers || wasUnused ? this.#following() : [rebuild, ...methods];
-    return { methods, rebuilt: { sample, methods: rebuilt } };
+    unlessFailing(() => after.exec(sql.createTerms));
+    return !wasWritten && valueIn(after, `NOT EXISTS (${sql.documents})`) === 1n;
   }
 
   /** The methods by which an index that was built from the wrong rows follows the undo. */
@@ -196,18 +193,14 @@ class IndexPlanner {
     const isUnchanged = !wasWritten || earlier?.hasChanged === false;
     if (isVerbatim && !changesContent && isUnchanged) return undefined;
     // Verbatim triggers cannot turn an index into a mirror. If it is one now, it has been rebuilt since.
-    const needsNoCheck =
-      wasMirror || (isVerbatim && isComplete && (facts.hasNewTriggers || !mirrors(after)));
-    // A few rows can look like a mirror although new triggers have filled the index differently.
-    const mayHaveNewRule = facts.hasNewTriggers && !isVerbatim;
-    const ofOldRule = needsNoCheck ? [rebuild] : checked('rebuild');
-    const rebuilding = ofOldRule.flatMap((one) => (mayHaveNewRule ? this.#ifUntouched(one) : one));
+    const needsRefill = isVerbatim && (isComplete || allTriggers.length === 0) && !mirrors(after);
+    const rebuilding = wasMirror || needsRefill ? [rebuild] : checked('rebuild');
     const firing = triggers.length > 0 ? checked('triggers') : [];
     const unchecked = changesContent ? this.#ifUntouched(leave) : [leave];
     const leaving = !isUnchanged ? [] : changesContent && earlier ? checked('leave') : unchecked;
     const writing = isVerbatim ? [...rebuilding, ...firing] : [...firing, ...rebuilding];
     // An index that the range has left alone most likely still has its earlier entries.
-    const hasMissedRange = !wasWritten && (triggers.length === 0 || wasMirror);
+    const hasMissedRange = !wasWritten && !needsRefill && (triggers.length === 0 || wasMirror);
     return hasMissedRange && changesContent ? [...leaving, ...writing] : [...writing, ...leaving];
   }
 }

@@ -9,6 +9,8 @@ export interface IndexTrigger {
   readonly event: string;
   /** The definition after the trigger's name, without the statements that do anything else. */
   readonly definition: string;
+  /** The same without the timing and the columns that it fires on, which do not affect the entries. */
+  readonly rule: string;
   /** Whether it only copies columns, for every row in which they change. */
   readonly isVerbatim: boolean;
   /** Whether it only logs changes, by adding a document when a row is updated or deleted. */
@@ -41,11 +43,14 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
     const event = head.find(({ word }) => events.includes(word))?.word ?? '';
     const adds = (statement: readonly Token[]): boolean =>
       statement[0]?.word === 'INSERT' && !/'delete'|\bOR\s+REPLACE\b/i.test(textOf(statement));
+    const body = `BEGIN ${writes.map((one) => `${textOf(one)}; `).join('')}END`;
+    const tail = head.slice(head.findIndex(({ word }) => word === 'ON'));
     return {
       table,
       event,
+      rule: `${event} ${textOf(tail)} ${body}`,
       isLog: event !== 'INSERT' && writes.every(adds),
-      definition: `${textOf(head)} BEGIN ${writes.map((one) => `${textOf(one)}; `).join('')}END`,
+      definition: `${textOf(head)} ${body}`,
       isVerbatim: firesOnAnyChange(head) && writes.every(copiesColumns),
     };
   });

@@ -11,9 +11,8 @@ export async function chooseMethod(
   failed: ReadonlySet<IndexMethod>,
   leader: LeaderSql,
 ): Promise<IndexMethod | undefined> {
-  const { rebuilt, sql } = plan;
-  const isRebuilt = await rebuilt?.sample.isRebuilt(leader).catch(unlessRefused);
-  const methods = (isRebuilt && rebuilt ? rebuilt : plan).methods.filter((one) => !failed.has(one));
+  const { isDropped, sql } = plan;
+  const methods = plan.methods.filter((one) => !failed.has(one));
   const holds = async (condition: string): Promise<boolean> => {
     if (sql.isReadable) await leader.exec(sql.createTerms);
     return (await leader.number(`SELECT ${condition}`)) === 1;
@@ -26,9 +25,8 @@ export async function chooseMethod(
     const { action, requires } = method;
     if (requires !== undefined && !(await probe(leader, () => holds(requires)))) continue;
     // A printed script cannot fall back on the next method, so a rebuild must not be a mere guess.
-    const isGuess =
-      isRebuilt && action === 'rebuild' && methods.some((one) => one.action !== action);
-    if (!isGuess || method === methods.at(-1) || (await probe(leader, mirrors))) return method;
+    const isGuess = action === 'rebuild' && !isDropped && methods.at(-1)?.action !== action;
+    if (!isGuess || (await probe(leader, mirrors))) return method;
   }
   return undefined;
 }
