@@ -32,6 +32,15 @@ export class Switchboard {
     for (const [socket, to] of this.#sockets) if (cuts && to === ip) socket.destroy();
   }
 
+  /**
+   * Resolves once the connections that an address has received so far have gone to its present owner.
+   * The kernel establishes them before this process accepts them, in order.
+   */
+  async drain(ip: string, port: number): Promise<void> {
+    const last = connect({ host: ip, port }).on('error', () => {});
+    await new Promise((resolve) => last.on('close', resolve).end().resume());
+  }
+
   #serve(client: Socket, ip: string): void {
     const port = this.#owners.get(ip);
     if (port === undefined) return void client.destroy();

@@ -75,7 +75,7 @@ t.test('two clusters that share a CA', needsRoot, async (t) => {
     const [first, second, deleted] = production;
     await site.makeLeader(first);
     deleted.isNamed = false;
-    site.renumber(deleted, site.spareIps[0], staging[0], true);
+    await site.renumber(deleted, site.spareIps[0], staging[0], true);
     await site.makeLeader(second);
     await writers.session(30_000);
     t.strictSame(await site.strayDatabases(), [], 'after a handover');
@@ -95,7 +95,7 @@ t.test('two clusters that share a CA', needsRoot, async (t) => {
     const deleteName = (one) => {
       // A majority keeps its names.
       for (const other of production) other.isNamed = other !== one;
-      renumber(one);
+      return renumber(one);
     };
     const changes = {
       renumber: () => renumber(pick(production)),

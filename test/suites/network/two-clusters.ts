@@ -102,11 +102,12 @@ export class TwoClusters {
    * Moves a production server to a spare address, and then gives its former one to `heir`.
    * @param cuts whether the connections to the former address end
    */
-  renumber(one: Machine, ip: string, heir: Machine, cuts: boolean): void {
+  async renumber(one: Machine, ip: string, heir: Machine, cuts: boolean): Promise<void> {
     const former = one.ip;
     one.ip = ip;
     this.#board.assign(ip, one.ownPort);
     this.publish();
+    await this.#board.drain(former, port);
     this.#board.assign(former, heir.ownPort, cuts);
   }
 
