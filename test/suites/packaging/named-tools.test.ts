@@ -1,6 +1,6 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { temporaryDirectory } from '../../support/daemon.ts';
@@ -68,8 +68,11 @@ t.test('the workflows provide each program that a test starts', async (t) => {
     xfs_db: 'xfsprogs',
   };
   const packages = read('.ci/packages').match(/(?<=^(run|nightly) +)\S+/gm);
-  const needed = readdirSync(join(root, 'test'), { recursive: true })
-    .filter((path) => path.endsWith('.ts') && !/node_modules|named-tools/.test(path))
+  // Other tests unpack earlier releases below test/, so only the tracked files count.
+  const needed = spawnSync('git', ['ls-files', '*.ts'], { cwd: join(root, 'test') })
+    .stdout.toString()
+    .split('\n')
+    .filter((path) => path !== '' && !path.includes('named-tools'))
     .flatMap((path) => {
       const text = read(`test/${path}`);
       const started =
