@@ -122,7 +122,7 @@ function cpuMs(run: Run, sql: string): number {
 }
 
 function measure(sql: string, subject: Run, baseline: Run): Round[] {
-  // These runs also warm up.
+  // Comparing the results also warms up both engines.
   deepStrictEqual(firstValues(subject(sql)), firstValues(baseline(sql)), `${sql} differs`);
   return Array.from({ length: rounds }, (_, round) => {
     const order = [subject, baseline, baseline];

@@ -48,7 +48,7 @@ t.test('advice names only the commands of the table', async (t) => {
   const spelledOut = sources.flatMap(
     (text) => text.replace(/^\s*(\/\*|\*|\/\/).*/gm, '').match(/dqlited [a-z][a-z -]*/g) ?? [],
   );
-  // These two only show more, and are not the remedy for a condition.
+  // The two commands below only show information, and are not the remedy for a condition.
   t.same(spelledOut, ['dqlited status', 'dqlited cluster upgrade-check']);
 });
 

@@ -160,7 +160,7 @@ class CopyWorld implements Surroundings {
     const wanted = counts.writes + 2;
     // A clone waits for the operator's decision.
     const hasClone = () => this.#current.some(({ original }) => original !== undefined);
-    // So does a server that has discarded its log for a history which every disk has since lost.
+    // No leader can be elected if a server has discarded its log for a history that no disk holds.
     const lastTerm = () =>
       Math.max(...this.#current.map(({ entries }) => entries.at(-1)?.term ?? 0));
     const lacksHistory = () =>
