@@ -44,6 +44,18 @@ t.test('an index of one field of a document gets only that field back', async (t
   t.equal(sqlite(copy, found, hidden), 'found 1,2\n0\n', 'the printed script does the same');
 });
 
+t.test('an index with its own text gets it back, with a warning about new triggers', async (t) => {
+  const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT); CREATE VIRTUAL TABLE search USING fts5 (body);
+    CREATE TRIGGER removed AFTER DELETE ON posts BEGIN DELETE FROM search WHERE rowid = old.id; END;
+    ${added}; ${documents}`;
+  const id = await mistaken('own', setup, 'DELETE FROM posts');
+  const later = "INSERT INTO posts VALUES (3, json_object('text', 'rum', 'note', 'tea'))";
+  await sql('own', 'DROP TRIGGER added', added.replace("'text'", "'note'"), later);
+  const err = 'warning: the triggers of the full-text index search have changed since the commit';
+  t.match(await undo('own', id, '--yes'), { code: 0, err });
+  t.equal(await sql('own', found, hidden), 'found 1,2,3\n0');
+});
+
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
   const id = await mistaken(
     'skipped',

@@ -45,7 +45,10 @@ export function reindexedHistoryOf(seed: number): PastHistory {
       retriggered: true,
       untriggered: false,
     }[event] ?? hadTriggers;
-  const isRefilled = event === 'untriggered' ? hasContent && int(0, 1) === 0 : event !== 'kept';
+  // As in any table, the restored rows of an index with its own text miss a later migration.
+  const keepsText = kind === 'ordinary' && event === 'retriggered' && hadTriggers;
+  const isRefilled =
+    event === 'untriggered' ? hasContent && int(0, 1) === 0 : event !== 'kept' && !keepsText;
   const wasFilled = hadTriggers || int(0, 3) > 0;
 
   const select = (name, row, from = '', command = '') => {
@@ -116,7 +119,7 @@ export function reindexedHistoryOf(seed: number): PastHistory {
     style: `${kind} index, ${oldRule} ${wasFed ? 'with' : 'without'} triggers, ${mistake}, ${event}, ${rule} ${hasTriggers ? 'with' : 'without'} triggers`,
     // A mistake that has written to the index is also subject to the rules for virtual tables.
     mustSucceed: wasFed
-      ? hasContent && follows && (isRefilled || hasTriggers)
+      ? keepsText || (hasContent && follows && (isRefilled || hasTriggers))
       : follows || !isRefilled || mistake === 'unindexed',
     earlier: [transaction(setup)],
     mistake: [mistakes[mistake]],

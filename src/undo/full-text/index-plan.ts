@@ -41,10 +41,12 @@ export interface IndexPlan {
   readonly triggers: readonly IndexTrigger[];
   /** The methods to try, in order. If none applies, the index cannot be restored exactly. */
   readonly methods: readonly IndexMethod[];
+  /** Whether the undo writes back text that other triggers than the present ones had stored. */
+  readonly restoresOldText: boolean;
 }
 
 /** What the schema and the changed rows tell about an index. */
-export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
+export interface IndexFacts extends Omit<IndexPlan, 'methods' | 'restoresOldText'> {
   /** Whether it is an FTS5 index with external content. Triggers alone tie most others to a table. */
   readonly isExternal: boolean;
   /** The table or view whose rows are the documents. */
@@ -84,7 +86,13 @@ export function planIndex(
 ): IndexPlan | undefined {
   const { content, isDropped, sql, triggers, updatesContent } = facts;
   const methods = new IndexPlanner(facts, versions, file).methods();
-  return methods && { sql, content, isDropped, updatesContent, triggers, methods };
+  const restoresOldText = facts.hasNewTriggers && isReversedAsTable(facts);
+  return methods && { sql, content, isDropped, updatesContent, triggers, methods, restoresOldText };
+}
+
+/** The undo itself writes the earlier rows of an index that stores its text, as for any table. */
+function isReversedAsTable({ isExternal, isNewer, wasWritten }: IndexFacts): boolean {
+  return wasWritten && !isExternal && !isNewer;
 }
 
 class IndexPlanner {
@@ -110,11 +118,10 @@ class IndexPlanner {
     if (isNewer) return changesInput ? this.#following() : undefined;
     const restoring = isExternal ? this.#restoring() : this.#leaving();
     if (restoring === undefined || isDropped || !sql.isReadable) return restoring;
+    if (isReversedAsTable(this.#facts)) return restoring;
     if (!hasNewTriggers && !this.#wasUnused()) return restoring;
     if (!changesInput && !wasWritten) return undefined;
-    // The undo itself writes the earlier text of an index that stores it.
-    const following = wasWritten && !isExternal ? [] : this.#following();
-    return [...restoring.flatMap((method) => this.#ifUntouched(method)), ...following];
+    return [...restoring.flatMap((method) => this.#ifUntouched(method)), ...this.#following()];
   }
 
   /** An index that had yet to be filled is as good as a newer one. */
