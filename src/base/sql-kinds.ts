@@ -2,7 +2,7 @@
  * Classifies SQL statements by their tokens. Each function examines only the first statement in its
  * input.
  */
-import { SqlLexer, type SqlText } from './sql-lexer.ts';
+import { mayContain, SqlLexer, type SqlText } from './sql-lexer.ts';
 import { atFirstToken } from './sql-statements.ts';
 
 /**
@@ -63,6 +63,7 @@ type ReservedWord = 'AUTOINCREMENT' | 'CHECK' | 'FROM' | 'RETURNING';
  * reliable only for reserved words.
  */
 export function hasKeyword(sql: SqlText, keyword: ReservedWord): boolean {
+  if (!mayContain(sql, keyword)) return false;
   const lexer = atFirstToken(sql);
   do if (lexer.is(keyword)) return true;
   while (nextInStatement(lexer));
@@ -169,6 +170,7 @@ export type TransactionControl =
   /** `name` is the savepoint's name, converted to upper case. */
   | { readonly action: 'savepoint' | 'release' | 'rollback-to'; readonly name: string };
 
+const controlWords = ['BEGIN', 'COMMIT', 'END', 'ROLLBACK', 'SAVEPOINT', 'RELEASE'];
 const beginModes = ['DEFERRED', 'IMMEDIATE', 'EXCLUSIVE', 'CONCURRENT'];
 
 /** The keywords that SQLite never accepts as unquoted identifiers. */
@@ -187,6 +189,11 @@ const reservedWords: ReadonlySet<string> = new Set(
  */
 export function transactionControlOf(sql: SqlText, offset = 0): TransactionControl | undefined {
   const lexer = atFirstToken(sql, offset);
+  for (const word of controlWords) if (lexer.is(word)) return parseControl(lexer);
+  return undefined;
+}
+
+function parseControl(lexer: SqlLexer): TransactionControl | undefined {
   let hasMore = true;
   const advance = (): true => {
     // SQLite stops parsing at a NUL, and allows a vertical tab after other whitespace.
@@ -231,6 +238,7 @@ export function isSameName(one: string, other: string): boolean {
 
 /** Converts only ASCII letters to upper case, as SQLite does. */
 export function foldCase(name: string): string {
+  if (/^[ -~]*$/.test(name)) return name.toUpperCase();
   return name.replace(/[a-z]+/g, (letters) => letters.toUpperCase());
 }
 

@@ -273,6 +273,30 @@ export class SqlLexer {
   }
 }
 
+/** The lexer gets through longer SQL sooner than `mayContain` would, because it skips strings. */
+const maxSearchedLength = 1024;
+
+/**
+ * Returns false only if `word` occurs nowhere in the SQL, in any case and in any kind of token. That
+ * takes a fraction of the time of splitting a short statement into tokens.
+ * @param word consists of ASCII letters and underscores
+ */
+export function mayContain(sql: SqlText, word: string): boolean {
+  if (sql.length > maxSearchedLength) return true;
+  const first = word.charCodeAt(0) | lowerCase;
+  for (let start = 0; start + word.length <= sql.length; start++) {
+    if (foldedAt(sql, start) !== first) continue;
+    let length = 1;
+    while (length < word.length && foldedAt(sql, start + length) === foldedAt(word, length)) length++;
+    if (length === word.length) return true;
+  }
+  return false;
+}
+
+function foldedAt(sql: SqlText, at: number): number {
+  return (typeof sql === 'string' ? sql.charCodeAt(at) : (sql[at] as number)) | lowerCase;
+}
+
 /** Returns the position of an ASCII character at or after `from`, or -1. */
 export function indexIn(sql: SqlText, character: string, from: number): number {
   return typeof sql === 'string'

@@ -182,7 +182,7 @@ export function nameOfText(value: string): string {
 
 /** Converts the Latin-1 form of a database name (see `nameText`) to an ordinary string. */
 export function textOfName(name: string): string {
-  return Buffer.from(name, 'latin1').toString('utf8');
+  return /^[ -~]*$/.test(name) ? name : Buffer.from(name, 'latin1').toString('utf8');
 }
 
 /** A length-prefixed byte string. A decoded value is a view into the message. */

@@ -89,10 +89,5 @@ export function pragmaCallOf(
 }
 
 function text(memory: WasmMemory, pointer: number): string {
-  if (pointer === 0) return '';
-  const { bytes } = memory;
-  const end = bytes.indexOf(0, pointer);
-  return Buffer.from(bytes.buffer, pointer, end - pointer)
-    .toString('latin1')
-    .toLowerCase();
+  return pointer === 0 ? '' : latin1At(memory.bytes, pointer).toLowerCase();
 }

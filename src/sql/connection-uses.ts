@@ -26,6 +26,7 @@ const action = {
   delete: 9,
   insert: 18,
   read: 20,
+  select: 21,
   transaction: 22,
   update: 23,
   attach: 24,
@@ -93,6 +94,11 @@ export class ConnectionUses {
   volatile = false;
   /** The non-deterministic functions that an operator has added, in lower case and Latin-1. */
   addedVolatileFunctions: ReadonlySet<string> | undefined;
+  /**
+   * True if the current statement has a SELECT or reads a column. An INSERT without either gives the
+   * query planner nothing to do.
+   */
+  queries = false;
   /** True if the current statement collects statistics for the query planner. */
   analyzes = false;
   /** True if the current statement sets a value and merely echoes it in its result row. */
@@ -164,6 +170,7 @@ export class ConnectionUses {
     this.bound = false;
     this.controls = false;
     this.volatile = false;
+    this.queries = false;
     this.analyzes = false;
     this.confirms = false;
     this.introspects = false;
@@ -205,6 +212,7 @@ export class ConnectionUses {
   ): void {
     if (this.paused) return;
     if (code === action.read || code === action.update) this.#noteNames(memory, first, second);
+    if (code === action.read || code === action.select) this.queries = true;
     switch (code) {
       case action.read:
         this.#noteRead(memory, first, second, through);

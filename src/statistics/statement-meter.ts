@@ -2,7 +2,7 @@ import type { Clock } from '../base/clock.ts';
 import type { Outcome, StatementObserver } from '../gateway/statements/statement-observer.ts';
 import type { Connection, Statement } from '../sql/engine.ts';
 import { type Fingerprint, uncounted } from '../sql/fingerprint.ts';
-import type { Executions } from '../sql/thread/executions.ts';
+import { type Executions, succeededAt } from '../sql/thread/executions.ts';
 import { rejected } from './normalize/fingerprint.ts';
 import type { Call, StatementStatistics, StatementTable } from './statement-statistics.ts';
 
@@ -55,12 +55,16 @@ export class StatementMeter implements Call, StatementObserver {
   }
 
   ranOnThread({ earlier, last }: Executions): void {
-    for (const { durationMs, fingerprint, rowsChanged, work } of earlier) {
-      Object.assign(this, work);
-      this.#fingerprint = fingerprint;
-      this.rowsChanged = rowsChanged;
-      this.#startedAt += durationMs;
-      this.#record(fingerprint, durationMs, this.#deps.clock.now(), false);
+    const now = this.#deps.clock.now();
+    for (const position of earlier.fingerprints.keys()) {
+      const one = succeededAt(earlier, position);
+      this.rowsChanged = one.rowsChanged;
+      this.fullScanSteps = one.fullScanSteps;
+      this.sorts = one.sorts;
+      this.autoIndexRows = one.autoIndexRows;
+      this.vmSteps = one.vmSteps;
+      this.#startedAt += one.durationMs;
+      this.#record(one.fingerprint, one.durationMs, now, false);
     }
     if (last === undefined) return;
     Object.assign(this, last.work);

@@ -5,6 +5,7 @@ import { effectsOf } from '../../packages/client/src/effects.ts';
 import { parameterNamesIn } from '../../packages/client/src/parameters.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { firstKeyword, mainKeyword } from '../../src/base/sql-kinds.ts';
+import { mayContain } from '../../src/base/sql-lexer.ts';
 import { isBlankFrom, StatementSplitter, statementSpans } from '../../src/base/sql-statements.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 
@@ -236,4 +237,15 @@ t.test('no unit of a text is read more than a few times', async (t) => {
     mainKeyword(text);
     t.ok(reads < 30 * size, `${JSON.stringify(piece)}: ${reads} reads`);
   }
+});
+
+t.test('a word is ruled out exactly if a search that ignores case misses it', async (t) => {
+  const random = seededRandom(testSeed);
+  const pieces = ['FROM', 'from', 'fR', 'Om', 'f', 'FRO', 'm', ' ', "'", 'é'];
+  const wrong = Array.from({ length: seeds }, () =>
+    Array.from({ length: random.int(0, 6) }, () => pieces[random.int(0, pieces.length - 1)]).join(''),
+  ).filter((sql) =>
+    [sql, Buffer.from(sql)].some((text) => mayContain(text, 'FROM') !== /from/i.test(sql)),
+  );
+  t.same(wrong, []);
 });

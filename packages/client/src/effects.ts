@@ -11,7 +11,7 @@ import {
   type TransactionControl,
   transactionControlOf,
 } from '../../../src/base/sql-kinds.ts';
-import type { SqlText } from '../../../src/base/sql-lexer.ts';
+import { mayContain, type SqlText } from '../../../src/base/sql-lexer.ts';
 import { pragmaTraits } from '../../../src/base/sql-pragmas.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 
@@ -103,6 +103,7 @@ function storesValue(statement: SqlText): boolean {
 }
 
 function countersIn(statement: SqlText): Counter[] {
+  if (!mayContain(statement, 'CHANGES') && !mayContain(statement, 'LAST_INSERT_ROWID')) return [];
   const calls = callsWithoutArguments(statement);
   return counters.filter((counter) => calls.includes(counter.toLowerCase()));
 }

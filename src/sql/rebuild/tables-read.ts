@@ -1,4 +1,5 @@
 import { foldCase } from '../../base/sql-kinds.ts';
+import { mayContain } from '../../base/sql-lexer.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { TableRead } from '../connection-uses.ts';
@@ -20,6 +21,7 @@ export function tablesRead(
   reads: readonly TableRead[],
   returnsRows: boolean,
 ): string[] {
+  if (!mayContain(sql, 'FROM')) return [];
   const lexer = atFirstToken(sql);
   const tokens: string[] = [];
   let savesRows = returnsRows || lexer.is('CREATE');

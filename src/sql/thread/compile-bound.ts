@@ -29,6 +29,8 @@ export function compileBound(
       ? connection.prepare(text.sql, before.sql, text.isRest)
       : { statement: kept, tail: text.sql.length };
   if (statement === undefined) throw DqliteError.of('emptyStatement');
+  if (text.types.length === 0 && statement.parameterCount === 0)
+    return { statement, taken: { sql: tail, types: 0, values: 0 } };
   const cursor = new ParameterCursor({
     types: text.types.subarray(before.types),
     values: text.values.subarray(before.values),

@@ -6,13 +6,43 @@ interface Execution {
   readonly work: Work;
 }
 
+/** A statement that has succeeded. */
+interface Succeeded extends Readonly<Work> {
+  readonly fingerprint: Fingerprint;
+  readonly durationMs: number;
+  readonly rowsChanged: number;
+}
+
+/**
+ * A list of `Succeeded`. A script's job runs hundreds of statements, and passing an object for each
+ * between threads would take a good part of the time of running it.
+ */
+interface Packed {
+  readonly fingerprints: Fingerprint[];
+  /** `figuresPerStatement` numbers for each fingerprint. */
+  readonly figures: number[];
+}
+
+const figuresPerStatement = 6;
+
+/** Returns the statement at `position`, which must be less than the number of fingerprints. */
+export function succeededAt({ figures, fingerprints }: Packed, position: number): Succeeded {
+  const at = position * figuresPerStatement;
+  return {
+    fingerprint: fingerprints[position] as Fingerprint,
+    durationMs: figures[at] as number,
+    rowsChanged: figures[at + 1] as number,
+    fullScanSteps: figures[at + 2] as number,
+    sorts: figures[at + 3] as number,
+    autoIndexRows: figures[at + 4] as number,
+    vmSteps: figures[at + 5] as number,
+  };
+}
+
 /** The client's statements that a job ran, for the statistics. Replays are not included. */
 export interface Executions {
   /** The statements that succeeded before the last one began. See `Job.runsFollowing`. */
-  readonly earlier: readonly (Execution & {
-    readonly durationMs: number;
-    readonly rowsChanged: number;
-  })[];
+  readonly earlier: Packed;
   /** Undefined if the last statement did not compile, or was only described. */
   readonly last: Execution | undefined;
 }
@@ -20,7 +50,7 @@ export interface Executions {
 /** Collects the `Executions` of an SQL thread's current job. */
 export class ExecutionLog {
   readonly #now: () => number;
-  #earlier: Executions['earlier'][number][] = [];
+  #earlier: Packed = { fingerprints: [], figures: [] };
   #last: Execution | undefined;
   #startedAt = 0;
 
@@ -32,7 +62,7 @@ export class ExecutionLog {
   begin(statement: Statement): void {
     const work = { fullScanSteps: 0, sorts: 0, autoIndexRows: 0, vmSteps: 0 };
     this.#last = { fingerprint: statement.fingerprint, work };
-    if (this.#earlier.length === 0) this.#startedAt = this.#now();
+    if (this.#earlier.fingerprints.length === 0) this.#startedAt = this.#now();
   }
 
   /** Called when the statement has ended, before it is finalized. */
@@ -46,7 +76,10 @@ export class ExecutionLog {
     if (last === undefined) return;
     const now = this.#now();
     const rowsChanged = last.fingerprint.changesRows ? Number(connection.changes()) : 0;
-    this.#earlier.push({ ...last, durationMs: now - this.#startedAt, rowsChanged });
+    const { autoIndexRows, fullScanSteps, sorts, vmSteps } = last.work;
+    const { figures, fingerprints } = this.#earlier;
+    fingerprints.push(last.fingerprint);
+    figures.push(now - this.#startedAt, rowsChanged, fullScanSteps, sorts, autoIndexRows, vmSteps);
     this.#startedAt = now;
     this.#last = undefined;
   }
@@ -54,7 +87,7 @@ export class ExecutionLog {
   /** Returns the job's executions, and starts over. */
   take(): Executions {
     const executions = { earlier: this.#earlier, last: this.#last };
-    this.#earlier = [];
+    this.#earlier = { fingerprints: [], figures: [] };
     this.#last = undefined;
     return executions;
   }

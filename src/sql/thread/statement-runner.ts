@@ -108,7 +108,8 @@ export class StatementRunner {
   #start(job: Job, used: Used, before = nothingTaken): RunningStatement {
     this.#takenBefore = before.sql;
     try {
-      used.connection.setCounts(job.counts);
+      // A following statement continues with the counts that its predecessor has left.
+      if (before === nothingTaken) used.connection.setCounts(job.counts);
       const kept = this.#keptInsert.take(job.sql);
       return startStatement(job, used, this.#deps.post, before, kept, this.#executions);
     } catch (error) {
@@ -131,7 +132,7 @@ export class StatementRunner {
       this.#executions.end(last.statement);
       this.#executions.advance(connection);
       last.statement.finalize();
-      last = this.#start({ ...job, counts: connection.counts() }, used, taken);
+      last = this.#start(job, used, taken);
     }
     return last;
   }

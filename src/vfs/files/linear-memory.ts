@@ -16,8 +16,16 @@ export function cStringLength(bytes: Uint8Array, pointer: number): number {
   return bytes.indexOf(0, pointer) - pointer;
 }
 
+/** Up to this length, joining characters is faster than creating a `Buffer` to decode them. */
+const maxJoinedLength = 12;
+
 /** Decodes the C string at `pointer` as Latin-1. */
 export function latin1At(bytes: Uint8Array, pointer: number): string {
   const end = pointer + cStringLength(bytes, pointer);
+  if (end - pointer <= maxJoinedLength) {
+    let text = '';
+    for (let at = pointer; at < end; at++) text += String.fromCharCode(bytes[at] as number);
+    return text;
+  }
   return Buffer.from(bytes.buffer, bytes.byteOffset + pointer, end - pointer).toString('latin1');
 }
