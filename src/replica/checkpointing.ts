@@ -309,8 +309,9 @@ export class Checkpointing {
     if (checkpoint === undefined) return changes.release();
     await checkpoint.listInSteps(() => nextTurn(clock));
     if (memory.checkpoint !== checkpoint) return changes.release();
+    const versionsByName = new Map(versions.map((one) => [one.database.name, one]));
     for (const { name, pages } of changes.databases) {
-      const of = versions.find(({ database }) => database.name === name);
+      const of = versionsByName.get(name);
       for (let at = 0; at < pages.length && of !== undefined; at += 3) {
         if (at % (3 * pagesPerTurn) === 0) await nextTurn(clock);
         // A snapshot from the leader has replaced all databases in the meantime.

@@ -3,6 +3,7 @@ import { nextTurn } from '../../base/next-turn.ts';
 import type { NewLocations } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { tablePages } from './format.ts';
 import { blocksOf, type Generation, pagesOf, type Table } from './generation.ts';
+import { locationArray } from './location-array.ts';
 
 /**
  * The number of page tables compared per event loop turn, which takes about a tenth of a
@@ -35,7 +36,7 @@ export async function changedLocations(
       count += countChanged(tables[at] as Table, old[at]);
       if (isTurnOver()) await nextTurn(clock);
     }
-    const pages = new Uint32Array(new SharedArrayBuffer(12 * count));
+    const pages = locationArray(3 * count);
     let length = 0;
     for (const at of changed) {
       length = comparePages(tables[at] as Table, old[at], at * tablePages, {

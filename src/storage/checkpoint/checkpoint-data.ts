@@ -4,6 +4,7 @@ import type { CheckpointedDatabase, HeldCheckpoint } from '../../vfs/checkpoint/
 import { checkpointBlockBytes, tablePages } from './format.ts';
 import type { StoredDatabase } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';
+import { locationArray, minSharedLength } from './location-array.ts';
 
 /** The number of pages per read (1 MiB). */
 export const slicePages = 256;
@@ -75,15 +76,17 @@ export class CheckpointData implements SnapshotData {
   }
 }
 
-/** Collects a database's page locations in shared memory, so that other threads need no copy. */
+/** Collects a database's page locations in one array, for other threads. */
 function withLocations({
   name,
   pageCount,
   locations: known,
   tables,
 }: StoredDatabase): CheckpointedDatabase {
-  if (known !== undefined) return { name, pageCount, locations: known.subarray(0, 2 * pageCount) };
-  const locations = new Uint32Array(new SharedArrayBuffer(8 * pageCount));
+  const length = 2 * pageCount;
+  if (known !== undefined && length >= minSharedLength)
+    return { name, pageCount, locations: known.subarray(0, length) };
+  const locations = locationArray(length);
   for (const [i, { entries }] of tables.entries()) {
     const at = 2 * i * tablePages;
     locations.set(entries.subarray(0, locations.length - at), at);

@@ -61,7 +61,10 @@ export async function loadGeneration(from: LoadedFrom, blocks?: Blocks): Promise
   const directory = await readDirectory(from, root);
   from.onMeta?.(directory.meta);
   const databases = new Map<string, StoredDatabase>();
-  for (const entry of directory.databases) databases.set(entry.name, await readTables(from, entry));
+  // The blocks between the tables of a run are read into this buffer and discarded.
+  const gap = Buffer.allocUnsafeSlow(maxGap * checkpointBlockBytes);
+  for (const entry of directory.databases)
+    databases.set(entry.name, await readTables(from, entry, gap));
   const length = Math.ceil(root.directoryBytes / checkpointBlockBytes);
   const directoryBlocks = Array.from({ length }, (_, i) => root.directory.block + i);
   const { meta } = directory;
@@ -86,9 +89,10 @@ export function* claimBlocks(
     if (!isFree) throw damaged(from, 0, 'a block is used twice');
   };
   for (const block of directoryBlocks) isOnce(blocks.claim(block));
+  let count = 0;
   for (const { tables } of databases.values()) {
-    for (const [at, { block, entries }] of tables.entries()) {
-      if (at % tablesPerStep === tablesPerStep - 1) yield undefined;
+    for (const { block, entries } of tables) {
+      if (++count % tablesPerStep === 0) yield undefined;
       isOnce(blocks.claim(block) && blocks.claimLocations(entries));
     }
   }
@@ -140,7 +144,7 @@ class LoadedTable implements Table {
   }
 }
 
-async function readTables(from: LoadedFrom, entry: DirectoryEntry): Promise<StoredDatabase> {
+async function readTables(from: LoadedFrom, entry: DirectoryEntry, gap: Buffer): Promise<StoredDatabase> {
   const { name, pageCount } = entry;
   // The entries are read in native byte order. That assumes a little-endian machine, as running
   // SQLite in WebAssembly already does.
@@ -149,8 +153,6 @@ async function readTables(from: LoadedFrom, entry: DirectoryEntry): Promise<Stor
     (location, at) => new LoadedTable(location, memory, at * checkpointBlockBytes),
   );
   const runs = runsOf(tables);
-  // The blocks between the tables of a run are read into this buffer and discarded.
-  const gap = Buffer.allocUnsafeSlow(maxGap * checkpointBlockBytes);
   const readers = Array.from({ length: Math.min(readsAtOnce, runs.length) }, async () => {
     for (let run = runs.pop(); run; run = runs.pop()) await readRun(from, run, gap);
   });
