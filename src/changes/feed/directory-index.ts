@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import type { Work } from '../../runtime/slices/time-slice.ts';
 import { readOptional, replace } from '../../storage/directory/app-files.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { DamagedFeedError, type StoredFormat } from './record.ts';
@@ -59,12 +60,35 @@ export async function readIndex(directory: string): Promise<DirectoryIndex | und
   return { format: index.format, feeds: index.feeds };
 }
 
+/** The JSON text of a list of feeds, in pieces. */
+export interface EncodedFeeds {
+  readonly pieces: readonly Buffer[];
+  readonly checksum: number;
+}
+
+/** Produces the same text as `JSON.stringify`, one feed at a time. It can be tens of megabytes. */
+export function* encodeFeeds(feeds: Iterable<StoredFeed>): Work<EncodedFeeds> {
+  const pieces: Buffer[] = [];
+  let checksum = 0;
+  const add = (text: string): number => {
+    const piece = Buffer.from(text);
+    pieces.push(piece);
+    checksum = crc32(piece, checksum);
+    return piece.length;
+  };
+  add('[');
+  for (const feed of feeds) yield add(`${pieces.length > 1 ? ',' : ''}${JSON.stringify(feed)}`);
+  add(']');
+  return { pieces, checksum };
+}
+
 /** Replaces the index, and resolves once it is durable. */
 export async function writeIndex(
   directory: string,
-  { feeds, format }: DirectoryIndex,
+  format: StoredFormat,
+  { checksum, pieces }: EncodedFeeds,
 ): Promise<void> {
-  const checksum = crc32(JSON.stringify(feeds));
-  await replace(join(directory, indexName), `${JSON.stringify({ format, checksum, feeds })}\n`);
+  const head = Buffer.from(`{"format":${format},"checksum":${checksum},"feeds":`);
+  await replace(join(directory, indexName), Buffer.concat([head, ...pieces, Buffer.from('}\n')]));
   await new NodeDisk().syncDirectory(directory);
 }

@@ -1,9 +1,10 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { inSlices, stepWork, type Work } from '../../runtime/slices/time-slice.ts';
 import { changesDirectoryName } from '../../storage/directory/file-names.ts';
 import { createDirectory } from '../../storage/disk/create-directory.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
-import { indexName, readIndex, type StoredFeed, writeIndex } from './directory-index.ts';
+import { encodeFeeds, indexName, readIndex, type StoredFeed, writeIndex } from './directory-index.ts';
 import { DamagedFeedError, type StoredFormat } from './record.ts';
 import { Segment, type SegmentDirectory, type SegmentState } from './segment.ts';
 
@@ -112,17 +113,11 @@ export class FeedDirectory implements SegmentDirectory {
 
   async #saveNow(feeds: readonly OpenFeed[]): Promise<void> {
     if (feeds.length === 0 && !this.#hasFeeds) return;
-    // Capture the segments' sizes before the fsyncs start. Segments keep growing, and index.json
-    // must not refer to bytes that the fsyncs did not cover.
-    const stored = feeds.map(({ database, floor, segments, wasDropped }) => {
-      return { database, floor, wasDropped, segments: segments.map(({ state }) => state) };
-    });
-    const segments = feeds.flatMap((feed) => feed.segments);
-    await Promise.all(segments.map((segment) => segment.sync()));
-    const lost = new Set(segments.filter(({ isRemoved }) => isRemoved).map(({ file }) => file));
-    for (const feed of stored) feed.segments = feed.segments.filter(({ file }) => !lost.has(file));
+    const syncing = await inSlices(startSyncs(feeds));
+    for (const { synced } of syncing) await synced;
+    const encoded = await inSlices(encodeFeeds(withoutLost(syncing)));
     await this.create();
-    await writeIndex(this.#path, { format: this.format ?? 1, feeds: stored });
+    await writeIndex(this.#path, this.format ?? 1, encoded);
     if (!this.#hasFeeds) await new NodeDisk().syncDirectory(this.#directory);
     this.#hasFeeds = feeds.length > 0;
   }
@@ -138,5 +133,38 @@ export class FeedDirectory implements SegmentDirectory {
     if (found.size >= bytes) return true;
     this.onFailure(this.pathOf(file), new DamagedFeedError('the file ends too early'));
     return false;
+  }
+}
+
+/** A feed as it was when its fsyncs began. */
+interface SyncingFeed {
+  readonly stored: StoredFeed;
+  /** The segments whose states `stored` holds, in the same order. */
+  readonly segments: readonly Segment[];
+  readonly synced: Promise<unknown>;
+}
+
+/**
+ * Captures each feed just before its fsyncs start. Segments keep growing, and index.json must not
+ * refer to bytes that the fsyncs did not cover. Feeds are independent of each other, so they may
+ * be captured at different times.
+ */
+function* startSyncs(feeds: readonly OpenFeed[]): Work<SyncingFeed[]> {
+  const syncing: SyncingFeed[] = [];
+  for (const feed of feeds) {
+    const { database, floor, wasDropped } = feed;
+    const segments = [...feed.segments];
+    const stored = { database, floor, wasDropped, segments: segments.map(({ state }) => state) };
+    const synced = Promise.all(segments.map((segment) => segment.sync()));
+    syncing.push({ stored, segments, synced });
+    yield stepWork * (1 + segments.length);
+  }
+  return syncing;
+}
+
+/** Leaves out the segments that have expired or failed since they were captured. */
+function* withoutLost(syncing: readonly SyncingFeed[]): Generator<StoredFeed> {
+  for (const { segments, stored } of syncing) {
+    yield { ...stored, segments: stored.segments.filter((_, at) => !segments[at]?.isRemoved) };
   }
 }

@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { stepWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { Image } from '../../vfs/versions/image.ts';
 import { ChangeFinder } from '../diff/change-finder.ts';
@@ -10,6 +9,7 @@ import type { FeedLog } from './feed-log.ts';
 import type { FormatChoice } from './format-choice.ts';
 import { payloadsOf, type Step } from './payload.ts';
 import type { StoredFormat } from './record.ts';
+import { recordersTurn } from './recorders-turn.ts';
 
 export interface RecorderDependencies {
   readonly log: FeedLog;
@@ -103,8 +103,16 @@ export class Recorder {
     this.#add(this.#write(entry, () => [event]));
   }
 
-  /** Resolves once the feed has caught up to `index`, which must be the last applied log entry. */
-  catchUpTo(index: number): Promise<void> {
+  /**
+   * Brings the feed up to `index`, which must be the last applied log entry. Returns a promise if
+   * commits have to be recorded first.
+   */
+  catchUpTo(index: number): Promise<void> | undefined {
+    if (this.#jobs.length === 0) {
+      if (this.#base !== undefined) this.#deps.log.advanceTo(index);
+      this.#deps.onProgress();
+      return undefined;
+    }
     return new Promise((resolve) => {
       this.#then(() => {
         if (this.#base !== undefined) this.#deps.log.advanceTo(index);
@@ -215,7 +223,7 @@ export class Recorder {
   }
 
   async #run(): Promise<void> {
-    await nextTurn();
+    await recordersTurn();
     while (this.#jobs.length > 0 && !this.#isStopped) {
       const pause = this.#awaited ?? yieldIfSliceExpired(this.#step());
       if (pause !== undefined) await pause;

@@ -238,6 +238,7 @@ export class Segment implements SegmentState {
   }
 
   #forgetWritten(): void {
+    if (this.#recent.length === 0) return;
     let count = 0;
     for (const { length } of this.#recent) {
       if (this.#recentStart + length > this.#writtenBytes) break;
