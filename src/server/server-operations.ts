@@ -424,7 +424,7 @@ export class ServerOperations implements Operations {
       ...gateway.shared.useOf(replica),
       name: textOfName(name),
       sizeBytes: replica.database.committedPageCount * pageBytes,
-      conflicts: Array.from(gateway.shared.databaseOf(replica).conflicts, ([table, count]) => ({
+      conflicts: Array.from(gateway.shared.conflictsOf(replica), ([table, count]) => ({
         table,
         count,
       })),

@@ -24,5 +24,8 @@ t.test('only waits behind a paused holder count as blocked, and only for a while
   t.hasStrict(waits.recent(), { totalMs: 640, blockedMs: { ids: 30 } });
   now += 20_000;
   t.hasStrict(waits.recent(), { totalMs: 0, blockedMs: { ids: 0 } });
+  t.same([waits.isIdleAt(now - 20_000), waits.isIdleAt(now + 1)], [false, true]);
+  waits.queueChanged(1);
+  t.equal(waits.isIdleAt(now + 100_000), false, 'a writer is still waiting');
   t.end();
 });

@@ -88,7 +88,8 @@ async function removeOrphans(
 ): Promise<void> {
   const newestMs = Math.max(0, ...known.map(uploadTimeOf));
   const beforeMs = Math.max(nowMs - orphanMs, Math.min(newestMs, sinceMs));
+  const knownIds = new Set(known);
   for (const id of await timeline.idsOfParts()) {
-    if (!known.includes(id) && uploadTimeOf(id) <= beforeMs) await timeline.removeParts(id);
+    if (!knownIds.has(id) && uploadTimeOf(id) <= beforeMs) await timeline.removeParts(id);
   }
 }

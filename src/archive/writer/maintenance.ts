@@ -247,7 +247,8 @@ export class Maintenance {
     const kept = this.#kept;
     if (kept === undefined) return undefined;
     const listed = await kept.timeline.snapshots();
-    const lost = kept.snapshots.find(({ id }) => !listed.some((one) => one.id === id));
+    const listedIds = new Set(listed.map(({ id }) => id));
+    const lost = kept.snapshots.find(({ id }) => !listedIds.has(id));
     this.#kept = undefined;
     if (lost !== undefined) this.#report(missingSnapshot(lost));
     return kept.timeline === current ? listed : undefined;

@@ -46,6 +46,8 @@ export class PageWatcher {
   readonly #clock: Clock;
   /** Maps each dependency to the newest version in which its pages are known to be unchanged. */
   readonly #watched = new Map<Dependency, number>();
+  /** A lower bound on the versions in `#watched`. Every client that joins a query asks for a check. */
+  #oldestWatched = Number.POSITIVE_INFINITY;
   /**
    * Incremented whenever all results are invalidated, such as on a schema change or when the
    * database is replaced.
@@ -83,6 +85,7 @@ export class PageWatcher {
    */
   add(dependency: Dependency): void {
     this.#watched.set(dependency, dependency.mark.version);
+    this.#oldestWatched = Math.min(this.#oldestWatched, dependency.mark.version);
     const { epoch, version } = this.mark();
     if (epoch !== dependency.mark.epoch) this.#notify(dependency);
     else if (version !== dependency.mark.version) this.#scheduleCheck();
@@ -159,6 +162,8 @@ export class PageWatcher {
     if (this.#machine.restoring) this.invalidateAll();
     if (database === undefined) return;
     const version = database.committed;
+    if (this.#oldestWatched >= version.number) return;
+    this.#oldestWatched = version.number;
     // Group the dependencies by the version of their last check. Most were checked together, so
     // there are few groups.
     const groups = new Map<number, Dependency[]>();

@@ -198,17 +198,24 @@ export class Shared {
     return database;
   }
 
-  /** Lists the databases that have had writers on this server, and how those spent their time. */
+  /** Lists the databases that have had writers on this server lately, and how those spent their time. */
   *writerTimes(): Generator<[name: string, times: WriterTimes]> {
+    const now = this.clock.now();
     for (const [name, replica] of this.machine.replicas) {
-      const times = this.#databases.get(replica)?.locks.lock.waits.recent();
+      const waits = this.#databases.get(replica)?.locks.lock.waits;
+      const times = waits?.isIdleAt(now) === false ? waits.recent() : undefined;
       if (times !== undefined) yield [name, times];
     }
   }
 
   /** Returns the request counters of a database. */
-  useOf(replica: Replica): DatabaseUse {
-    return this.databaseOf(replica).use;
+  useOf(replica: Replica): Readonly<DatabaseUse> {
+    return this.#databases.get(replica)?.use ?? { reads: 0, writes: 0, spentMs: 0 };
+  }
+
+  /** See `SharedDatabase.conflicts`. */
+  conflictsOf(replica: Replica): Iterable<[table: string, count: number]> {
+    return this.#databases.get(replica)?.conflicts ?? [];
   }
 }
 

@@ -34,6 +34,8 @@ export class LockWaits {
   #current: Period | undefined;
   #previous: Period | undefined;
   #countedUntil = 0;
+  /** When a writer last finished a request, queued, paused or continued. */
+  #activeAt = Number.NEGATIVE_INFINITY;
   #queueLength = 0;
   /** Defined while the holder is waiting for its client. */
   #remedy: LockRemedy | undefined;
@@ -43,26 +45,33 @@ export class LockWaits {
   }
 
   queueChanged(length: number): void {
-    this.#count();
+    this.#countChange();
     this.#queueLength = length;
   }
 
   /** Called when the holder has responded to its client and keeps the lock. */
   holderPaused(remedy: LockRemedy): void {
-    this.#count();
+    this.#countChange();
     this.#remedy = remedy;
   }
 
   /** Called when the holder receives its next request, or releases the lock. */
   holderContinued(): void {
     if (this.#remedy === undefined) return;
-    this.#count();
+    this.#countChange();
     this.#remedy = undefined;
   }
 
   /** Adds a writer's request, including its waits for the lock and for the commit. */
   addRequest(durationMs: number, endedAt: number): void {
     this.#periodAt(endedAt).requestsMs += durationMs;
+    this.#activeAt = endedAt;
+  }
+
+  /** Returns true if `recent` would have no time to report. */
+  isIdleAt(now: number): boolean {
+    const isQuiet = this.#queueLength === 0 && this.#remedy === undefined;
+    return isQuiet && now - this.#activeAt > 2 * periodMs;
   }
 
   /** Returns undefined if nobody has ever written. */
@@ -86,6 +95,11 @@ export class LockWaits {
         none: blocked('none'),
       },
     };
+  }
+
+  #countChange(): void {
+    this.#count();
+    this.#activeAt = this.#countedUntil;
   }
 
   /** Adds the time since the last change to the current period, and returns that period. */
