@@ -1,0 +1,29 @@
+/**
+ * Preloaded into a server, with two parameters in its URL. Each thread appends its long turns to the
+ * file `turns`, and the wall clock is moved forward by `aheadMs`.
+ *
+ * A turn is measured in the thread's CPU time, which other programs on the machine do not distort.
+ * The figure is the time between two runs of a timer, so it may be up to `sampleMs` too high.
+ */
+import { appendFileSync, openSync, readSync } from 'node:fs';
+
+const sampleMs = 10;
+const parameters = new URL(import.meta.url).searchParams;
+const schedulerFile = openSync('/proc/thread-self/schedstat', 'r');
+const text = Buffer.alloc(100);
+
+function threadTimeMs() {
+  const length = readSync(schedulerFile, text, 0, text.length, 0);
+  return Number.parseInt(text.toString('latin1', 0, length), 10) / 1e6;
+}
+
+let beforeMs = threadTimeMs();
+setInterval(() => {
+  const turnMs = threadTimeMs() - beforeMs;
+  beforeMs += turnMs;
+  if (turnMs > sampleMs) appendFileSync(parameters.get('turns'), `${turnMs}\n`);
+}, sampleMs).unref();
+
+const { now } = Date;
+const aheadMs = Number(parameters.get('aheadMs'));
+Date.now = () => now() + aheadMs;
