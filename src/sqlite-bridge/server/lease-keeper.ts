@@ -123,8 +123,8 @@ export class LeaseKeeper {
         ),
       );
     }
-    for (const id of this.#heardAt.keys())
-      if (this.find(id) === undefined) this.#heardAt.delete(id);
+    const claimed = new Set(this.#claims().map(({ id }) => id));
+    for (const id of this.#heardAt.keys()) if (!claimed.has(id)) this.#heardAt.delete(id);
     this.#schedule();
   }
 
