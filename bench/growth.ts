@@ -94,7 +94,9 @@ async function costsOf(axis: Axis, size: number): Promise<Map<string, Cost>> {
 }
 
 function residentMegabytes(processId: number): number {
-  return Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${processId}/status`, 'utf8'))?.[1]) / 1e3;
+  return (
+    Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${processId}/status`, 'utf8'))?.[1]) / 1e3
+  );
 }
 
 for (const argument of process.argv.length > 2 ? process.argv.slice(2) : Object.keys(axes)) {

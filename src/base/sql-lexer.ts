@@ -287,7 +287,8 @@ export function mayContain(sql: SqlText, word: string): boolean {
   for (let start = 0; start + word.length <= sql.length; start++) {
     if (foldedAt(sql, start) !== first) continue;
     let length = 1;
-    while (length < word.length && foldedAt(sql, start + length) === foldedAt(word, length)) length++;
+    while (length < word.length && foldedAt(sql, start + length) === foldedAt(word, length))
+      length++;
     if (length === word.length) return true;
   }
   return false;

@@ -150,7 +150,8 @@ export class SqliteStatement implements Statement {
     this.#mayWriteAnywhere =
       this.analyzes || !(this.readOnly || this.controls || connection.uses.writesMain);
     // Looking for the planner's marks visits every table, which each row of a dump would pay for.
-    const isPlainInsert = this.inserts && !connection.uses.queries && !connection.uses.changesSchema;
+    const isPlainInsert =
+      this.inserts && !connection.uses.queries && !connection.uses.changesSchema;
     if ((this.table !== undefined && !isPlainInsert) || this.analyzes) this.#notePlanned();
     this.control = this.controls ? transactionControlOf(this.sql) : undefined;
     // DROP TABLE IF EXISTS names no table to the authorizer if it is prepared before there is one.

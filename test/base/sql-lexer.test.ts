@@ -243,7 +243,9 @@ t.test('a word is ruled out exactly if a search that ignores case misses it', as
   const random = seededRandom(testSeed);
   const pieces = ['FROM', 'from', 'fR', 'Om', 'f', 'FRO', 'm', ' ', "'", 'é'];
   const wrong = Array.from({ length: seeds }, () =>
-    Array.from({ length: random.int(0, 6) }, () => pieces[random.int(0, pieces.length - 1)]).join(''),
+    Array.from({ length: random.int(0, 6) }, () => pieces[random.int(0, pieces.length - 1)]).join(
+      '',
+    ),
   ).filter((sql) =>
     [sql, Buffer.from(sql)].some((text) => mayContain(text, 'FROM') !== /from/i.test(sql)),
   );

@@ -4,7 +4,13 @@ import { inSlices, stepWork, type Work } from '../../runtime/slices/time-slice.t
 import { changesDirectoryName } from '../../storage/directory/file-names.ts';
 import { createDirectory } from '../../storage/disk/create-directory.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
-import { encodeFeeds, indexName, readIndex, type StoredFeed, writeIndex } from './directory-index.ts';
+import {
+  encodeFeeds,
+  indexName,
+  readIndex,
+  type StoredFeed,
+  writeIndex,
+} from './directory-index.ts';
 import { DamagedFeedError, type StoredFormat } from './record.ts';
 import { Segment, type SegmentDirectory, type SegmentState } from './segment.ts';
 

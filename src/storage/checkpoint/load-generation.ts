@@ -144,7 +144,11 @@ class LoadedTable implements Table {
   }
 }
 
-async function readTables(from: LoadedFrom, entry: DirectoryEntry, gap: Buffer): Promise<StoredDatabase> {
+async function readTables(
+  from: LoadedFrom,
+  entry: DirectoryEntry,
+  gap: Buffer,
+): Promise<StoredDatabase> {
   const { name, pageCount } = entry;
   // The entries are read in native byte order. That assumes a little-endian machine, as running
   // SQLite in WebAssembly already does.
