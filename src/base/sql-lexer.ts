@@ -24,9 +24,9 @@ const endOfText = -1;
 const byteOrderMark = 0xfeff;
 
 const codeOf = (character: string): number => character.charCodeAt(0);
+const comma = codeOf(',');
 const dash = codeOf('-');
 const dot = codeOf('.');
-const colon = codeOf(':');
 const openParenthesis = codeOf('(');
 const closeParenthesis = codeOf(')');
 const plus = codeOf('+');
@@ -37,12 +37,26 @@ const lowerX = codeOf('x');
 /** The bit that distinguishes lower-case from upper-case ASCII letters. */
 const lowerCase = 0x20;
 
-const isBlank = (code: number): boolean =>
-  code === 0x20 || code === 0x0a || code === 0x09 || code === 0x0d || code === 0x0c;
-const isDigit = (code: number): boolean => code >= 0x30 && code <= 0x39;
-const isLetter = (code: number): boolean =>
-  (code >= 0x61 && code <= 0x7a) || (code >= 0x41 && code <= 0x5a) || code === 0x5f || code >= 0x80;
-const isInWord = (code: number): boolean => isLetter(code) || isDigit(code) || code === 0x24;
+/** The classes of characters, as bits. Every character beyond ASCII counts as a letter. */
+const blank = 1;
+const digit = 2;
+const letter = 4;
+const inWord = 8;
+const inParameter = 16;
+const classes = new Uint8Array(0x81).map((_, code) => {
+  const character = String.fromCharCode(code);
+  if (/[ \n\t\r\f]/.test(character)) return blank;
+  if (/\d/.test(character)) return digit | inWord | inParameter;
+  if (code === 0x80 || /\w/.test(character)) return letter | inWord | inParameter;
+  if (character === '$') return inWord | inParameter;
+  return character === ':' ? inParameter : 0;
+});
+
+const classOf = (code: number): number =>
+  code === endOfText ? 0 : (classes[Math.min(code, 0x80)] as number);
+
+/** Up to this distance, a loop finds a byte sooner than a call of `indexOf` does. */
+const nearBytes = 128;
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
@@ -164,11 +178,14 @@ export class SqlLexer {
   /** Scans the token at `start`, sets `end`, and returns the token's kind. */
   #scan(start: number): TokenKind {
     const first = this.#at(start);
-    const second = this.#at(start + 1);
     this.end = start + 1;
-    if (isBlank(first)) return this.#readWhile(isBlank, 'blank');
-    if (isLetter(first)) return this.#scanFromLetter(first, second);
-    if (isDigit(first) || (first === dot && isDigit(second))) return this.#scanNumber();
+    const found = classOf(first);
+    if (found & blank) return this.#readWhile(blank, 'blank');
+    if (found & digit) return this.#scanNumber();
+    if (first === comma) return 'symbol';
+    const second = this.#at(start + 1);
+    if (found & letter) return this.#scanFromLetter(first, second);
+    if (first === dot && classOf(second) & digit) return this.#scanNumber();
     const character = String.fromCharCode(first);
     switch (character) {
       case ';':
@@ -192,7 +209,7 @@ export class SqlLexer {
         while (!this.isUnclosed && this.#at(this.end - 2) !== star) this.#readPast('/', this.end);
         return 'comment';
       case '?':
-        return this.#readWhile(isDigit, 'parameter');
+        return this.#readWhile(digit, 'parameter');
       case ':':
       case '@':
       case '$':
@@ -211,7 +228,7 @@ export class SqlLexer {
       return 'blank';
     }
     if ((first | lowerCase) !== lowerX || second !== quote) {
-      return this.#readWhile(isInWord, 'word');
+      return this.#readWhile(inWord, 'word');
     }
     this.#readPast("'", this.start + 2);
     return 'blob';
@@ -219,29 +236,33 @@ export class SqlLexer {
 
   #scanNumber(): TokenKind {
     for (; ; this.end++) {
+      this.#readWhile(inWord, 'number');
       const code = this.#at(this.end);
-      if (isInWord(code) || code === dot) continue;
+      if (code === dot) continue;
       const isSign = code === plus || code === dash;
       const isExponent = isSign && (this.#at(this.end - 1) | lowerCase) === lowerE;
-      if (!isExponent || !isDigit(this.#at(this.end + 1))) return 'number';
+      if (!isExponent || !(classOf(this.#at(this.end + 1)) & digit)) return 'number';
     }
   }
 
   /** SQLite accepts Tcl variable syntax in parameters, such as `$a::b(any;text)`. */
   #scanParameter(): TokenKind {
-    this.#readWhile((code) => isInWord(code) || code === colon, 'parameter');
+    this.#readWhile(inParameter, 'parameter');
     if (this.end === this.start + 1 || !this.#skip(openParenthesis)) return 'parameter';
-    this.#readWhile(
-      (code) => code !== endOfText && code !== closeParenthesis && !isBlank(code),
-      'parameter',
-    );
+    for (; this.end < this.#sql.length; this.end++) {
+      const code = this.#at(this.end);
+      if (code === closeParenthesis || classOf(code) & blank) break;
+    }
     this.isUnclosed = !this.#skip(closeParenthesis) && this.end === this.#sql.length;
     return 'parameter';
   }
 
-  #readWhile(belongs: (code: number) => boolean, kind: TokenKind): TokenKind {
+  #readWhile(wanted: number, kind: TokenKind): TokenKind {
+    const sql = this.#sql;
+    const { length } = sql;
     let at = this.end;
-    while (belongs(this.#at(at))) at++;
+    if (typeof sql === 'string') while (at < length && classOf(sql.charCodeAt(at)) & wanted) at++;
+    else while (at < length && classOf(sql[at] as number) & wanted) at++;
     this.end = at;
     return kind;
   }
@@ -279,28 +300,36 @@ const maxSearchedLength = 1024;
 /**
  * Returns false only if `word` occurs nowhere in the SQL, in any case and in any kind of token. That
  * takes a fraction of the time of splitting a short statement into tokens.
- * @param word consists of ASCII letters and underscores
+ * @param word consists of ASCII capitals and underscores
  */
 export function mayContain(sql: SqlText, word: string): boolean {
-  if (sql.length > maxSearchedLength) return true;
-  const first = word.charCodeAt(0) | lowerCase;
-  for (let start = 0; start + word.length <= sql.length; start++) {
-    if (foldedAt(sql, start) !== first) continue;
-    let length = 1;
-    while (length < word.length && foldedAt(sql, start + length) === foldedAt(word, length))
-      length++;
-    if (length === word.length) return true;
+  const { length } = sql;
+  if (length > maxSearchedLength) return true;
+  if (typeof sql === 'string') return sql.toUpperCase().includes(word);
+  // The loop tests one byte of each possible occurrence. A shift uses five bits, which ignores case.
+  let letters = 0;
+  for (let at = 0; at < word.length; at++) letters |= 1 << word.charCodeAt(at);
+  for (let end = word.length - 1; end < length; end += word.length) {
+    const byte = sql[end] as number;
+    if (byte < 0x40 || (letters & (1 << byte)) === 0) continue;
+    for (let start = end - word.length + 1; start <= end; start++)
+      if (hasWordAt(sql, start, word)) return true;
   }
   return false;
 }
 
-function foldedAt(sql: SqlText, at: number): number {
-  return (typeof sql === 'string' ? sql.charCodeAt(at) : (sql[at] as number)) | lowerCase;
+function hasWordAt(sql: Uint8Array, start: number, word: string): boolean {
+  if (start + word.length > sql.length) return false;
+  for (let at = 0; at < word.length; at++)
+    if (((sql[start + at] as number) & ~lowerCase) !== word.charCodeAt(at)) return false;
+  return true;
 }
 
 /** Returns the position of an ASCII character at or after `from`, or -1. */
 export function indexIn(sql: SqlText, character: string, from: number): number {
-  return typeof sql === 'string'
-    ? sql.indexOf(character, from)
-    : sql.indexOf(codeOf(character), from);
+  if (typeof sql === 'string') return sql.indexOf(character, from);
+  const code = codeOf(character);
+  const near = Math.min(sql.length, from + nearBytes);
+  for (let at = from; at < near; at++) if (sql[at] === code) return at;
+  return sql.indexOf(code, near);
 }

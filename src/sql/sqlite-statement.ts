@@ -102,6 +102,7 @@ export class SqliteStatement implements Statement {
   /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
+  #sqlBytes: number | undefined;
   #fingerprint: Fingerprint | undefined;
   /** See `ConnectionUses.names`. Kept until the fingerprint has been computed. */
   #names: readonly number[] | undefined;
@@ -177,7 +178,7 @@ export class SqliteStatement implements Statement {
 
   get sql(): Uint8Array {
     if (this.#sql !== undefined) return this.#sql;
-    const sql = this.#bytesAt(this.#api().sqlite3_sql(this.#live()) >>> 0);
+    const sql = this.#sqlInPlace().slice();
     if (sql.length <= maxKeptSqlBytes) this.#sql = sql;
     return sql;
   }
@@ -219,7 +220,8 @@ export class SqliteStatement implements Statement {
   #sqlInPlace(): Uint8Array {
     const pointer = this.#api().sqlite3_sql(this.#live()) >>> 0;
     const { bytes } = this.#connection.core.build.memory;
-    return bytes.subarray(pointer, pointer + cStringLength(bytes, pointer));
+    this.#sqlBytes ??= cStringLength(bytes, pointer);
+    return bytes.subarray(pointer, pointer + this.#sqlBytes);
   }
 
   takeWork(work: Work): void {

@@ -241,7 +241,7 @@ t.test('no unit of a text is read more than a few times', async (t) => {
 
 t.test('a word is ruled out exactly if a search that ignores case misses it', async (t) => {
   const random = seededRandom(testSeed);
-  const pieces = ['FROM', 'from', 'fR', 'Om', 'f', 'FRO', 'm', ' ', "'", 'é'];
+  const pieces = ['FROM', 'from', 'fR', 'Om', 'f', 'FRO', 'm', ' ', "'", 'é', '12345'];
   const wrong = Array.from({ length: seeds }, () =>
     Array.from({ length: random.int(0, 6) }, () => pieces[random.int(0, pieces.length - 1)]).join(
       '',

@@ -80,7 +80,7 @@ Examples:
  */
 async function runScripts(session: ShellSession, words: readonly string[]): Promise<void> {
   const { runner, terminal } = session;
-  if (words.length === 0) await shellScript(session).read(scriptFrom(terminal));
+  if (words.length === 0) await runInput(session);
   else if (!areScripts(words)) await runShellCommand(words, session);
   else {
     for (const script of words) {
@@ -165,19 +165,27 @@ async function connect(
   }
 }
 
-/** Yields the script from stdin, with a progress bar on a terminal. */
-async function* scriptFrom(terminal: Terminal): AsyncGenerator<string | Buffer> {
+/** Runs the script from stdin, with a progress bar on a terminal. */
+async function runInput(session: ShellSession): Promise<void> {
+  const { terminal } = session;
   const bar = new ProgressBar(terminal, 'SQL');
   const total = sizeOf(terminal);
-  let done = 0;
-  try {
+  let hasEnded = false;
+  async function* chunks(): AsyncGenerator<string | Buffer> {
+    let done = 0;
     for await (const piece of terminal.in) {
       yield piece;
       done += piece.length;
-      bar.show(done, total);
+      if (!hasEnded) bar.show(done, total);
     }
+  }
+  try {
+    await shellScript(session).read(chunks());
   } finally {
+    hasEnded = true;
     bar.end();
+    // A pending read would keep the process alive for as long as a pipe stays open.
+    terminal.in.destroy();
   }
 }
 

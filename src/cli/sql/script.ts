@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ClientError } from '../../../packages/client/src/internal.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
 import { say } from '../output/terminal.ts';
@@ -33,18 +34,24 @@ export class Script {
   }
 
   /**
-   * Runs the script as it is being read.
+   * Runs the script as it is being read, and parses each chunk while the server runs the one before.
+   * If the script ends early, a read of `chunks` may therefore still be pending.
    * @throws the first error, with its line number in the message
    */
   async read(chunks: Chunks): Promise<void> {
+    const batches = itemsIn(chunks);
     await this.#orRollBack(async () => {
-      const reader = new ScriptReader();
-      for await (const chunk of scriptBytes(chunks)) {
-        await this.#runAll(reader.push(chunk));
+      for (let next = await batches.next(); !next.done; ) {
+        // The request leaves in this turn. A dot command may read the same input, so it goes first.
+        const isPlain = next.value.every((item) => 'sql' in item);
+        const following = isPlain ? nextTurn().then(() => batches.next()) : undefined;
+        // A bad chunk is reported only once the statements before it have run.
+        following?.catch(() => {});
+        await this.#runAll(next.value);
         if (this.#session.hasQuit) return;
+        next = await (following ?? batches.next());
       }
-      await this.#runAll(reader.end());
-    });
+    }).finally(() => void batches.return(undefined).catch(() => {}));
   }
 
   /** Like `read`, but for items that have already been parsed. */
@@ -150,6 +157,12 @@ export class Script {
     const lines = from === to ? `line ${to}` : `lines ${from} to ${to}`;
     return this.#file === undefined ? lines : `${this.#file}, ${lines}`;
   }
+}
+
+async function* itemsIn(chunks: Chunks): AsyncGenerator<ScriptItem[]> {
+  const reader = new ScriptReader();
+  for await (const chunk of scriptBytes(chunks)) yield reader.push(chunk);
+  yield reader.end();
 }
 
 const orderOfDumps =

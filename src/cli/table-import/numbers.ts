@@ -25,7 +25,6 @@ const maxFloatDigits = 19;
  */
 const safeDigits = 15;
 
-const plainInteger = /^(?:0|-?[1-9]\d{0,14})$/;
 const plainFraction = {
   '.': /^-?(?:0|[1-9]\d*)\.\d+$/,
   ',': /^-?(?:0|[1-9]\d*),\d+$/,
@@ -78,7 +77,17 @@ export function notationOf(mark: DecimalMark, thousands: ThousandsMark | undefin
  * return the same one.
  */
 export function plainIntegerIn(cell: string): NumberValue | undefined {
-  return plainInteger.test(cell) ? { type: 'integer', value: BigInt(Number(cell)) } : undefined;
+  const start = cell.charCodeAt(0) === 0x2d ? 1 : 0;
+  const digits = cell.length - start;
+  if (digits === 0 || digits > safeDigits || (cell[start] === '0' && cell.length > 1))
+    return undefined;
+  let value = 0;
+  for (let at = start; at < cell.length; at++) {
+    const digit = cell.charCodeAt(at) - 0x30;
+    if (digit < 0 || digit > 9) return undefined;
+    value = value * 10 + digit;
+  }
+  return { type: 'integer', value: BigInt(start === 0 ? value : -value) };
 }
 
 /**

@@ -276,8 +276,10 @@ export class Executor {
       this.#remedies.afterStatement(call.statement);
       return result ?? withoutRows;
     }
-    if (call.wantsRows) return yield* thread.query(textOf(call));
-    yield* thread.execute(textOf(call));
+    // The thread validates the parameters as it binds them, so they need no pass of their own here.
+    const text = call.isLast ? { sql: call.statement.sql, ...call.cursor.rest } : textOf(call);
+    if (call.wantsRows) return yield* thread.query(text);
+    yield* thread.execute(text);
     return withoutRows;
   }
 

@@ -13,6 +13,8 @@ export interface LinearMemory {
 
 /** Returns the length of the C string at `pointer`, excluding the terminating NUL. */
 export function cStringLength(bytes: Uint8Array, pointer: number): number {
+  // Most strings are names, for which a loop is faster than a call.
+  for (let length = 0; length < 32; length++) if (bytes[pointer + length] === 0) return length;
   return bytes.indexOf(0, pointer) - pointer;
 }
 
