@@ -364,7 +364,7 @@ class Planner {
   ): IndexFacts | undefined {
     if (!entry.isVirtual) return undefined;
     const { name } = entry;
-    const { content, module, options } = virtualTableOf(entry);
+    const { content, hasOffsets, module, options } = virtualTableOf(entry);
     const fullText = content === undefined ? undefined : fullTextOf(entry);
     // Dropping a table fires no triggers, and so leaves its index as it was.
     const reversals = tables.filter(({ shape }) => this.#isKept(tableIn(this.#before, shape.name)));
@@ -417,7 +417,7 @@ class Planner {
     const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
     const hasSizes = tableIn(schema, `${name}_docsize`) !== undefined;
     return {
-      sql: new IndexSql(name, module, hasSizes, number),
+      sql: new IndexSql(name, module, { sizes: hasSizes, offsets: hasOffsets }, number),
       content: table,
       source: table ?? { name: sourceName, idColumn, columns: fullText?.sources ?? [] },
       isExternal: fullText !== undefined,

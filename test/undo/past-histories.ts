@@ -33,6 +33,9 @@ const styles = {
   incomplete: { isLate: true },
   // The delete trigger forgets the filter, and so makes FTS5 miscount its documents.
   careless: { filter: (row) => (row === 'new' ? 'new.published' : '1') },
+  // The triggers are missing during the mistake, as in a migration.
+  bypassed: { isSound: true, isBypassed: true },
+  bypassedField: { isBypassed: true, text: (row) => `${row}.title, ${row}.body ->> 'text'` },
   // The statements write to the index themselves.
   manual: { isSound: true, isManual: true },
   manualField: { isManual: true, text: (row) => `${row}.title, ${row}.body ->> 'text'` },
@@ -46,7 +49,15 @@ export function pastHistoryOf(seed: number): PastHistory {
   const { int } = seededRandom(seed);
   const pick = (items) => items[int(0, items.length - 1)];
   const style = Object.keys(styles)[seed % Object.keys(styles).length];
-  const { content = 'posts', filter, isLate, isManual, isSound, text = columns } = styles[style];
+  const {
+    content = 'posts',
+    filter,
+    isBypassed,
+    isLate,
+    isManual,
+    isSound,
+    text = columns,
+  } = styles[style];
   const phrase = () => `'${pick(words)} ${pick(words)}'`;
   const values = {
     title: () => (int(0, 5) === 0 ? 'NULL' : phrase()),
@@ -139,14 +150,19 @@ export function pastHistoryOf(seed: number): PastHistory {
       "UPDATE users SET id = 3, name = 'user3' WHERE id = 4",
       `DROP TABLE ${pick(['strays', 'badges'])}`,
     ]);
-  const steps = [textMistakes[kind](), `${keyMistake()};`];
+  const bypassing = (sql) =>
+    `DROP TRIGGER added; DROP TRIGGER removed; DROP TRIGGER edited; ${sql} ${triggers}`;
+  const textMistake = textMistakes[kind]();
+  const steps = [isBypassed ? bypassing(textMistake) : textMistake, `${keyMistake()};`];
   const other = pick(Object.keys(values).filter((name) => name !== column));
   const later = [
     insertPost(30),
     ...(hasOthers
       ? [deletePosts('id = 20'), updatePosts(pick(Object.keys(values)), 'id = 21')]
       : []),
-    ...(kind === 'update' ? [updatePosts(other, some()), updatePosts(other, some())] : []),
+    ...(kind === 'update' && !isBypassed
+      ? [updatePosts(other, some()), updatePosts(other, some())]
+      : []),
     "INSERT INTO search (search) VALUES ('optimize');",
   ].filter(() => kind !== 'drop' && int(0, 1) === 0);
   const transaction = (sql) => `BEGIN; ${sql} COMMIT`;

@@ -27,6 +27,7 @@ def observed(db):
         found[f"rank of {search}"] = rows(db, "SELECT rowid, rank FROM search WHERE search MATCH ?", search)
     db.execute("CREATE VIRTUAL TABLE temp.terms USING fts5vocab (main, search, instance)")
     found["terms"] = rows(db, "SELECT * FROM terms")
+    found["totals of the index"] = rows(db, "SELECT rtrim(hex(block), '0') FROM search_data WHERE id = 1")
     return found
 
 

@@ -11,13 +11,20 @@ export class IndexSql {
   readonly terms: string;
   readonly #module: string;
   readonly #hasSizes: boolean;
+  readonly #hasOffsets: boolean;
 
   /** @param number tells the temporary tables of different indexes apart */
-  constructor(name: string, module: string, hasSizes: boolean, number: number) {
+  constructor(
+    name: string,
+    module: string,
+    stores: { sizes: boolean; offsets: boolean },
+    number: number,
+  ) {
     this.name = name;
     this.terms = `temp.dqlited_undo_terms_${number}`;
     this.#module = module;
-    this.#hasSizes = hasSizes;
+    this.#hasSizes = stores.sizes;
+    this.#hasOffsets = stores.offsets;
   }
 
   /** Names the index in messages. */
@@ -67,19 +74,31 @@ export class IndexSql {
   }
 
   /**
-   * The expression for how far the index's own count of its documents is off. FTS5 counts every
-   * insert and delete, even of a document that it has already or never had, and ranks by that count.
-   * The count is the varint at the start of record 1.
+   * The expression for how far the index's own totals are off, as a weighted sum. Record 1 has them as
+   * varints: the number of documents, and then the number of tokens in each column. FTS5 counts every
+   * insert and delete, even of text that it has already or never had, and ranks by those totals.
    */
   get miscount(): string {
-    const count = this.#hasSizes
-      ? `count(*) FROM ${this.#shadow('docsize')}`
-      : `count(DISTINCT doc) FROM ${this.terms}`;
+    const weight = 1009;
+    // Without sizes, only an index with offsets tells how many tokens it has.
+    const perToken = this.#hasOffsets ? weight : 0;
+    const [measured, weightAt] = this.#hasSizes
+      ? [
+          `SELECT '01' || hex(sz), -count(*) FROM ${this.#shadow('docsize')} GROUP BY sz`,
+          `1 + (position - 1) * ${weight}`,
+        ]
+      : [
+          `SELECT '01', -count(DISTINCT doc) - count(*) * ${perToken} FROM ${this.terms}`,
+          `iif(position = 1, 1, ${perToken})`,
+        ];
     const digit = (at: number): string => `(instr('0123456789ABCDEF', substr(rest, ${at}, 1)) - 1)`;
-    return `((WITH RECURSIVE varint (rest, value, more) AS (
-      SELECT hex(block), 0, length(block) > 0 FROM ${this.#shadow('data')} WHERE id = 1 UNION ALL
-      SELECT substr(rest, 3), 128 * value + ${digit(1)} % 8 * 16 + ${digit(2)}, rest >= '8' FROM varint WHERE more)
-    SELECT value FROM varint WHERE NOT more) - (SELECT ${count}))`;
+    return `(WITH RECURSIVE record (rest, factor) AS (
+      SELECT hex(block), 1 FROM ${this.#shadow('data')} WHERE id = 1 UNION ALL ${measured}),
+    varint (rest, factor, position, value, whole) AS (
+      SELECT rest, factor, 0, 0, 1 FROM record UNION ALL
+      SELECT substr(rest, 3), factor, position + whole, iif(whole, 0, 128 * value) + ${digit(1)} % 8 * 16 + ${digit(2)}, rest < '8'
+      FROM varint WHERE rest <> '')
+    SELECT sum(factor * value * (${weightAt})) FROM varint WHERE whole)`;
   }
 
   /** The expression for a checksum of the documents that are not in this table of ids, if any. */

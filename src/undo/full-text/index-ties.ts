@@ -11,17 +11,22 @@ export interface VirtualTable {
   readonly module: string;
   /** The table or view that a full-text index with external content reads. */
   readonly content: string | undefined;
+  /** Whether an FTS5 index records where in its column each token is. */
+  readonly hasOffsets: boolean;
   readonly options: readonly Token[];
 }
 
 export function virtualTableOf({ sql }: SchemaEntry): VirtualTable {
   const [name, list] = tokensAfter(tokensOf(sql), 'USING');
   const [module, options] = [foldedName(name?.text ?? ''), list?.inner ?? []];
-  const option = itemsOf(options).find(
-    ([key, sign]) => sign?.word === '=' && foldedName(key?.text ?? '') === 'content',
-  );
-  const content = /^fts[45]$/.test(module) ? option?.[2]?.text || undefined : undefined;
-  return { module, content, options };
+  const option = (wanted: string): string | undefined =>
+    itemsOf(options).find(
+      ([key, sign]) => sign?.word === '=' && foldedName(key?.text ?? '') === wanted,
+    )?.[2]?.text;
+  const content = /^fts[45]$/.test(module) ? option('content') || undefined : undefined;
+  // FTS5 accepts any prefix of `full`.
+  const hasOffsets = /^f/i.test(option('detail') ?? 'full');
+  return { module, content, hasOffsets, options };
 }
 
 /** Returns the definitions of the view with this name, if there is one, and of the views that it reads. */
