@@ -19,6 +19,7 @@ import { loadInto } from './load.ts';
 import { firstOf } from './log.ts';
 import type { PeerMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';
+import { positionIfSpared } from './quorum.ts';
 import type { Loaded, RaftStore, StateMachine, Transport, TransportEvents } from './ports.ts';
 import { Raft } from './raft.ts';
 import type { StateFormat } from './state-format.ts';
@@ -436,7 +437,7 @@ export class Driver implements TransportEvents {
    * later.
    */
   async #takeSnapshot(meta: SnapshotMeta): Promise<void> {
-    const { logger, machine, store } = this.#deps;
+    const { logger, machine, options, store } = this.#deps;
     if (this.#restoring > 0) {
       // The state machine is in the middle of restoring a snapshot from the leader, so it has no
       // consistent state to capture. Report this attempt as failed.
@@ -450,7 +451,13 @@ export class Driver implements TransportEvents {
     let sizeBytes = 0;
     try {
       data = await taking;
-      sizeBytes = await store.writeSnapshot({ meta, data, neededFrom });
+      sizeBytes = await store.writeSnapshot({
+        meta,
+        data,
+        neededFrom,
+        voterPosition: positionIfSpared(meta.configuration, options.id),
+        thresholdBytes: options.snapshotThresholdBytes,
+      });
       taken = meta;
     } catch (error) {
       logger.warn({ err: error, index: meta.index }, 'snapshot could not be written');

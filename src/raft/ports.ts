@@ -66,6 +66,10 @@ export interface OwnSnapshot extends Snapshot {
    * the disk fills up.
    */
   readonly neededFrom?: Index | undefined;
+  /** This server's position among the voters, provided that the others form a quorum without it. */
+  readonly voterPosition?: number | undefined;
+  /** How much more log makes the next snapshot due (see `RaftOptions.snapshotThresholdBytes`). */
+  readonly thresholdBytes?: number | undefined;
 }
 
 /** Persists the log, the vote and the snapshots. */

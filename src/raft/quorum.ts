@@ -1,5 +1,6 @@
 import type { Core, Leader } from './core.ts';
 import type { Progress } from './progress.ts';
+import type { Configuration, ServerId } from './types.ts';
 
 /** Returns the quorum size for the given number of voters (Raft paper, section 5.2). */
 export function majority(voters: number): number {
@@ -47,4 +48,11 @@ export function reachedByVoters(
     else values.push(reachedBy(progress));
   }
   return reachedByMajority(values);
+}
+
+/** Returns a server's position among the voters, or undefined unless they have a quorum without it. */
+export function positionIfSpared({ servers }: Configuration, id: ServerId): number | undefined {
+  const voters = servers.filter(({ role }) => role === 'voter');
+  const position = voters.findIndex((voter) => voter.id === id);
+  return position >= 0 && majority(voters.length) < voters.length ? position : undefined;
 }

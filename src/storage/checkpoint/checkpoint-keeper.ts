@@ -222,14 +222,11 @@ export class CheckpointKeeper {
    * if no checkpoint was written. Rejects only on a disk failure.
    * @param state the state to write (see `stateOf`). If it is undefined, no checkpoint is needed,
    * and an existing one is removed (see `dropUnneeded`)
-   * @param precedesSnapshot whether a full snapshot is about to need space beside the file
-   * @param shrinks whether to compact the file, because no large checkpoint will need its free blocks
    */
   async writeIncremental(
     meta: SnapshotMeta,
     state: PinnedState | undefined,
-    precedesSnapshot = false,
-    shrinks = false,
+    { precedesSnapshot = false, shrinks = false, untilTurn }: WriteOptions = {},
   ): Promise<number | undefined> {
     if (state === undefined) {
       await this.dropUnneeded();
@@ -239,7 +236,7 @@ export class CheckpointKeeper {
       await this.#checkBlocks();
       if (this.#closed) return undefined;
       try {
-        const written = await this.#write(meta, state);
+        const written = await this.#write(meta, inTurns(state, untilTurn));
         // Blocks that the state machine reads from cannot be given back, even if their pages move.
         const makesRoom = precedesSnapshot && this.#needed === 0;
         const file = this.#file;
@@ -403,7 +400,7 @@ export class CheckpointKeeper {
   }
 
   /** Writes the checkpoint, creating the file if necessary, and returns the size of the changes. */
-  async #write(meta: SnapshotMeta, state: PinnedState): Promise<number> {
+  async #write(meta: SnapshotMeta, state: Changes): Promise<number> {
     if (this.#hasAbandoned) return this.#replaceAbandoned(meta, state);
     const { disk, directory } = this.#deps;
     let file = this.#file;
@@ -417,7 +414,7 @@ export class CheckpointKeeper {
   }
 
   /** Writes a whole new file, and only then sets the damaged one aside. */
-  async #replaceAbandoned(meta: SnapshotMeta, state: PinnedState): Promise<number> {
+  async #replaceAbandoned(meta: SnapshotMeta, state: Changes): Promise<number> {
     const { disk, directory } = this.#deps;
     const path = join(directory, `tmp-${checkpointName}`);
     try {
@@ -434,7 +431,7 @@ export class CheckpointKeeper {
     }
   }
 
-  async #writeTo(file: CheckpointFile, meta: SnapshotMeta, state: PinnedState): Promise<number> {
+  async #writeTo(file: CheckpointFile, meta: SnapshotMeta, state: Changes): Promise<number> {
     const { disk, directory } = this.#deps;
     let written = 0;
     const isClosed = (): boolean => this.#closed;
@@ -496,4 +493,27 @@ export class CheckpointKeeper {
     this.#file = undefined;
     await file?.close();
   }
+}
+
+interface WriteOptions {
+  /** Whether a full snapshot is about to need space beside the file. */
+  readonly precedesSnapshot?: boolean;
+  /** Whether to compact the file, because no large checkpoint will need its free blocks. */
+  readonly shrinks?: boolean;
+  /** Awaited before each slice of pages is written. */
+  readonly untilTurn?: (() => Promise<void>) | undefined;
+}
+
+type Changes = Pick<PinnedState, 'changesSince'>;
+
+function inTurns(state: Changes, untilTurn: WriteOptions['untilTurn']): Changes {
+  if (untilTurn === undefined) return state;
+  return {
+    async *changesSince(earlier) {
+      for await (const slice of state.changesSince(earlier)) {
+        await untilTurn();
+        yield slice;
+      }
+    },
+  };
 }

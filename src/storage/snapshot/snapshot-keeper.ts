@@ -17,6 +17,7 @@ import type { Recovered } from '../recovery/recover.ts';
 import type { Damage, Repaired } from '../scrub/damage.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { ArrivingFiles } from './arriving-files.ts';
+import { MemberTurns } from './member-turns.ts';
 import { Settling } from './settling.ts';
 import { SnapshotFiles, StoredSnapshot } from './snapshot-files.ts';
 import { SnapshotPace } from './snapshot-pace.ts';
@@ -24,7 +25,9 @@ import {
   costOfCheckpoint,
   type Due,
   type Footprint,
+  maySnapshotWait,
   settledShare,
+  takesTurns,
   whatIsDue,
 } from './snapshot-policy.ts';
 import { leavingSpace, storeBytes } from './snapshot-space.ts';
@@ -56,6 +59,7 @@ export class SnapshotKeeper {
   readonly #deps: SnapshotKeeperDependencies;
   readonly #arriving: ArrivingFiles;
   readonly #pace: SnapshotPace;
+  readonly #turns: MemberTurns;
   /** Undefined if the store cannot ask for a snapshot. */
   readonly #settling: Settling | undefined;
   /** The size of the databases when they were last saved or loaded. */
@@ -82,6 +86,8 @@ export class SnapshotKeeper {
   #holdsUnread = false;
   /** The weight of the entries appended since startup or the last full snapshot, by kind. */
   #appended = { pages: 0, deltas: 0 };
+  /** The weight and the size of all entries appended since startup. */
+  readonly #total = { weight: 0, bytes: 0 };
   /** The number of `write` calls in progress. */
   #writes = 0;
   #started = false;
@@ -91,6 +97,7 @@ export class SnapshotKeeper {
     this.#deps = deps;
     this.#arriving = new ArrivingFiles(deps.disk, deps.directory);
     this.#pace = new SnapshotPace(deps.clock);
+    this.#turns = new MemberTurns(deps.clock);
     this.#files = new SnapshotFiles(deps.disk, deps.directory, deps.remover, []);
     this.#settling =
       deps.onOversized &&
@@ -139,8 +146,13 @@ export class SnapshotKeeper {
 
   /** Accounts for entries that are being appended to the log. */
   recordAppend(entries: readonly Entry[]): void {
-    for (const entry of entries)
-      this.#appended[isDelta(entry) ? 'deltas' : 'pages'] += weightOf(entry);
+    for (const entry of entries) {
+      const weight = weightOf(entry);
+      this.#appended[isDelta(entry) ? 'deltas' : 'pages'] += weight;
+      this.#total.weight += weight;
+      this.#total.bytes += entry.data.length;
+    }
+    if (entries.length > 0) this.#turns.recordAppend();
     this.#pace.recordAppend(entries);
     this.#settling?.recordAppend(entries);
     this.#deps.checkpointPace.recordAppend(entries);
@@ -168,17 +180,29 @@ export class SnapshotKeeper {
     }
     const isWhole = due === 'checkpoint and snapshot';
     const shrinks = this.#settling?.isActive === true;
+    const position = takesTurns(state?.wantsLocations !== undefined, this.#appended)
+      ? snapshot.voterPosition
+      : undefined;
+    const nextDueAt = this.#total.weight + (snapshot.thresholdBytes ?? 0);
+    const untilTurn = this.#turnOf(position, () => this.#total.weight < nextDueAt);
+    const how = { precedesSnapshot: isWhole, shrinks, untilTurn };
     const changedBytes = await checkpointPace.around(data.sizeBytes, () =>
-      queue.watch(checkpoint.writeIncremental(meta, state, isWhole, shrinks)),
+      queue.watch(checkpoint.writeIncremental(meta, state, how)),
     );
     if (changedBytes === undefined) {
-      await this.#writeWhole(snapshot);
+      await this.#writeWhole(snapshot, position);
       if (state === undefined) await queue.watch(checkpoint.dropUnneeded());
       return data.sizeBytes;
     }
     const cost = costOfCheckpoint(changedBytes, this.#appended);
-    if (isWhole) this.#beginWhole(meta);
+    if (isWhole) this.#beginWhole(meta, position);
     return cost;
+  }
+
+  /** Returns a function that waits for this server's turn, or undefined if it takes no turns. */
+  #turnOf(position: number | undefined, mayWait: () => boolean): (() => Promise<void>) | undefined {
+    if (position === undefined) return undefined;
+    return () => this.#turns.until(position, () => !this.#stopped && mayWait());
   }
 
   async #due({ data, meta }: Snapshot, state: PinnedState | undefined): Promise<Due> {
@@ -420,11 +444,11 @@ export class SnapshotKeeper {
    * Writes the latest checkpoint out as a snapshot, concurrently with log writes and newer
    * checkpoints.
    */
-  #beginWhole(meta: SnapshotMeta): void {
+  #beginWhole(meta: SnapshotMeta, position?: number): void {
     const data = this.#deps.checkpoint.read(meta);
     if (data === undefined) return;
     this.#whole = this.#makeRoom()
-      .then(() => this.#writeWhole({ meta, data }))
+      .then(() => this.#writeWhole({ meta, data }, position))
       .catch((error) => {
         if (!this.#stopped) this.#deps.logger.warn({ err: error }, 'no snapshot was written');
       })
@@ -448,10 +472,10 @@ export class SnapshotKeeper {
     );
   }
 
-  async #writeWhole({ meta, data }: Snapshot): Promise<void> {
+  async #writeWhole({ meta, data }: Snapshot, position: number | undefined): Promise<void> {
     this.#appended = { pages: 0, deltas: 0 };
     try {
-      await this.#put(meta, data);
+      await this.#put(meta, data, position);
       this.writeProblem = undefined;
     } catch (error) {
       this.writeProblem = `it cannot write a snapshot (${(error as Error).message})`;
@@ -462,15 +486,19 @@ export class SnapshotKeeper {
     // space by writing a second copy of the new snapshot, which then takes over as the fallback. If
     // the copy cannot be written, the older snapshot is kept.
     const whole = await this.#files.open(meta);
-    await this.#put(meta, whole)
+    await this.#put(meta, whole, position)
       .catch(() => {})
       .finally(() => whole.release());
   }
 
-  async #put(meta: SnapshotMeta, data: SnapshotData): Promise<void> {
-    const { log, queue } = this.#deps;
+  async #put(meta: SnapshotMeta, data: SnapshotData, position: number | undefined): Promise<void> {
+    const { checkpoint, log, queue } = this.#deps;
+    const bytesBefore = this.#total.bytes;
+    const untilTurn = this.#turnOf(position, () =>
+      maySnapshotWait(data.sizeBytes, this.#total.bytes - bytesBefore, checkpoint.heldShare),
+    );
     const chunks = data.transientChunks?.() ?? data.chunks();
-    const stored = await this.#store(this.#pace.inSteps(chunks));
+    const stored = await this.#store(this.#pace.inSteps(chunks, untilTurn));
     // Close the open log segment before publishing the snapshot. An open segment's name does not
     // give its first index, so recovery has to infer it, and can only do that if no open segment
     // contains an entry that the snapshot covers.

@@ -57,8 +57,14 @@ export class SnapshotPace {
     this.#busyUntil = this.#clock.now() + busyForMs;
   }
 
-  /** Yields the same contents in small steps, leaving time for other work in between. */
-  async *inSteps(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  /**
+   * Yields the same contents in small steps, leaving time for other work in between.
+   * @param untilTurn if given, it takes the place of the pauses (see `MemberTurns`)
+   */
+  async *inSteps(
+    chunks: AsyncIterable<Uint8Array>,
+    untilTurn?: () => Promise<void>,
+  ): AsyncGenerator<Uint8Array> {
     const clock = this.#clock;
     const logBytesBefore = this.#logBytes;
     let bytes = 0;
@@ -74,7 +80,8 @@ export class SnapshotPace {
         if (bytes < nextBreakAt) continue;
         nextBreakAt = bytes + stepBytes;
         const isAhead = this.#logBytes - logBytesBefore < bytes * maxLogShare;
-        if (!isAhead || clock.now() >= this.#busyUntil) restMs = 0;
+        if (!isAhead || clock.now() >= this.#busyUntil || untilTurn !== undefined) restMs = 0;
+        await untilTurn?.();
         if (restMs < minPauseMs) {
           await nextTurn(clock);
         } else {

@@ -30,6 +30,9 @@ const postponement = { heldShare: 1 / 16, factor: 1.5 };
  */
 const costlyCheckpoint = { minBytes: 16 * 1024 ** 2, factor: 16 };
 
+/** The limits of `maySnapshotWait`, as fractions of the data and of the checkpoint file. */
+const waitingShare = { log: 1 / 8, held: 1 / 5 };
+
 /** An extra snapshot is only written to reclaim disk space if it would free this many bytes. */
 const worthwhileBytes = 64 * 1024 ** 2;
 
@@ -82,6 +85,22 @@ export function whatIsDue(state: StoreState): Due {
     appended.deltas >= bytes * deltaShareOfSnapshot ||
     snapshot.logBytes >= bytes * logShare;
   return isSnapshotDue ? 'checkpoint and snapshot' : 'checkpoint';
+}
+
+/**
+ * Returns whether the members take turns at saving their state (see `MemberTurns`). That takes longer,
+ * which is affordable only if it frees no memory, and if the log consists of deltas and so grows slowly.
+ */
+export function takesTurns(freesMemory: boolean, { deltas, pages }: StoreState['appended']): boolean {
+  return !freesMemory && deltas > pages;
+}
+
+/**
+ * Returns whether a full snapshot may still wait for its turn, given the disk space that stays in use
+ * until it is finished: the log since it began, and the checkpoint's blocks that it has yet to read.
+ */
+export function maySnapshotWait(dataBytes: number, logBytes: number, heldShare: number): boolean {
+  return logBytes < dataBytes * waitingShare.log && heldShare < waitingShare.held;
 }
 
 /** Returns the size with which a checkpoint counts toward the wait for the next one. */
