@@ -1,6 +1,30 @@
+import type { PinnedState } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { bytesOfSlice, type PageSlice } from '../../vfs/checkpoint/page-slice.ts';
 import { checkpointBlockBytes } from './format.ts';
 import type { ChangedPage, DatabaseChange } from './generation-writer.ts';
+
+/** The source of a checkpoint's pages. */
+export interface Changes extends Pick<PinnedState, 'changesSince'> {
+  /** See `CheckpointFile.write`. */
+  readonly stepBytes?: number;
+}
+
+/** A checkpoint that is in no hurry writes in small steps, because a log write may wait for one. */
+const unhurriedStepBytes = 256 * 1024;
+
+/** Returns the same changes, which await `untilTurn` before each slice if it is given. */
+export function inTurns(changes: Changes, untilTurn: (() => Promise<void>) | undefined): Changes {
+  if (untilTurn === undefined) return changes;
+  return {
+    stepBytes: unhurriedStepBytes,
+    async *changesSince(earlier) {
+      for await (const slice of changes.changesSince(earlier)) {
+        await untilTurn();
+        yield slice;
+      }
+    },
+  };
+}
 
 /**
  * Groups the slices of `PinnedState.changesSince` by database. Each database's changes must be

@@ -213,17 +213,20 @@ export class CheckpointFile {
    * Writes a new checkpoint and makes it durable. `changes` must list every existing database,
    * including unchanged ones. If the device is full or `changes` cannot be read, the previous
    * checkpoint remains intact and the call may be retried. Any other failure is permanent.
+   * @param stepBytes if given, the file is flushed after this many bytes, which is sooner than usual
    */
   async write(
     meta: SnapshotMeta,
     changes: Iterable<DatabaseChange> | AsyncIterable<DatabaseChange>,
+    stepBytes?: number,
   ): Promise<void> {
     assert(!this.#busy, 'one checkpoint at a time');
     this.#hasWritten = false;
     if (this.#failure !== undefined) throw this.#failure;
     this.#busy = true;
     const checksum = this.#checksum;
-    const writer = new GenerationWriter(this.#writing, this.#blocks, checksum);
+    const file = stepBytes === undefined ? this.#writing : durableInSteps(this.#writing, stepBytes);
+    const writer = new GenerationWriter(file, this.#blocks, checksum, stepBytes);
     const number = this.#nextNumber;
     try {
       while (!this.checkSomeBlocks());

@@ -14,7 +14,7 @@ import type { FileRemover } from '../recovery/file-remover.ts';
 import type { Repaired, StoredPage } from '../scrub/damage.ts';
 import { leavingSpace, spaceGuard } from '../snapshot/snapshot-space.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
-import { databasesIn } from './change-list.ts';
+import { type Changes, databasesIn, inTurns } from './change-list.ts';
 import { changedLocations } from './changed-locations.ts';
 import { CheckpointData } from './checkpoint-data.ts';
 import { CheckpointFile } from './checkpoint-file.ts';
@@ -445,7 +445,7 @@ export class CheckpointKeeper {
         yield slice;
       }
     }
-    await file.write(meta, databasesIn(counted(state.changesSince(file.meta))));
+    await file.write(meta, databasesIn(counted(state.changesSince(file.meta))), state.stepBytes);
     return written;
   }
 
@@ -502,18 +502,4 @@ interface WriteOptions {
   readonly shrinks?: boolean;
   /** Awaited before each slice of pages is written. */
   readonly untilTurn?: (() => Promise<void>) | undefined;
-}
-
-type Changes = Pick<PinnedState, 'changesSince'>;
-
-function inTurns(state: Changes, untilTurn: WriteOptions['untilTurn']): Changes {
-  if (untilTurn === undefined) return state;
-  return {
-    async *changesSince(earlier) {
-      for await (const slice of state.changesSince(earlier)) {
-        await untilTurn();
-        yield slice;
-      }
-    },
-  };
 }

@@ -60,7 +60,7 @@ export class GenerationWriter {
   readonly #blocks: Blocks;
   readonly #checksum: (bytes: Uint8Array) => number;
   /** Holds the writes in flight, followed by the current run at `#runStart`. */
-  readonly #buffer = Buffer.allocUnsafeSlow(maxBytesInFlight);
+  readonly #buffer: Buffer;
   #runStart = 0;
   #runBlock = 0;
   #runBytes = 0;
@@ -68,7 +68,13 @@ export class GenerationWriter {
   #inFlight: Promise<void>[] = [];
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(file: WritableFile, blocks: Blocks, checksum: (bytes: Uint8Array) => number) {
+  constructor(
+    file: WritableFile,
+    blocks: Blocks,
+    checksum: (bytes: Uint8Array) => number,
+    bytesInFlight = maxBytesInFlight,
+  ) {
+    this.#buffer = Buffer.allocUnsafeSlow(bytesInFlight);
     this.#file = file;
     this.#blocks = blocks;
     this.#checksum = checksum;
@@ -219,7 +225,7 @@ export class GenerationWriter {
   /** Returns whether `#settled` must be awaited before the next block is appended. */
   #isBufferFull(): boolean {
     const usedBytes = this.#runStart + this.#runBytes;
-    return usedBytes === maxBytesInFlight || this.#inFlight.length >= maxWritesInFlight;
+    return usedBytes === this.#buffer.length || this.#inFlight.length >= maxWritesInFlight;
   }
 
   /** Buffers a block, so that contiguous blocks are written together. */

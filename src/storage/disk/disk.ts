@@ -132,13 +132,13 @@ export const stepBytes = 1024 * 1024;
  * would flush hundreds of MiB at the end and stall the Raft log on the same disk, where a 4 KiB
  * write could then take up to 0.25 s.
  */
-export function durableInSteps(file: WritableFile): WritableFile {
+export function durableInSteps(file: WritableFile, bytesPerStep = stepBytes): WritableFile {
   let writtenBytes = 0;
   return {
     write: async (source, offset) => {
       await file.write(source, offset);
       writtenBytes += source.length;
-      if (writtenBytes >= stepBytes) await sync();
+      if (writtenBytes >= bytesPerStep) await sync();
     },
     sync,
     truncate: (sizeBytes) => file.truncate(sizeBytes),

@@ -91,7 +91,10 @@ export function whatIsDue(state: StoreState): Due {
  * Returns whether the members take turns at saving their state (see `MemberTurns`). That takes longer,
  * which is affordable only if it frees no memory, and if the log consists of deltas and so grows slowly.
  */
-export function takesTurns(freesMemory: boolean, { deltas, pages }: StoreState['appended']): boolean {
+export function takesTurns(
+  freesMemory: boolean,
+  { deltas, pages }: StoreState['appended'],
+): boolean {
   return !freesMemory && deltas > pages;
 }
 
