@@ -391,7 +391,7 @@ for (const [when, { precedes, shrinks, isHeld, changed = 0, length = oversized }
     );
     if (isHeld) hold();
     const values = numbered(1, changed + 1);
-    await write(2, stateWith(values, undefined, half + 4), precedes, shrinks);
+    await write(2, stateWith(values, undefined, half + 4), { precedesSnapshot: precedes, shrinks });
     t.equal(keeper.readPages() && keeper.fileBytes < length * blockBytes, isCompacted);
   });
 }
