@@ -21,7 +21,7 @@ interface Cost {
   readonly cpuMs: number;
   /** The resident memory of the largest server, at the end. */
   readonly megabytes: number;
-  /** The longest turn of any thread, or 0 if none was long enough for the probe to notice. */
+  /** The longest turn of a main or Raft thread, or 0 if none was long enough for the probe to notice. */
   readonly turnMs: number;
 }
 

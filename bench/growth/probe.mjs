@@ -1,11 +1,13 @@
 /**
- * Preloaded into a server, with two parameters in its URL. Each thread appends its long turns to the
- * file `turns`, and the wall clock is moved forward by `aheadMs`.
+ * Preloaded into a server, with two parameters in its URL. The two threads that every commit needs
+ * append their long turns to the file `turns`, and the wall clock is moved forward by `aheadMs`.
  *
  * A turn is measured in the thread's CPU time, which other programs on the machine do not distort.
- * The figure is the time between two runs of a timer, so it may be up to `sampleMs` too high.
+ * The figure is the time between two runs of a timer, so it may be up to `sampleMs` too high. A
+ * thread's first turn, which loads the program, is left out.
  */
-import { appendFileSync, openSync, readSync } from 'node:fs';
+import { appendFileSync, openSync, readFileSync, readSync } from 'node:fs';
+import { isMainThread } from 'node:worker_threads';
 
 const sampleMs = 10;
 const parameters = new URL(import.meta.url).searchParams;
@@ -17,11 +19,15 @@ function threadTimeMs() {
   return Number.parseInt(text.toString('latin1', 0, length), 10) / 1e6;
 }
 
-let beforeMs = threadTimeMs();
-setInterval(() => {
-  const turnMs = threadTimeMs() - beforeMs;
-  beforeMs += turnMs;
-  if (turnMs > sampleMs) appendFileSync(parameters.get('turns'), `${turnMs}\n`);
+let beforeMs;
+const timer = setInterval(() => {
+  const isFirst = beforeMs === undefined;
+  if (isFirst && !isMainThread && readFileSync('/proc/thread-self/comm', 'utf8') !== 'raft\n')
+    clearInterval(timer);
+  const nowMs = threadTimeMs();
+  if (!isFirst && nowMs - beforeMs > sampleMs)
+    appendFileSync(parameters.get('turns'), `${nowMs - beforeMs}\n`);
+  beforeMs = nowMs;
 }, sampleMs).unref();
 
 const { now } = Date;

@@ -1,14 +1,17 @@
 // Plan: long
 
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import t from 'tap';
 import { run } from '../../src/cli/main.ts';
 import { ScriptedServer } from '../client/scripted-server.ts';
 import { bufferedText } from '../support/buffered-text.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
+import { sqlCommand } from './sql-command.ts';
 
 t.setTimeout(300_000);
 
@@ -28,6 +31,21 @@ async function feed(
 
 const ask = async (database: string, sql: string): Promise<string> =>
   (await dqlited(['sql', '-s', daemon.address, '--format', 'csv', database, sql])).out;
+
+t.test('reading ahead neither hides an error nor waits for an open pipe', async (t) => {
+  const inserts = (from, count) =>
+    Array.from({ length: count }, (_, at) => `INSERT INTO t VALUES (${from + at});\n`).join('');
+  await ask('ahead', 'CREATE TABLE t(id INTEGER PRIMARY KEY)');
+  const child = spawn(program, ['sql', '-s', daemon.address, 'ahead'], { stdio: 'pipe' });
+  child.stdin.write(inserts(0, 100) + inserts(99, 100));
+  const [err, [code]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
+  t.match({ code, err }, { code: 1, err: 'line 101: UNIQUE constraint failed' });
+
+  const utf16 = Buffer.from(`\ufeff${inserts(100, 100)}`, 'utf16le');
+  const damaged = Readable.from([utf16, Buffer.of(0, 0xdc, 0, 0xdc)]);
+  t.match(await sqlCommand(daemon.address, ['ahead'], damaged), { err: 'is damaged' });
+  t.match(await ask('ahead', 'SELECT count(*) FROM t'), /^200\r?$/m, 'the intact chunk has run');
+});
 
 t.test('the dump of native SQLite becomes the same database', async (t) => {
   const file = join(directory, 'source');

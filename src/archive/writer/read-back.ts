@@ -48,18 +48,18 @@ export class ReadBack {
     const timeline = this.#timeline;
     const snapshots = await timeline.snapshots();
     const marks = await timeline.digestMarks();
-    let last = 0;
-    for await (const piece of timeline.log(snapshots.at(-1)?.index ?? (0 as Index))) {
-      last = Math.max(last, piece.last);
-    }
+    const pieces: LogName[] = [];
+    for await (const piece of timeline.log(0 as Index)) pieces.push(piece);
     for (const snapshot of [...snapshots.reverse(), undefined]) {
       const after = snapshot?.index ?? (0 as Index);
       const chain = snapshot && (await this.#readSnapshot(snapshot));
-      if (after < last) await this.#readLog(after, chain, last);
+      const following = pieces.splice(pieces.findLastIndex(({ last }) => last <= after) + 1);
+      await this.#readLog(following, { last: after, chain });
+      // A piece that spans the snapshot must also continue the piece before it.
+      pieces.push(...following.filter(({ first }) => first <= after));
       for (const mark of marks.splice(marks.findLastIndex(({ index }) => index < after) + 1)) {
         await this.#read(mark, () => timeline.readDigests(mark));
       }
-      last = after;
     }
   }
 
@@ -75,10 +75,12 @@ export class ReadBack {
     return manifest?.chain;
   }
 
-  async #readLog(after: Index, chain: Chain | undefined, last: number): Promise<void> {
-    let previous = { last: after, chain };
-    for await (const piece of this.#timeline.log((after + 1) as Index)) {
-      if (piece.first > last) break;
+  async #readLog(
+    pieces: readonly LogName[],
+    start: { readonly last: Index; readonly chain: Chain | undefined },
+  ): Promise<void> {
+    let previous = start;
+    for (const piece of pieces) {
       const expected = piece.first === previous.last + 1 ? previous.chain : undefined;
       const found = await this.#read(piece, async () => {
         const hashes = (await this.#timeline.readLog(piece))?.chain;

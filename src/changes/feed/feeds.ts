@@ -7,6 +7,7 @@ import type { EntryName } from '../../protocol/log.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Commit, CommitSubscriber } from '../../replica/commit-stream.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
+import { stepWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { SchemaQueries } from '../diff/table-definition.ts';
 import { Backfill, type BackfillDependencies } from './backfill.ts';
 import { historyOf } from './cursor.ts';
@@ -55,7 +56,11 @@ export class Feeds implements CommitSubscriber {
     const directory = new FeedDirectory(deps.directory, onFailure);
     const storedFeeds = await directory.load();
     const feeds = new Feeds(deps, directory);
-    for (const stored of storedFeeds) feeds.#add(stored);
+    for (const stored of storedFeeds) {
+      feeds.#add(stored);
+      const pause = yieldIfSliceExpired(stepWork);
+      if (pause !== undefined) await pause;
+    }
     deps.machine.commits.subscribe(feeds);
     deps.machine.listen({ followingEnded: () => feeds.#pause() });
     return feeds;

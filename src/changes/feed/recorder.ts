@@ -87,8 +87,7 @@ export class Recorder {
    * feed has been positioned at that index.
    */
   resume(index: number, image: Image, done: () => void): void {
-    this.#add(this.#resume(index, image));
-    this.#then(done);
+    this.#add(this.#resume(index, image, done));
   }
 
   /** @param image the database after the commit */
@@ -126,10 +125,14 @@ export class Recorder {
    * be recorded until the next `resume`.
    */
   pause(done?: () => void): void {
-    this.#then(() => {
-      this.#rebase(undefined);
-      done?.();
-    });
+    // A restore pauses all recorders in one turn, and most have nothing to finish.
+    if (done === undefined && this.#jobs.length === 0) this.#rebase(undefined);
+    else {
+      this.#then(() => {
+        this.#rebase(undefined);
+        done?.();
+      });
+    }
   }
 
   /** Stops the recorder for shutdown, abandoning any queued work. */
@@ -138,7 +141,7 @@ export class Recorder {
     await this.#running;
   }
 
-  *#resume(index: number, image: Image): Job {
+  *#resume(index: number, image: Image, done: () => void): Job {
     const { log, onFailure } = this.#deps;
     this.#rebase(image);
     try {
@@ -147,6 +150,7 @@ export class Recorder {
       onFailure(index, error);
       log.restartAt(index);
     }
+    done();
   }
 
   *#record(entry: EntryTime, image: Image): Job {

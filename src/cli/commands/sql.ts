@@ -185,7 +185,7 @@ async function runInput(session: ShellSession): Promise<void> {
     hasEnded = true;
     bar.end();
     // A pending read would keep the process alive for as long as a pipe stays open.
-    terminal.in.destroy();
+    terminal.in.destroy?.();
   }
 }
 

@@ -15,7 +15,7 @@ import {
  */
 export interface Terminal {
   readonly in: NodeJS.ReadableStream & {
-    destroy(): unknown;
+    destroy?(): unknown;
     readonly isTTY?: boolean;
     /** In raw mode, keys arrive one at a time and Ctrl-C is an ordinary key. */
     setRawMode?(isRaw: boolean): unknown;

@@ -9,6 +9,8 @@ import type { ShellSession } from './shell-session.ts';
 
 /** The maximum size of a batch. A larger statement is sent on its own. */
 const maxRequestBytes = 256 * 1024;
+/** With fewer statements in a chunk, parsing takes too little time to be worth reading ahead. */
+const minBulkItems = 32;
 const sqliteConstraintForeignkey = 787;
 
 /**
@@ -43,8 +45,9 @@ export class Script {
     await this.#orRollBack(async () => {
       for (let next = await batches.next(); !next.done; ) {
         // The request leaves in this turn. A dot command may read the same input, so it goes first.
-        const isPlain = next.value.every((item) => 'sql' in item);
-        const following = isPlain ? nextTurn().then(() => batches.next()) : undefined;
+        const isBulk =
+          next.value.length >= minBulkItems && next.value.every((item) => 'sql' in item);
+        const following = isBulk ? nextTurn().then(() => batches.next()) : undefined;
         // A bad chunk is reported only once the statements before it have run.
         following?.catch(() => {});
         await this.#runAll(next.value);

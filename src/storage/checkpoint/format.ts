@@ -128,17 +128,27 @@ export interface Directory {
 export function encodeDirectory({ meta, databases }: Directory): Buffer {
   const configuration =
     meta === undefined ? Buffer.alloc(0) : encodeConfiguration(meta.configuration);
-  const head = Buffer.alloc(28);
-  head.writeBigUInt64LE(BigInt(meta?.index ?? 0), 0);
-  head.writeBigUInt64LE(BigInt(meta?.term ?? 0), 8);
-  head.writeBigUInt64LE(BigInt(meta?.configurationIndex ?? 0), 16);
-  head.writeUInt32LE(configuration.length, 24);
-  const pieces = [head, configuration, number(databases.length)];
+  const sizeBytes = databases.reduce(
+    (sum, { name, tables }) => sum + 8 + name.length + 8 * tables.length,
+    32 + configuration.length,
+  );
+  const bytes = Buffer.alloc(sizeBytes);
+  bytes.writeBigUInt64LE(BigInt(meta?.index ?? 0), 0);
+  bytes.writeBigUInt64LE(BigInt(meta?.term ?? 0), 8);
+  bytes.writeBigUInt64LE(BigInt(meta?.configurationIndex ?? 0), 16);
+  let at = bytes.writeUInt32LE(configuration.length, 24);
+  bytes.set(configuration, at);
+  at = bytes.writeUInt32LE(databases.length, at + configuration.length);
   for (const { name, pageCount, tables } of databases) {
-    const bytes = Buffer.from(name, 'latin1');
-    pieces.push(number(bytes.length), bytes, number(pageCount), encodeLocations(tables));
+    at = bytes.writeUInt32LE(name.length, at);
+    at += bytes.write(name, at, 'latin1');
+    at = bytes.writeUInt32LE(pageCount, at);
+    for (const { block, checksum } of tables) {
+      at = bytes.writeUInt32LE(block, at);
+      at = bytes.writeUInt32LE(checksum, at);
+    }
   }
-  return Buffer.concat(pieces);
+  return bytes;
 }
 
 /**
@@ -179,25 +189,4 @@ export function decodeDirectory(bytes: Buffer): Directory {
 /** Returns the number of page tables that a database of this size needs. */
 export function tablesFor(pageCount: number): number {
   return Math.ceil(pageCount / tablePages);
-}
-
-function number(value: number): Buffer {
-  const bytes = Buffer.alloc(4);
-  bytes.writeUInt32LE(value);
-  return bytes;
-}
-
-/**
- * Encodes the locations of page tables for the checkpoint's directory. This is a hot path, because
- * every checkpoint rewrites the locations of all tables, and there are 512 tables per GiB of data.
- */
-function encodeLocations(locations: readonly BlockLocation[]): Buffer {
-  const bytes = Buffer.alloc(8 * locations.length);
-  let at = 0;
-  for (const { block, checksum } of locations) {
-    bytes.writeUInt32LE(block, at);
-    bytes.writeUInt32LE(checksum, at + 4);
-    at += 8;
-  }
-  return bytes;
 }
