@@ -11,6 +11,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { daemonCommand, directoryUntilExit, program } from '../test/support/daemon.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';
+import { until } from '../test/support/until.ts';
 import { number, table } from './comparison/table.ts';
 import { type Axis, axes, runSql } from './growth/axes.ts';
 import { cpuTimeUs } from './machine/processes.ts';
@@ -48,6 +49,16 @@ async function costsOf(axis: Axis, size: number): Promise<Map<string, Cost>> {
     const address = await leader();
     for (let i = 0; i < count; i++) await runSql(address, 'app', 'INSERT INTO t VALUES (1)');
   };
+  // The first leader after a start or a failure may not last.
+  const firstWrite = (): Promise<unknown> =>
+    until(
+      () =>
+        write(1).then(
+          () => true,
+          () => false,
+        ),
+      () => 'the cluster accepts no write',
+    );
 
   const costs = new Map<string, Cost>();
   const measure = async (step: string, work: () => Promise<unknown>): Promise<void> => {
@@ -73,7 +84,7 @@ async function costsOf(axis: Axis, size: number): Promise<Map<string, Cost>> {
     probe.searchParams.set('aheadMs', String(axis.offMs?.(size) ?? 0));
     await measure('start', async () => {
       await Promise.all(cluster.nodes.map((node) => cluster.start(node)));
-      await write(1);
+      await firstWrite();
       await cluster.untilApplied();
       detach = await axis.attach?.(addresses(), size);
     });
@@ -83,7 +94,7 @@ async function costsOf(axis: Axis, size: number): Promise<Map<string, Cost>> {
     await measure('failover', async () => {
       await cluster.kill([await cluster.leader()]);
       detach?.();
-      await write(1);
+      await firstWrite();
       detach = await axis.attach?.(addresses(), size);
     });
   } finally {
