@@ -409,7 +409,8 @@ class Planner {
       : // What the range wrote to any other virtual table is reversed row by row, or refused.
         (isNewer || !(isDropped || (wasWritten && module !== 'fts5') || /^rtree/.test(module))) &&
         (content !== undefined ||
-          ((isNewer || hasNewTriggers) && !triggers.every(({ isLog }) => isLog)));
+          ((isNewer || hasNewTriggers || (module === 'fts5' && !wasWritten)) &&
+            !triggers.every(({ isLog }) => isLog)));
     if (!isAffected) return undefined;
     const idColumn = fullText?.idColumn ?? rows?.shape.hiddenRowid ?? 'rowid';
     const sourceName = content ?? rows?.shape.name ?? '';

@@ -2,6 +2,7 @@
 
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
@@ -45,6 +46,24 @@ t.test('reading ahead neither hides an error nor waits for an open pipe', async 
   const damaged = Readable.from([utf16, Buffer.of(0, 0xdc, 0, 0xdc)]);
   t.match(await sqlCommand(daemon.address, ['ahead'], damaged), { err: 'is damaged' });
   t.match(await ask('ahead', 'SELECT count(*) FROM t'), /^200\r?$/m, 'the intact chunk has run');
+});
+
+t.test('`.read` of a named pipe ends with the pipe, or at the first error', async (t) => {
+  const pipe = join(directory, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  for (const [script, staysOpen, expected] of [
+    ['SELECT 6 * 7;\n', false, { code: 0, out: '42' }],
+    ['SELECT nope;\n', true, { code: 1, err: 'no such column: nope' }],
+  ]) {
+    const child = spawn(program, ['sql', '-s', daemon.address, 'piped', `.read ${pipe}`]);
+    const ended = Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')]);
+    const writer = await open(pipe, 'w');
+    await writer.write(script);
+    if (!staysOpen) await writer.close();
+    const [out, err, [code]] = await ended;
+    await writer.close();
+    t.match({ code, out, err }, expected);
+  }
 });
 
 t.test('the dump of native SQLite becomes the same database', async (t) => {

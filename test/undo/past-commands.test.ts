@@ -56,6 +56,31 @@ t.test('an index with its own text gets it back, with a warning about new trigge
   t.equal(await sql('own', found, hidden), 'found 1,2,3\n0');
 });
 
+t.test('an index that has missed the mistake and was refilled is restored, or named', async (t) => {
+  const refill = `DELETE FROM search; INSERT INTO search (rowid, body) SELECT id, body ->> 'text' FROM posts`;
+  const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT); CREATE VIRTUAL TABLE search USING fts5 (body);
+    ${added}; ${documents}`;
+  const deletion = 'DELETE FROM posts WHERE id = 1';
+  const edit = "UPDATE posts SET body = json_object('text', 'rum') WHERE id = 1";
+  for (const [name, mistake, later, warns, result] of [
+    ['refilled', deletion, refill, false, 'found 1,2'],
+    [
+      'extended',
+      deletion,
+      "INSERT INTO posts VALUES (3, json_object('text', 'tea'))",
+      false,
+      'found 1,2,3',
+    ],
+    ['edited', edit, refill, true, 'found 2'],
+  ]) {
+    const id = await mistaken(name, setup, mistake);
+    await sql(name, later);
+    const { code, err } = await undo(name, id, '--yes');
+    const hasWarned = err.includes('warning: the full-text index search has changed since');
+    t.same([code, hasWarned, await sql(name, found)], [0, warns, result], name);
+  }
+});
+
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
   const id = await mistaken(
     'skipped',

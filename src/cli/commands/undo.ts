@@ -199,7 +199,7 @@ async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Pr
       later: reversal.needsLaterCommits ? later : undefined,
       onProgress: (step) => steps.show(step),
     });
-    const warn = warnerOf(undo, history, later, reversal);
+    const warn = warnerOf(undo, history, later, run);
     if (options.sql) return await printReversal(undo, run, warn);
     await sessionOf(undo).run((sql) => run.plan(sql));
     warn();
@@ -233,7 +233,7 @@ function warnerOf(
   { options, steps, terminal }: Undo,
   history: RowHistory,
   later: LaterCommits,
-  { indexes }: Reversal,
+  run: UndoRun,
 ): Warn {
   const incomplete =
     'the archive lacks some of the later writes, so those were compared by value only';
@@ -241,12 +241,6 @@ function warnerOf(
     'if the mistake both moved and edited rows, some may exist twice after the undo: compare the skipped rows with the restored rows, and delete the duplicates';
   const unguarded =
     'the script cannot notice if the id of a parent row is reused before it runs: --strict adds that check';
-  const outdated = indexes
-    .filter(({ restoresOldText }) => restoresOldText)
-    .map(
-      ({ sql }) =>
-        `the triggers of ${sql.label} have changed since the commit, but its rows get their earlier text back: fill it again if they must follow the new triggers`,
-    );
   const reported = new Set<string>();
   return (outcome) => {
     steps.end();
@@ -255,7 +249,7 @@ function warnerOf(
       options.sql && !options.strict && history.restoresChildren && unguarded,
       !later.isComplete && incomplete,
       outcome?.mayHaveDuplicates && duplicates,
-      ...outdated,
+      ...run.script.indexes.map(({ method }) => method.warning),
     ];
     for (const warning of warnings) {
       if (!warning || reported.has(warning)) continue;

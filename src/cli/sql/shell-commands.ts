@@ -1,5 +1,7 @@
-import { createReadStream } from 'node:fs';
+import { createReadStream, fstatSync, open } from 'node:fs';
+import { Socket } from 'node:net';
 import { resolve } from 'node:path';
+import { promisify } from 'node:util';
 import { Cluster } from '../../admin/cluster.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
@@ -281,16 +283,22 @@ async function readScript(session: ShellSession, file: string): Promise<void> {
   const path = resolve(session.pathOf(file));
   if (session.openFiles.includes(path)) throw new UsageError(`${file} reads itself`);
   session.openFiles.push(path);
+  const reading = new AbortController();
   try {
-    await shellScript(session, file).read(chunksOf(path, file));
+    await shellScript(session, file).read(chunksOf(path, file, reading.signal));
   } finally {
+    reading.abort();
     session.openFiles.pop();
   }
 }
 
-async function* chunksOf(path: string, file: string): AsyncGenerator<Buffer> {
+async function* chunksOf(path: string, file: string, signal: AbortSignal): AsyncGenerator<Buffer> {
   try {
-    yield* createReadStream(path);
+    const fd = await promisify(open)(path, 'r');
+    // A file stream's read of an idle pipe cannot be cancelled, and would keep the process alive.
+    yield* fstatSync(fd).isFIFO()
+      ? new Socket({ fd, readable: true, writable: false, signal })
+      : createReadStream(path, { fd, signal });
   } catch (error) {
     throw new Failure(`${file} cannot be read: ${(error as Error).message.split(',')[0]}`);
   }

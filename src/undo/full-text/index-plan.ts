@@ -22,11 +22,13 @@ export interface IndexMethod {
    */
   readonly action: 'rebuild' | 'triggers' | 'leave';
   /** The entries that the result must have. Undefined if the method is exact without that check. */
-  readonly earlier?: EarlierIndex;
+  readonly earlier?: EarlierIndex | undefined;
   /** Whether to check that the triggers delete only documents that the index has, and add none twice. */
   readonly keepsCount?: boolean;
   /** A condition on the live database, without which the method does not apply. */
   readonly requires?: string;
+  /** Why the index may be out of step afterwards, if it may. */
+  readonly warning?: string;
 }
 
 /** How an undo keeps an index in step with the rows that it writes. */
@@ -41,12 +43,10 @@ export interface IndexPlan {
   readonly triggers: readonly IndexTrigger[];
   /** The methods to try, in order. If none applies, the index cannot be restored exactly. */
   readonly methods: readonly IndexMethod[];
-  /** Whether the undo writes back text that other triggers than the present ones had stored. */
-  readonly restoresOldText: boolean;
 }
 
 /** What the schema and the changed rows tell about an index. */
-export interface IndexFacts extends Omit<IndexPlan, 'methods' | 'restoresOldText'> {
+export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   /** Whether it is an FTS5 index with external content. Triggers alone tie most others to a table. */
   readonly isExternal: boolean;
   /** The table or view whose rows are the documents. */
@@ -86,13 +86,7 @@ export function planIndex(
 ): IndexPlan | undefined {
   const { content, isDropped, sql, triggers, updatesContent } = facts;
   const methods = new IndexPlanner(facts, versions, file).methods();
-  const restoresOldText = facts.hasNewTriggers && isReversedAsTable(facts);
-  return methods && { sql, content, isDropped, updatesContent, triggers, methods, restoresOldText };
-}
-
-/** The undo itself writes the earlier rows of an index that stores its text, as for any table. */
-function isReversedAsTable({ isExternal, isNewer, wasWritten }: IndexFacts): boolean {
-  return wasWritten && !isExternal && !isNewer;
+  return methods && { sql, content, isDropped, updatesContent, triggers, methods };
 }
 
 class IndexPlanner {
@@ -118,8 +112,10 @@ class IndexPlanner {
     if (isNewer) return changesInput ? this.#following() : undefined;
     const restoring = isExternal ? this.#restoring() : this.#leaving();
     if (restoring === undefined || isDropped || !sql.isReadable) return restoring;
-    if (isReversedAsTable(this.#facts)) return restoring;
-    if (!hasNewTriggers && !this.#wasUnused()) return restoring;
+    const isRedefined = isExternal
+      ? hasNewTriggers || this.#wasUnused()
+      : hasNewTriggers && !wasWritten;
+    if (!isRedefined) return restoring;
     if (!changesInput && !wasWritten) return undefined;
     return [...restoring.flatMap((method) => this.#ifUntouched(method)), ...this.#following()];
   }
@@ -157,10 +153,31 @@ class IndexPlanner {
     return [{ action: 'leave', requires }];
   }
 
-  /** The methods for an index without external content. */
+  /**
+   * The methods for an index without external content. Nothing but its triggers ties it to a table, and
+   * its ids need not be those of the rows, so a failed check is no proof that the undo is wrong.
+   */
   #leaving(): IndexMethod[] | undefined {
-    if (!this.#facts.changesContent) return undefined;
-    return this.#facts.sql.isReadable ? [leave] : this.#ifUntouched(leave);
+    const { changesContent, hasNewTriggers, sql, wasWritten } = this.#facts;
+    if (!changesContent) return undefined;
+    if (!sql.isReadable) return this.#ifUntouched(leave);
+    // The undo itself writes the earlier rows of an index that stores its text, as for any table.
+    const outdated = `the triggers of ${sql.label} have changed since the commit, but its rows get their earlier text back: fill it again if they must follow the new triggers`;
+    if (wasWritten) return [hasNewTriggers ? { ...leave, warning: outdated } : leave];
+    if (hasNewTriggers) return [leave];
+    const earlier = this.#earlier();
+    const warning = `${sql.label} has changed since the commit, and may not match the restored rows: fill it again`;
+    const checked = (['leave', 'triggers'] as const).map((action) => ({ action, earlier }));
+    return [...(earlier === undefined ? [] : checked), { ...leave, warning }];
+  }
+
+  /** Returns undefined if SQLite cannot read the index. */
+  #earlier(): EarlierIndex | undefined {
+    const { after, before } = this.#versions;
+    const source = { ...this.#facts, before, after: this.#facts.isDropped ? undefined : after };
+    return unlessFailing(() =>
+      readEarlierIndex({ ...source, file: this.#file, written: this.#written() }),
+    );
   }
 
   /** Restricts a method to an index that nothing has written since the range. */
@@ -180,8 +197,8 @@ class IndexPlanner {
    * compared with its earlier entries, whichever method has written it.
    */
   #restoring(): IndexMethod[] | undefined {
-    const facts = this.#facts;
-    const { allTriggers, changesContent, content, isDropped, sql, triggers, wasWritten } = facts;
+    const { allTriggers, changesContent, content, isDropped, sql, triggers, wasWritten } =
+      this.#facts;
     const { after, before } = this.#versions;
     const isVerbatim = this.#isVerbatim;
     const isComplete = new Set(allTriggers.map(({ event }) => event)).size === 3;
@@ -192,8 +209,7 @@ class IndexPlanner {
     if (wasMirror && (isDropped || (isVerbatim && changesContent && wasWritten))) return [rebuild];
     if (wasMirror && isVerbatim && !changesContent && mirrors(after)) return undefined;
 
-    const source = { ...facts, before, after: isDropped ? undefined : after, file: this.#file };
-    const earlier = unlessFailing(() => readEarlierIndex({ ...source, written: this.#written() }));
+    const earlier = this.#earlier();
     const checked = (action: IndexMethod['action']): IndexMethod[] =>
       earlier === undefined ? [] : [{ action, earlier }];
     if (isDropped) return content === undefined ? [] : checked('rebuild');
