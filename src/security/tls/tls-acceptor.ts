@@ -161,6 +161,8 @@ export class TlsAcceptor {
     if (trust === undefined) return { certificate: undefined, problem: untrusted };
     if (Date.now() >= trust.untilMs) return { certificate: undefined, problem: expired };
     this.#open.set(socket, trust);
+    // Each layer above watches for the close, and at shutdown they exceed the count at which Node.js warns.
+    socket.setMaxListeners(2 * socket.getMaxListeners());
     socket.once('close', () => this.#open.delete(socket));
     if (trust.untilMs < this.#nextExpiryMs) {
       this.#nextExpiryMs = trust.untilMs;
