@@ -13,6 +13,7 @@ import { IndexSql } from './full-text/index-sql.ts';
 import {
   changesAny,
   firesTriggers,
+  missesUpdates,
   tokensOfTriggers,
   viewsBehind,
   virtualTableOf,
@@ -435,7 +436,7 @@ class Planner {
       wasWritten,
       changesContent,
       changesInput: changesContent || triggers.some(feeds),
-      updatesContent: (rows?.counts.update ?? 0) > 0,
+      missesUpdates: rows !== undefined && missesUpdates(rows, triggers, remaining),
       written: views.length > 0 ? undefined : () => (rows ? valuesIn(rows, idColumn) : []),
     };
   }

@@ -81,6 +81,20 @@ t.test('an index that has missed the mistake and was refilled is restored, or na
   }
 });
 
+t.test(
+  'a trigger that the undo does not fire is not trusted with a row that was edited',
+  async (t) => {
+    const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body, published); CREATE VIRTUAL TABLE search USING fts5 (body);
+    INSERT INTO posts VALUES (1, 'tea', 1); INSERT INTO search VALUES ('tea');
+    CREATE TRIGGER edited AFTER UPDATE OF body ON posts BEGIN DELETE FROM search WHERE rowid = old.id;
+      INSERT INTO search (rowid, body) SELECT new.id, new.body WHERE new.published; END`;
+    const id = await mistaken('unfired', setup, 'UPDATE posts SET published = 0');
+    await sql('unfired', "UPDATE posts SET body = 'milk'");
+    const err = 'warning: the full-text index search has changed since the commit';
+    t.match(await undo('unfired', id, '--yes'), { code: 0, err });
+  },
+);
+
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
   const id = await mistaken(
     'skipped',

@@ -37,8 +37,8 @@ export interface IndexPlan {
   readonly content: ContentTable | undefined;
   /** Whether the undo creates the index again. */
   readonly isDropped: boolean;
-  /** Whether the undo reverts any update of the content. */
-  readonly updatesContent: boolean;
+  /** Whether the undo reverts updates of the content that fire none of the triggers. */
+  readonly missesUpdates: boolean;
   /** The triggers that the undo's writes would fire. */
   readonly triggers: readonly IndexTrigger[];
   /** The methods to try, in order. If none applies, the index cannot be restored exactly. */
@@ -84,9 +84,9 @@ export function planIndex(
   versions: RangeSql,
   file: RowFile,
 ): IndexPlan | undefined {
-  const { content, isDropped, sql, triggers, updatesContent } = facts;
+  const { content, isDropped, sql, triggers, missesUpdates } = facts;
   const methods = new IndexPlanner(facts, versions, file).methods();
-  return methods && { sql, content, isDropped, updatesContent, triggers, methods };
+  return methods && { sql, content, isDropped, missesUpdates, triggers, methods };
 }
 
 class IndexPlanner {

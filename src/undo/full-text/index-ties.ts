@@ -55,17 +55,43 @@ export function firesTriggers(
   triggers: readonly IndexTrigger[],
   schema: readonly SchemaEntry[],
 ): boolean {
-  const { counts, shape, updatesInPlace } = rows;
-  const own = triggers.filter(({ table }) => foldedName(table) === foldedName(shape.name));
+  const { counts, updatesInPlace } = rows;
+  const own = triggersOn(rows, triggers, schema);
   const reinserts = counts.update > 0 && !updatesInPlace;
   const needs = {
     INSERT: counts.delete > 0 || reinserts,
     DELETE: counts.insert > 0 || reinserts,
-    UPDATE: updatesInPlace && updatesAny(rows, tokensOfTriggers(own), schema),
+    UPDATE: updatesInPlace && updatesAny(rows, tokensOfTriggers(own.all), schema),
   };
   return Object.entries(needs).every(
-    ([wanted, isNeeded]) => !isNeeded || own.some(({ event }) => event === wanted),
+    ([wanted, isNeeded]) => !isNeeded || own.firing.some(({ event }) => event === wanted),
   );
+}
+
+/** Returns whether a reversal updates rows, and no trigger can be relied on to index them again. */
+export function missesUpdates(
+  rows: TableReversal,
+  triggers: readonly IndexTrigger[],
+  schema: readonly SchemaEntry[],
+): boolean {
+  const { all, firing } = triggersOn(rows, triggers, schema);
+  const matters = rows.updatesInPlace && updatesAny(rows, tokensOfTriggers(all), schema);
+  return (
+    rows.counts.update > 0 && !(matters ? firing : all).some(({ event }) => event === 'UPDATE')
+  );
+}
+
+/** Returns the triggers on a reversal's table, with and without those whose UPDATE OF it misses. */
+function triggersOn(
+  rows: TableReversal,
+  triggers: readonly IndexTrigger[],
+  schema: readonly SchemaEntry[],
+): Record<'all' | 'firing', IndexTrigger[]> {
+  const all = triggers.filter(({ table }) => foldedName(table) === foldedName(rows.shape.name));
+  const firing = all.filter(
+    ({ firingColumns }) => firingColumns.length === 0 || updatesAny(rows, firingColumns, schema),
+  );
+  return { all, firing };
 }
 
 /** Triggers that leave out an indexed column of an FTS5 table are not the rule that has filled it. */

@@ -7,6 +7,8 @@ export interface IndexTrigger {
   readonly table: string;
   /** INSERT, UPDATE or DELETE. */
   readonly event: string;
+  /** The columns after UPDATE OF. Empty if it fires on any. */
+  readonly firingColumns: readonly Token[];
   /** The definition after the trigger's name, without the statements that do anything else. */
   readonly definition: string;
   /** The same without the timing and the columns that it fires on, which do not affect the entries. */
@@ -44,10 +46,12 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
     const adds = (statement: readonly Token[]): boolean =>
       statement[0]?.word === 'INSERT' && !/'delete'|\bOR\s+REPLACE\b/i.test(textOf(statement));
     const body = `BEGIN ${writes.map((one) => `${textOf(one)}; `).join('')}END`;
-    const tail = head.slice(head.findIndex(({ word }) => word === 'ON'));
+    const on = head.findIndex(({ word }) => word === 'ON');
+    const tail = head.slice(on);
     return {
       table,
       event,
+      firingColumns: head.slice(head.findIndex(({ word }) => word === event) + 2, on),
       rule: `${event} ${textOf(tail)} ${body}`,
       isLog: event !== 'INSERT' && writes.every(adds),
       definition: `${textOf(head)} ${body}`,

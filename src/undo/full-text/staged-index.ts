@@ -1,4 +1,3 @@
-import { foldedName } from '../../base/sql-tokens.ts';
 import { quotedName } from '../../formats/sql-names.ts';
 import type { Upload } from '../upload.ts';
 import type { IndexMethod, IndexPlan } from './index-plan.ts';
@@ -148,11 +147,9 @@ export class StagedIndex {
    * like any other row that changes.
    */
   #mustBeAsBefore(): string {
-    const { content, triggers, updatesContent } = this.plan;
+    const { content, missesUpdates } = this.plan;
     const { action } = this.method;
     if (content === undefined || (action === 'leave' && !this.#skipsConflicts)) return '1';
-    const own = triggers.filter(({ table }) => foldedName(table) === foldedName(content.name));
-    const missesUpdates = updatesContent && !own.some(({ event }) => event === 'UPDATE');
     if (action === 'triggers' && missesUpdates) return '1';
     const row = `SELECT 1 FROM main.${quotedName(content.name)} t WHERE t.${quotedName(content.idColumn)} = d.id`;
     const same = content.columns.map((name, at) => `d.c${at} IS +t.${quotedName(name)}`);
