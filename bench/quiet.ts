@@ -24,7 +24,7 @@ const { values: options } = parseArgs({
     before: { type: 'string', default: '2687cade' },
     /** Adds C dqlite and etcd. */
     others: { type: 'boolean' },
-    /** Gives each dqlited cluster TLS, an archive and a thousand databases. */
+    /** Adds a cluster with TLS, an archive and a thousand databases. */
     equipped: { type: 'boolean' },
     /** How long the clusters are left alone before the first round. */
     'rest-seconds': { type: 'string', default: '510' },
@@ -86,7 +86,7 @@ async function writerFor(name: string, leader: string): Promise<Entrant['write']
       if (!response.ok) throw new Error(`${name}: ${text}`);
     };
   }
-  const secure = name.startsWith('C ') ? undefined : tls;
+  const secure = name === 'equipped' ? tls : undefined;
   const create = async (database: string) => {
     const connection = await connect({
       servers: [leader],
@@ -146,12 +146,13 @@ function report(title: string, entrants: readonly Entrant[], rounds: readonly Us
   ]);
 }
 
+function equipped(certificates: string): Contestant {
+  const archive = mkdtempSync(join(parent, 'archive-'));
+  return dqliteServers('equipped', ourKind({ archive, certificates }));
+}
+
 function ours(name: string, checkout?: string): Contestant {
-  const archive = options.equipped ? mkdtempSync(join(parent, 'archive-')) : undefined;
-  return dqliteServers(
-    name,
-    ourKind({ archive, checkout, certificates: tls && dirname(tls.files.cert) }),
-  );
+  return dqliteServers(name, ourKind({ checkout }));
 }
 
 async function reportUsage(
@@ -189,7 +190,10 @@ async function timeWrite({ write }: Entrant): Promise<number> {
   return performance.now() - start;
 }
 
-const others = options.others ? [dqliteServers('C dqlite', cKind()), etcd()] : [];
+const others = [
+  ...(tls === undefined ? [] : [equipped(dirname(tls.files.cert))]),
+  ...(options.others ? [dqliteServers('C dqlite', cKind()), etcd()] : []),
+];
 const contestants = [
   ours('before', checkoutOf(options.before)),
   ours('dqlited'),
@@ -213,12 +217,10 @@ try {
   // In reverse, so that the client's own first request does not count against the earlier build.
   await reportTimes('first write', entrants.toReversed(), 1, timeWrite);
   await reportUsage('five writes a second', entrants, true);
-  if (!options.equipped) {
-    const own = entrants.slice(0, entrants.length - others.length);
-    await reportTimes('leader killed', own, Number(options.failovers), ({ cluster }) =>
-      timeFailover(cluster, ourClient, 'killed'),
-    );
-  }
+  const own = entrants.slice(0, entrants.length - others.length);
+  await reportTimes('leader killed', own, Number(options.failovers), ({ cluster }) =>
+    timeFailover(cluster, ourClient, 'killed'),
+  );
 } finally {
   for (const client of clients) client.close();
   for (const cluster of clusters) await cluster.stop();
