@@ -16,7 +16,7 @@ import { number, table } from './comparison/table.ts';
 import { type Axis, axes, runSql } from './growth/axes.ts';
 import { cpuTimeUs } from './machine/processes.ts';
 
-/** What the servers spent on one step. */
+/** The resources that the servers spent on one step. */
 interface Cost {
   /** The sum over all servers. */
   readonly cpuMs: number;

@@ -7,7 +7,7 @@ import {
 } from '../../packages/client/src/internal.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';
 
-/** One thing that the benchmark grows. The database `app` has a table `t(x)` from the beginning. */
+/** A quantity that the benchmark grows. The database `app` has a table `t(x)` from the beginning. */
 export interface Axis {
   /** The smaller of the two sizes. */
   readonly size: number;
