@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { Failure } from '../base/errors.ts';
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
@@ -13,6 +14,7 @@ import { IndexSql } from './full-text/index-sql.ts';
 import {
   changesAny,
   firesTriggers,
+  inputsOf,
   missesUpdates,
   tokensOfTriggers,
   viewsBehind,
@@ -20,6 +22,7 @@ import {
   writeEveryColumn,
 } from './full-text/index-ties.ts';
 import { type IndexTrigger, triggersOf } from './full-text/index-trigger.ts';
+import { editedTable } from './full-text/later-edits.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
@@ -393,12 +396,15 @@ class Planner {
     const rows = content === undefined ? fed[0] : reversalOf(content);
     const views = viewsBehind(content ?? '', remaining);
     const read = reversals.filter((one) => one === rows || mentions(views, [one.shape.name]));
+    const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
+    const hasOwnText = module === 'fts5' && tableIn(schema, `${name}_content`) !== undefined;
+    const inputs = hasOwnText ? inputsOf(triggers, remaining) : tokensOfTriggers(triggers);
     const changesContent =
       fullText !== undefined && rows !== undefined
         ? rows.counts.insert + rows.counts.delete > 0 ||
           !fullText.sources.every((one) => rows.untouched.has(foldedName(one)))
         : [...read, ...(fullText ? [] : fed)].some((one) =>
-            changesAny(one, [...options, ...views, ...tokensOfTriggers(triggers)], remaining),
+            changesAny(one, [...options, ...views, ...inputs], remaining),
           );
 
     const { kinds, tables: named } = this.#history.selection;
@@ -410,13 +416,13 @@ class Planner {
       : // What the range wrote to any other virtual table is reversed row by row, or refused.
         (isNewer || !(isDropped || (wasWritten && module !== 'fts5') || /^rtree/.test(module))) &&
         (content !== undefined ||
-          ((isNewer || hasNewTriggers || (module === 'fts5' && !wasWritten)) &&
+          ((isNewer || hasNewTriggers || module === 'fts5') &&
             !triggers.every(({ isLog }) => isLog)));
     if (!isAffected) return undefined;
     const idColumn = fullText?.idColumn ?? rows?.shape.hiddenRowid ?? 'rowid';
     const sourceName = content ?? rows?.shape.name ?? '';
     const table = this.#contentTable(sourceName, idColumn, remaining);
-    const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
+    const own = tables.find(({ shape }) => shape.name === name);
     const hasSizes = tableIn(schema, `${name}_docsize`) !== undefined;
     return {
       sql: new IndexSql(name, module, { sizes: hasSizes, offsets: hasOffsets }, number),
@@ -437,8 +443,17 @@ class Planner {
       changesContent,
       changesInput: changesContent || triggers.some(feeds),
       missesUpdates: rows !== undefined && missesUpdates(rows, triggers, remaining),
+      isSplit: hasOwnText && kinds !== undefined && fed.some((one) => this.#isSplit(one, own)),
+      edited: hasOwnText ? fed.flatMap((one) => editedTable(one, triggers, remaining) ?? []) : [],
       written: views.length > 0 ? undefined : () => (rows ? valuesIn(rows, idColumn) : []),
     };
+  }
+
+  /** The update of a row may add or remove a document, which is another kind of change. */
+  #isSplit({ counts, shape }: TableReversal, documents: TableReversal | undefined): boolean {
+    if (isDeepStrictEqual(counts, documents?.counts)) return false;
+    for (const change of this.#changesOf(shape.name)) if (change.old && change.new) return true;
+    return false;
   }
 
   /** Returns undefined if the content is a view or a virtual table. */

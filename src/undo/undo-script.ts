@@ -7,7 +7,15 @@ import { literalOf } from './literals.ts';
 import { linksOf, mayMoveRows } from './moved-rows.ts';
 import { isOn, type Reversal } from './reversal.ts';
 import { ScriptGuards } from './script-guards.ts';
-import { checkLinks, findings, links, phase, recordFinding, StagedTable } from './staged-table.ts';
+import {
+  checkLinks,
+  findings,
+  links,
+  phase,
+  recordFinding,
+  StagedTable,
+  warnings,
+} from './staged-table.ts';
 import type { Conflict } from './table-history.ts';
 import { foreignKeysOf, fullTextOf, isWellFormed } from './table-shape.ts';
 import { upload, type Write } from './upload.ts';
@@ -82,7 +90,8 @@ export class UndoScript {
     this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
     this.#guards = new ScriptGuards(reversal.history);
     this.indexes = [...methods].map(
-      ([plan, method], at) => new StagedIndex(plan, method, at + 1, options.skipsConflicts),
+      ([plan, method], at) =>
+        new StagedIndex(plan, method, at + 1, { ...options, tables: this.#tables }),
     );
     this.transaction = this.#transaction();
     this.conflicts = new Map(
@@ -179,7 +188,14 @@ export class UndoScript {
     const verdict = `INSERT OR ROLLBACK INTO ${findings} (resolved)
   SELECT total(id IS NULL) = ${checks} AND total(${this.#isFatal()}) = 0 FROM ${findings}`;
     const restore = this.#options.checksForeignKeys ? ['PRAGMA foreign_keys = ON'] : [];
-    const ending = [...this.conflicts.values(), verdict, 'COMMIT', ...restore, ...this.cleanUp()];
+    const ending = [
+      ...this.conflicts.values(),
+      warnings,
+      verdict,
+      'COMMIT',
+      ...restore,
+      ...this.cleanUp(),
+    ];
     // The savepoint opens a transaction even if BEGIN has failed.
     const opening = [foreignKeysOff, begin, 'SAVEPOINT dqlited_undo'];
     for (const sql of [...opening, ...transaction, ...ending]) await write(sql);
@@ -266,8 +282,10 @@ export class UndoScript {
       ...existence(droppedFirst, false),
       ...newTables.map(createOf),
       ...this.#compare(schemaCookie, isRecreated),
-      ...keys.before,
+      // This may write to an index with its own text, whose rows the next step reads.
       ...indexes.flatMap((index) => index.prepare()),
+      ...tables.flatMap((table) => table.prepare()),
+      ...keys.before,
       ...existence(copies, true),
       ...tables.flatMap((table) => table.write()),
       ...copies.map(dropOf),
@@ -293,16 +311,14 @@ export class UndoScript {
       ...index
         .conditions()
         .map((one) => `${recordFinding} (${index.assertion}) SELECT ${hasConflicts} OR ${one}`),
+      ...index.finish(),
     ];
   }
 
   #compare(schemaCookie: number, isIncluded: (table: string) => boolean): string[] {
     return this.#tables
       .filter(({ reversal }) => isIncluded(reversal.shape.name))
-      .flatMap((table) => [
-        ...table.compare(schemaCookie, this.#options.hasMath),
-        ...table.prepare(),
-      ]);
+      .flatMap((table) => table.compare(schemaCookie, this.#options.hasMath));
   }
 
   /**

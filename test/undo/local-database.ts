@@ -14,6 +14,8 @@ import { schemaQueries as engine } from '../changes/diff/native.ts';
 export class LocalDatabase {
   /** The pages of each version, oldest first. */
   readonly images: Buffer[] = [];
+  /** The warnings of the last undo. */
+  warnings: string[] = [];
   readonly #database = scratchDatabase();
   readonly #connection = engine.connect(this.#database);
 
@@ -54,7 +56,9 @@ export class LocalDatabase {
       add(last, newest);
       const options = { skipsConflicts: false, checksForeignKeys: true, hasMath: true };
       const run = new UndoRun({ reversal, options, later: undefined, onProgress() {} });
-      const { commits, conflicts, tables } = await run.attempt(sql);
+      const { commits, conflicts, tables, warnings } = await run.attempt(sql);
+      const planned = run.script.indexes.flatMap(({ method }) => method.warning ?? []);
+      this.warnings = [...planned, ...warnings];
       if (commits) this.#exec('COMMIT');
       return commits ? undefined : { message: conflicts.join('\n'), tables };
     } catch (error) {

@@ -27,6 +27,7 @@ const added = `CREATE TRIGGER added AFTER INSERT ON posts BEGIN
 const removed = `CREATE TRIGGER removed AFTER DELETE ON posts BEGIN
   INSERT INTO search (search, rowid, body) VALUES ('delete', old.id, old.body ->> 'text'); END`;
 const found = "SELECT 'found ' || ifnull(group_concat(rowid), 'none') FROM search('tea OR milk')";
+const doubt = 'warning: the full-text index search may not match the restored rows';
 const hidden = "SELECT count(body) FROM search('internal')";
 
 t.test('an index of one field of a document gets only that field back', async (t) => {
@@ -76,7 +77,7 @@ t.test('an index that has missed the mistake and was refilled is restored, or na
     const id = await mistaken(name, setup, mistake);
     await sql(name, later);
     const { code, err } = await undo(name, id, '--yes');
-    const hasWarned = err.includes('warning: the full-text index search has changed since');
+    const hasWarned = err.includes(doubt);
     t.same([code, hasWarned, await sql(name, found)], [0, warns, result], name);
   }
 });
@@ -90,10 +91,63 @@ t.test(
       INSERT INTO search (rowid, body) SELECT new.id, new.body WHERE new.published; END`;
     const id = await mistaken('unfired', setup, 'UPDATE posts SET published = 0');
     await sql('unfired', "UPDATE posts SET body = 'milk'");
-    const err = 'warning: the full-text index search has changed since the commit';
-    t.match(await undo('unfired', id, '--yes'), { code: 0, err });
+    t.match(await undo('unfired', id, '--yes'), { code: 0, err: doubt });
   },
 );
+
+const copying = 'INSERT INTO search (rowid, body) SELECT new.id, new.body WHERE new.published;';
+/** An index with its own text, whose trigger for updates runs these statements. */
+const ownText = (statements) => `CREATE TABLE posts (id INTEGER PRIMARY KEY, body, published);
+  CREATE VIRTUAL TABLE search USING fts5 (body);
+  CREATE TRIGGER added AFTER INSERT ON posts BEGIN ${copying} END;
+  CREATE TRIGGER removed AFTER DELETE ON posts BEGIN DELETE FROM search WHERE rowid = old.id; END;
+  CREATE TRIGGER edited AFTER UPDATE ON posts BEGIN ${statements} END;
+  INSERT INTO posts VALUES (1, 'tea', 1), (2, 'milk', 1), (3, 'draft', 0)`;
+const replacing = `DELETE FROM search WHERE rowid = old.id; ${copying}`;
+const text = "SELECT group_concat(body, ' ') FROM search";
+
+t.test('an index with its own text keeps later edits, by the command or its script', async (t) => {
+  const [hide, publish] = ['published = 0 WHERE id = 1', 'published = 1 WHERE id = 3'];
+  for (const [name, mistake, later, wanted] of [
+    ['hidden', hide, "body = 'rum' WHERE id = 1", 'rum milk'],
+    ['published', "body = 'wrong' WHERE id = 3", publish, 'tea milk draft'],
+  ]) {
+    const id = await mistaken(name, ownText(replacing), `UPDATE posts SET ${mistake}`);
+    const input = (await undo(name, id, '--sql')).out;
+    await sql(name, `UPDATE posts SET ${later}`);
+    const copy = await site.dump(name);
+    t.equal(spawnSync('sqlite3', [copy], { input }).status, 0, name);
+    t.equal(sqlite(copy, text).trim(), wanted, name);
+    const { code, err } = await undo(name, id, '--yes');
+    t.same([code, err.includes('warning'), await sql(name, text)], [0, false, wanted], name);
+  }
+});
+
+t.test('an index with its own text is named if the undo cannot keep it in step', async (t) => {
+  const appending = `UPDATE search SET body = body || ' ' || new.body WHERE rowid = new.id`;
+  const both = "UPDATE posts SET body = 'wrong', published = id <> 2 WHERE id < 3";
+  for (const [name, statements, mistake, later, flags] of [
+    [
+      'appended',
+      `${appending} AND new.body <> old.body;`,
+      "UPDATE posts SET published = 0, body = iif(id = 2, 'wrong', body)",
+      "UPDATE posts SET body = 'rum' WHERE id = 1",
+      [],
+    ],
+    ['split', replacing, both, 'SELECT 1', ['--kind', 'update']],
+    [
+      'partial',
+      replacing,
+      both,
+      "UPDATE posts SET body = 'rum' WHERE id = 2",
+      ['--skip-conflicts'],
+    ],
+  ]) {
+    const id = await mistaken(name, ownText(statements), mistake);
+    await sql(name, later);
+    t.match(await undo(name, id, '--yes', ...flags), { code: 0, err: doubt }, name);
+  }
+});
 
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
   const id = await mistaken(
@@ -157,10 +211,10 @@ t.test('an index that was built since gets the rows, by the command or its scrip
 });
 
 t.test('an index that has gained a column which its triggers omit is rebuilt', async (t) => {
-  const copying = `${added}; ${removed}`.replaceAll("->> 'text'", "|| ''");
+  const verbatim = `${added}; ${removed}`.replaceAll("->> 'text'", "|| ''");
   const id = await mistaken(
     'wider',
-    `${posts}; ${copying}; INSERT INTO posts (id, body) VALUES (1, 'tea'), (2, 'milk')`,
+    `${posts}; ${verbatim}; INSERT INTO posts (id, body) VALUES (1, 'tea'), (2, 'milk')`,
     'DELETE FROM posts WHERE id = 1',
   );
   const wider = index.replace('body', 'body, tag');

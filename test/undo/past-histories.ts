@@ -6,6 +6,10 @@ export interface PastHistory extends History {
   readonly style: string;
   /** False if the index has no defined state to return to, or nothing can recreate that state. */
   readonly mustSucceed: boolean;
+  /** Whether the undo may leave the index out of step, provided that it says so. */
+  readonly mayWarn?: boolean;
+  /** The column of the index that identifies a document, if not the rowid. */
+  readonly key?: string;
 }
 
 const words = ['red', 'green', 'blue', 'fox', 'owl', 'running'];

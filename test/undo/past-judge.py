@@ -18,33 +18,36 @@ def rows(db, sql, *values):
         return str(error)
 
 
-def observed(db):
+def observed(db, key):
     found = {table: rows(db, f"SELECT * FROM {table}") for table in TABLES}
     found["schema"] = rows(db, "SELECT name, sql FROM sqlite_schema")
     found["foreign_key_check"] = rows(db, "PRAGMA foreign_key_check")
     for search in SEARCHES:
-        found[search] = rows(db, "SELECT rowid FROM search WHERE search MATCH ?", search)
-        found[f"rank of {search}"] = rows(db, "SELECT rowid, rank FROM search WHERE search MATCH ?", search)
+        found[search] = rows(db, f"SELECT {key} FROM search WHERE search MATCH ?", search)
+        found[f"rank of {search}"] = rows(db, f"SELECT {key}, rank FROM search WHERE search MATCH ?", search)
     db.execute("CREATE VIRTUAL TABLE temp.terms USING fts5vocab (main, search, instance)")
-    found["terms"] = rows(db, "SELECT * FROM terms")
+    document = "doc" if key == "rowid" else f"(SELECT {key} FROM search WHERE rowid = doc)"
+    found["terms"] = rows(db, f"SELECT term, {document}, col, offset FROM terms")
+    found["text of the index"] = rows(db, f"SELECT {key}, * FROM search")
     found["totals of the index"] = rows(db, "SELECT rtrim(hex(block), '0') FROM search_data WHERE id = 1")
     return found
 
 
-def after(steps):
+def after(steps, key):
     db = sqlite3.connect(":memory:", isolation_level=None)
     for step in steps:
         try:
             db.executescript(step)
         except sqlite3.Error:
             db.rollback()
-    return observed(db)
+    return observed(db, key)
 
 
 def verdict(case):
-    found = observed(sqlite3.connect(case["file"], isolation_level=None))
-    steps = case["earlier"] + case["later"]
-    return {name: [found[name], value] for name, value in after(steps).items() if found[name] != value}
+    key = case.get("key", "rowid")
+    found = observed(sqlite3.connect(case["file"], isolation_level=None), key)
+    wanted = after(case["earlier"] + case["later"], key)
+    return {name: [found[name], value] for name, value in wanted.items() if found[name] != value}
 
 
 print(json.dumps([verdict(case) for case in json.load(sys.stdin)]))

@@ -11,6 +11,7 @@ import t from 'tap';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { LocalDatabase } from './local-database.ts';
+import { ownTextHistoryOf } from './own-text-histories.ts';
 import { pastHistoryOf } from './past-histories.ts';
 import { reindexedHistoryOf } from './reindexed-histories.ts';
 
@@ -32,12 +33,17 @@ async function outcomeOf(history, directory) {
   if (first === last) return undefined;
   const file = join(directory, `${++fileCount}.db`);
   if (!refusal) writeFileSync(file, database.images.at(-1));
-  return { ...history, refusal, file };
+  return { ...history, refusal, file, warnings: database.warnings };
 }
 
-function problemOf({ mustSucceed, refusal }, differences) {
-  if (!refusal)
-    return Object.keys(differences).length > 0 ? JSON.stringify(differences) : undefined;
+function problemOf({ mayWarn, mustSucceed, refusal, warnings }, differences) {
+  if (!refusal) {
+    if (warnings.length > 0 && mayWarn === false) return `warned: ${warnings}`;
+    const isExcused = mayWarn && warnings.length > 0 && !('posts' in differences);
+    return isExcused || Object.keys(differences).length === 0
+      ? undefined
+      : JSON.stringify(differences);
+  }
   // The command offers --copy-to for the tables of a refusal.
   const isExplained =
     /\bsearch\b/.test(refusal.message) &&
@@ -48,12 +54,14 @@ function problemOf({ mustSucceed, refusal }, differences) {
 const generators = {
   'an undo gives the rows, violations and searches of native SQLite, or refuses': pastHistoryOf,
   'so it does if the index or its triggers have changed since the mistake': reindexedHistoryOf,
+  'an index with its own text also keeps later edits, or the undo warns': ownTextHistoryOf,
 };
 
 for (const [name, historyOf] of Object.entries(generators)) {
   t.test(name, async (t) => {
     const directory = await temporaryDirectory(t);
     const refused = [];
+    const warned = [];
     const wrong = [];
     for (let seed = testSeed, left = count; left > 0; ) {
       const outcomes = [];
@@ -73,9 +81,11 @@ for (const [name, historyOf] of Object.entries(generators)) {
         const problem = problemOf(outcome, outcome.refusal ? undefined : verdicts.shift());
         if (problem !== undefined) wrong.push(`seed ${outcome.seed}, ${outcome.style}: ${problem}`);
         if (outcome.refusal) refused.push(outcome.seed);
+        else if (outcome.warnings.length > 0) warned.push(outcome.seed);
       }
     }
     t.comment(`${refused.length} of ${count} were refused, with the seeds ${refused.join(' ')}`);
+    t.comment(`${warned.length} got a warning, with the seeds ${warned.join(' ')}`);
     t.strictSame(wrong, []);
   });
 }

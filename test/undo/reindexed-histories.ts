@@ -121,6 +121,8 @@ export function reindexedHistoryOf(seed: number): PastHistory {
     mustSucceed: wasFed
       ? keepsText || (hasContent && follows && (isRefilled || hasTriggers))
       : follows || !isRefilled || mistake === 'unindexed',
+    // If the table has its old definition again, nothing shows that it was refilled by the new rule.
+    ...(kind === 'ordinary' && wasFed && event === 'recreated' && { mayWarn: true }),
     earlier: [transaction(setup)],
     mistake: [mistakes[mistake]],
     later: [transaction(later)],

@@ -250,6 +250,7 @@ function warnerOf(
       !later.isComplete && incomplete,
       outcome?.mayHaveDuplicates && duplicates,
       ...run.script.indexes.map(({ method }) => method.warning),
+      ...(outcome?.warnings ?? []),
     ];
     for (const warning of warnings) {
       if (!warning || reported.has(warning)) continue;

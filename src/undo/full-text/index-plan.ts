@@ -12,6 +12,7 @@ import {
 } from './earlier-index.ts';
 import type { IndexSql } from './index-sql.ts';
 import type { IndexTrigger } from './index-trigger.ts';
+import type { EditedTable } from './later-edits.ts';
 
 /** A way to make an index follow the rows that an undo writes. */
 export interface IndexMethod {
@@ -27,6 +28,8 @@ export interface IndexMethod {
   readonly keepsCount?: boolean;
   /** A condition on the live database, without which the method does not apply. */
   readonly requires?: string;
+  /** The tables whose later edits the triggers must take back and repeat. See `LaterEdits`. */
+  readonly repeats?: readonly EditedTable[];
   /** Why the index may be out of step afterwards, if it may. */
   readonly warning?: string;
 }
@@ -67,6 +70,10 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   readonly changesContent: boolean;
   /** Whether it changes those, or any other column that the triggers read. */
   readonly changesInput: boolean;
+  /** Whether `--kind` may select other documents than those of the rows that it selects. */
+  readonly isSplit: boolean;
+  /** For an FTS5 table with its own text, the tables whose later edits it must keep. */
+  readonly edited: readonly EditedTable[];
   /** The ids of the rows of `source` that the undo writes. Undefined if that is a view. */
   readonly written: (() => Iterable<SqlValue>) | undefined;
 }
@@ -158,17 +165,18 @@ class IndexPlanner {
    * its ids need not be those of the rows, so a failed check is no proof that the undo is wrong.
    */
   #leaving(): IndexMethod[] | undefined {
-    const { changesContent, hasNewTriggers, sql, wasWritten } = this.#facts;
+    const { changesContent, edited, hasNewTriggers, isSplit, sql, wasWritten } = this.#facts;
     if (!changesContent) return undefined;
     if (!sql.isReadable) return this.#ifUntouched(leave);
-    // The undo itself writes the earlier rows of an index that stores its text, as for any table.
     const outdated = `the triggers of ${sql.label} have changed since the commit, but its rows get their earlier text back: fill it again if they must follow the new triggers`;
-    if (wasWritten) return [hasNewTriggers ? { ...leave, warning: outdated } : leave];
-    if (hasNewTriggers) return [leave];
+    if (hasNewTriggers) return [wasWritten ? { ...leave, warning: outdated } : leave];
+    const repeating = { ...leave, repeats: edited };
+    const unchecked = [repeating, leave].map((method) => ({ ...method, warning: sql.doubt }));
+    // The undo itself writes the earlier rows of an index that stores its text, as for any table.
+    if (wasWritten) return isSplit ? unchecked : [repeating, ...unchecked.slice(1)];
     const earlier = this.#earlier();
-    const warning = `${sql.label} has changed since the commit, and may not match the restored rows: fill it again`;
-    const checked = (['leave', 'triggers'] as const).map((action) => ({ action, earlier }));
-    return [...(earlier === undefined ? [] : checked), { ...leave, warning }];
+    if (earlier === undefined) return unchecked;
+    return [{ ...repeating, earlier }, { action: 'triggers', earlier }, ...unchecked];
   }
 
   /** Returns undefined if SQLite cannot read the index. */

@@ -11,7 +11,9 @@ export interface IndexTrigger {
   readonly firingColumns: readonly Token[];
   /** The definition after the trigger's name, without the statements that do anything else. */
   readonly definition: string;
-  /** The same without the timing and the columns that it fires on, which do not affect the entries. */
+  /** The same for another table, which has the same columns. */
+  movedTo(table: string): string;
+  /** The definition without the timing and the columns that it fires on, which do not affect the entries. */
   readonly rule: string;
   /** Whether it only copies columns, for every row in which they change. */
   readonly isVerbatim: boolean;
@@ -48,6 +50,7 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
     const body = `BEGIN ${writes.map((one) => `${textOf(one)}; `).join('')}END`;
     const on = head.findIndex(({ word }) => word === 'ON');
     const tail = head.slice(on);
+    const condition = tail.slice(tail[2]?.word === '.' ? 4 : 2);
     return {
       table,
       event,
@@ -55,6 +58,8 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
       rule: `${event} ${textOf(tail)} ${body}`,
       isLog: event !== 'INSERT' && writes.every(adds),
       definition: `${textOf(head)} ${body}`,
+      movedTo: (other) =>
+        `${textOf(head.slice(0, on))} ON ${other} ${condition.length > 0 ? textOf(condition) : ''} ${body}`,
       isVerbatim: firesOnAnyChange(head) && writes.every(copiesColumns),
     };
   });
