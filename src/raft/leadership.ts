@@ -96,7 +96,10 @@ export function scheduleHeartbeats(core: Core, leader: Leader): boolean {
     leader.beatAt = forever;
     return false;
   }
-  const usualAt = after(core.now, leaderHeartbeatMs(core.options));
+  // The target of a transfer ignores TimeoutNow after a gap of half its election timeout, which may be
+  // much shorter than this server's. Half the usual interval suits any server that can follow at all.
+  const intervalMs = leaderHeartbeatMs(core.options) / (leader.transfer === undefined ? 1 : 2);
+  const usualAt = after(core.now, intervalMs);
   // The next heartbeat tells the followers that a new entry is committed, so it must not be slow.
   if (core.commitIndex < core.log.lastIndex && usualAt < leader.beatAt) leader.beatAt = usualAt;
   if (core.now < leader.beatAt) return false;

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { id } from './cluster.ts';
 import { fiveVoters, threeVoters } from './marked-entries.ts';
+import { ScriptedCluster } from './scripted-cluster.ts';
 import { type Setup, SingleServer } from './single-server.ts';
 
 const leader = (setup?: Setup) => new SingleServer(setup).lead(1, 3);
@@ -170,3 +171,11 @@ t.test(
     t.same([alone.state, named(alone)], ['follower', []]);
   },
 );
+
+t.test('a voter takes over although the usual heartbeats are nearly too rare for it', async (t) => {
+  const cluster = new ScriptedCluster();
+  cluster.runLines('add-nodes 3 electionTimeoutMs=1000 heartbeatMs=600', 'campaign 1', 'stabilize');
+  // The last heartbeat has just arrived, after a gap that makes its followers distrust it.
+  cluster.runLines('live 3010');
+  t.match(cluster.runLines('transfer 1 to=2', 'live 1000'), /\b2 now leader/);
+});
