@@ -23,6 +23,7 @@ import {
 } from './full-text/index-ties.ts';
 import { type IndexTrigger, triggersOf } from './full-text/index-trigger.ts';
 import { editedTable } from './full-text/later-edits.ts';
+import { mayMissLaterWrites } from './full-text/row-wise.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
@@ -115,6 +116,8 @@ export function planReversal(
   return { ...plan, live, history, needsLaterCommits };
 }
 
+type Reversals = Record<'ordinary' | 'virtual', readonly TableReversal[]>;
+
 class Planner {
   readonly #diff: VersionDiff;
   readonly #history: RowHistory;
@@ -168,7 +171,7 @@ class Planner {
       toDrop: created,
       toCreate: dropped,
       tables,
-      indexes: this.#indexes(remaining, dropped, ordinary, sql),
+      indexes: this.#indexes(remaining, dropped, { ordinary, virtual }, sql),
       orphans: this.#orphans(ordinary, sql.before),
       counters: this.#counters(dropped, tables),
     };
@@ -341,7 +344,7 @@ class Planner {
   #indexes(
     remaining: readonly SchemaEntry[],
     dropped: readonly SchemaEntry[],
-    tables: readonly TableReversal[],
+    tables: Reversals,
     sql: RangeSql,
   ): IndexPlan[] {
     return remaining.flatMap((entry, at) => {
@@ -350,7 +353,10 @@ class Planner {
       if (plan?.methods.length !== 0 || !plan.isDropped) return plan ?? [];
       throw new Refusal(
         `the earlier entries of the full-text index ${entry.name} cannot be checked`,
-        [fullTextOf(entry)?.content ?? [], ...tables.map(({ shape }) => shape.name)].flat(),
+        [
+          fullTextOf(entry)?.content ?? [],
+          ...tables.ordinary.map(({ shape }) => shape.name),
+        ].flat(),
       );
     });
   }
@@ -364,14 +370,16 @@ class Planner {
     number: number,
     remaining: readonly SchemaEntry[],
     dropped: readonly SchemaEntry[],
-    tables: readonly TableReversal[],
+    { ordinary, virtual }: Reversals,
   ): IndexFacts | undefined {
     if (!entry.isVirtual) return undefined;
     const { name } = entry;
     const { content, hasOffsets, module, options } = virtualTableOf(entry);
     const fullText = content === undefined ? undefined : fullTextOf(entry);
     // Dropping a table fires no triggers, and so leaves its index as it was.
-    const reversals = tables.filter(({ shape }) => this.#isKept(tableIn(this.#before, shape.name)));
+    const reversals = ordinary.filter(({ shape }) =>
+      this.#isKept(tableIn(this.#before, shape.name)),
+    );
     const reversalOf = (table: string): TableReversal | undefined =>
       reversals.find(({ shape }) => foldedName(shape.name) === foldedName(table));
     const isDropped = dropped.includes(entry);
@@ -418,11 +426,21 @@ class Planner {
         (content !== undefined ||
           ((isNewer || hasNewTriggers || module === 'fts5') &&
             !triggers.every(({ isLog }) => isLog)));
-    if (!isAffected) return undefined;
+    const isUncertain =
+      module === 'fts5' &&
+      fullText === undefined &&
+      !isDropped &&
+      mayMissLaterWrites({
+        name,
+        triggers: allTriggers,
+        reversals: [...ordinary, ...virtual],
+        schema: remaining,
+      });
+    if (!isAffected && !isUncertain) return undefined;
     const idColumn = fullText?.idColumn ?? rows?.shape.hiddenRowid ?? 'rowid';
     const sourceName = content ?? rows?.shape.name ?? '';
     const table = this.#contentTable(sourceName, idColumn, remaining);
-    const own = tables.find(({ shape }) => shape.name === name);
+    const own = virtual.find(({ shape }) => shape.name === name);
     const hasSizes = tableIn(schema, `${name}_docsize`) !== undefined;
     return {
       sql: new IndexSql(name, module, { sizes: hasSizes, offsets: hasOffsets }, number),
@@ -443,6 +461,7 @@ class Planner {
       changesContent,
       changesInput: changesContent || triggers.some(feeds),
       missesUpdates: rows !== undefined && missesUpdates(rows, triggers, remaining),
+      isUncertain,
       isSplit: hasOwnText && kinds !== undefined && fed.some((one) => this.#isSplit(one, own)),
       edited: hasOwnText ? fed.flatMap((one) => editedTable(one, triggers, remaining) ?? []) : [],
       written: views.length > 0 ? undefined : () => (rows ? valuesIn(rows, idColumn) : []),

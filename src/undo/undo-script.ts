@@ -2,7 +2,7 @@ import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
 import type { IndexMethod, IndexPlan } from './full-text/index-plan.ts';
-import { StagedIndex } from './full-text/staged-index.ts';
+import { StagedIndex, warnIf } from './full-text/staged-index.ts';
 import { literalOf } from './literals.ts';
 import { linksOf, mayMoveRows } from './moved-rows.ts';
 import { isOn, type Reversal } from './reversal.ts';
@@ -27,6 +27,8 @@ export interface ScriptOptions {
   readonly checksForeignKeys: boolean;
   /** Whether SQLite has its math functions. Without them, SQL cannot tell 0.0 from -0.0. */
   readonly hasMath: boolean;
+  /** Whether the script is printed. It then cannot start over with another method for an index. */
+  readonly isPrinted?: boolean;
 }
 
 /** The conditions that the script asserts, with the errors that SQLite reports if they are false. */
@@ -306,11 +308,13 @@ export class UndoScript {
   /** An undo with conflicts leaves the index incomplete, and must report those as the cause. */
   #finish(index: StagedIndex): string[] {
     const hasConflicts = `EXISTS (SELECT 1 FROM ${findings} WHERE ${this.#isFatal()})`;
+    const check = (condition: string): string =>
+      this.#options.isPrinted && index.method.isAdvisory
+        ? warnIf(`NOT (${hasConflicts} OR ${condition})`, index.plan.sql.doubt)
+        : `${recordFinding} (${index.assertion}) SELECT ${hasConflicts} OR ${condition}`;
     return [
       ...(index.method.action === 'rebuild' ? command(index.plan.sql.rebuild) : []),
-      ...index
-        .conditions()
-        .map((one) => `${recordFinding} (${index.assertion}) SELECT ${hasConflicts} OR ${one}`),
+      ...index.conditions().map(check),
       ...index.finish(),
     ];
   }

@@ -22,6 +22,7 @@ const styles = {
   keyed: { key: 'post', isFiltered: true },
   keyedInPlace: { key: 'post', updates: 'inPlace' },
   keyedEdges: { key: 'post', isFiltered: true, updates: 'edges' },
+  versioned: { isFiltered: true, updates: 'versioned' },
   textOnly: { isFiltered: true, updates: 'textOnly', drifts: true },
   neverRemoved: { isFiltered: true, updates: 'neverRemoved', drifts: true },
   neverAdded: { isFiltered: true, updates: 'neverAdded', drifts: true },
@@ -60,6 +61,9 @@ export function ownTextHistoryOf(seed: number): PastHistory {
     inPlace: [[pick(['', 'OF title, body']), '', setAll]],
     perColumn: ['title', 'body'].map((name) => [`OF ${name}`, '', set(name, `new.${name}`)]),
     edges: [onShow, onHide, onEdit],
+    versioned: [
+      ['', 'WHEN old.published <> new.published OR old.version <> new.version', remove + add],
+    ],
     textOnly: [['OF title, body', '', remove + add]],
     neverRemoved: [[onShow[0], onShow[1], remove + add], onEdit],
     neverAdded: [onHide, onEdit],
@@ -77,12 +81,16 @@ export function ownTextHistoryOf(seed: number): PastHistory {
     views: () => int(0, 99),
   };
   const insert = (id) =>
-    `INSERT INTO posts VALUES (${id}, ${values.title()}, ${values.body()}, ${pick([0, 1, 1])}, 0);`;
+    `INSERT INTO posts VALUES (${id}, 0, ${values.title()}, ${values.body()}, ${pick([0, 1, 1])}, 0);`;
+  const stamp = (column) =>
+    updates === 'versioned' && ['title', 'body'].includes(column)
+      ? `, version = ${int(1, 1e9)}`
+      : '';
   const update = (column, where) =>
-    `UPDATE posts SET ${column} = ${values[column]()} WHERE ${where};`;
+    `UPDATE posts SET ${column} = ${values[column]()}${stamp(column)} WHERE ${where};`;
   const some = () => pick([`id = ${int(1, 6)}`, `id < 20 AND id % 2 = ${int(0, 1)}`, 'id < 20']);
   const setup = `BEGIN;
-    CREATE TABLE posts (id INTEGER PRIMARY KEY, title, body, published, views, heading AS (upper(title)));
+    CREATE TABLE posts (id INTEGER PRIMARY KEY, version, title, body, published, views, heading AS (upper(title)));
     CREATE VIEW visible AS SELECT * FROM posts WHERE published;
     CREATE VIRTUAL TABLE search USING fts5 (title, body ${key === 'post' ? ', post UNINDEXED' : ''} ${pick(['', '', ', detail = column', ', columnsize = 0'])});
     CREATE TRIGGER added AFTER INSERT ON posts BEGIN ${add} END;
@@ -98,7 +106,8 @@ export function ownTextHistoryOf(seed: number): PastHistory {
     insert: insert(10),
     update: update(column, some()),
   }[kind];
-  const other = () => pick(Object.keys(values).filter((name) => name !== column));
+  const isFree = (name) => name !== column && !(stamp(name) && stamp(column));
+  const other = () => pick(Object.keys(values).filter(isFree));
   const edits = Array.from({ length: kind === 'update' ? int(0, 3) : 0 }, () =>
     update(other(), some()),
   );
@@ -109,7 +118,7 @@ export function ownTextHistoryOf(seed: number): PastHistory {
     key,
     // An edit may conflict with the undo in the index, and a new document may take a free number.
     mustSucceed: edits.length === 0 && key === 'rowid',
-    mayWarn: drifts === true || key !== 'rowid',
+    mayWarn: drifts === true || rereads === true || key !== 'rowid',
     earlier: [setup],
     mistake: [mistake],
     later: [...edits, ...unrelated.filter(() => int(0, 2) === 0)],

@@ -149,6 +149,34 @@ t.test('an index with its own text is named if the undo cannot keep it in step',
   }
 });
 
+t.test('so is one whose documents do not follow single rows', async (t) => {
+  const tags = 'CREATE TABLE tags (post, tag); INSERT INTO tags VALUES (1, 2)';
+  const tagged = `${tags}; CREATE TRIGGER tagged AFTER INSERT ON tags BEGIN
+    UPDATE search SET body = body || ' ' || new.tag WHERE rowid = new.post; END`;
+  const joining = replacing.replace('new.body', '(SELECT tag FROM tags WHERE post = new.id)');
+  const [plain, hide] = [ownText(replacing), 'UPDATE posts SET published = 0'];
+  for (const [name, setup, mistake] of [
+    ['tagged', `${plain}; ${tagged}`, hide],
+    ['joined', `${tags}; ${ownText(joining)}`, 'DELETE FROM tags'],
+    ['wiped', plain, 'DELETE FROM search'],
+    ['overwiped', plain, 'BEGIN; DELETE FROM posts WHERE id = 1; DELETE FROM search; COMMIT'],
+    ['deaf', plain.replace('AFTER UPDATE', 'AFTER UPDATE OF published'), hide],
+  ]) {
+    const id = await mistaken(name, setup, mistake);
+    t.match(await undo(name, id, '--yes'), { code: 0, err: `${doubt} if its tables` }, name);
+  }
+});
+
+t.test('a script warns, and commits, if such an index has been edited directly', async (t) => {
+  const id = await mistaken('overlaid', ownText('SELECT 1;'), 'UPDATE posts SET published = 0');
+  await sql('overlaid', "UPDATE search SET body = 'rum' WHERE rowid = 1");
+  const input = (await undo('overlaid', id, '--sql')).out;
+  const copy = await site.dump('overlaid');
+  const stdout = doubt.replace('warning: ', '');
+  t.match(spawnSync('sqlite3', [copy], { input, encoding: 'utf8' }), { status: 0, stdout });
+  t.equal(sqlite(copy, 'SELECT sum(published) FROM posts', text), '2\nrum milk\n');
+});
+
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
   const id = await mistaken(
     'skipped',

@@ -195,7 +195,11 @@ async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Pr
     const later = new LaterCommits(effect.follow);
     const run = new UndoRun({
       reversal,
-      options: { ...abilities, skipsConflicts: options.skipConflicts === true },
+      options: {
+        ...abilities,
+        skipsConflicts: options.skipConflicts === true,
+        isPrinted: options.sql === true,
+      },
       later: reversal.needsLaterCommits ? later : undefined,
       onProgress: (step) => steps.show(step),
     });

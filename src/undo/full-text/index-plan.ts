@@ -24,6 +24,8 @@ export interface IndexMethod {
   readonly action: 'rebuild' | 'triggers' | 'leave';
   /** The entries that the result must have. Undefined if the method is exact without that check. */
   readonly earlier?: EarlierIndex | undefined;
+  /** Whether a failed check is only worth a warning, if no other method can be tried. */
+  readonly isAdvisory?: boolean;
   /** Whether to check that the triggers delete only documents that the index has, and add none twice. */
   readonly keepsCount?: boolean;
   /** A condition on the live database, without which the method does not apply. */
@@ -70,6 +72,8 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   readonly changesContent: boolean;
   /** Whether it changes those, or any other column that the triggers read. */
   readonly changesInput: boolean;
+  /** Whether writes since the range may have left it out of step, whatever the method. */
+  readonly isUncertain: boolean;
   /** Whether `--kind` may select other documents than those of the rows that it selects. */
   readonly isSplit: boolean;
   /** For an FTS5 table with its own text, the tables whose later edits it must keep. */
@@ -91,8 +95,10 @@ export function planIndex(
   versions: RangeSql,
   file: RowFile,
 ): IndexPlan | undefined {
-  const { content, isDropped, sql, triggers, missesUpdates } = facts;
-  const methods = new IndexPlanner(facts, versions, file).methods();
+  const { content, isDropped, isUncertain, sql, triggers, missesUpdates } = facts;
+  const planned = new IndexPlanner(facts, versions, file).methods();
+  const warning = `${sql.label} may not match the restored rows if its tables have been written to since the commit: fill it again in that case`;
+  const methods = isUncertain ? (planned ?? [leave]).map((one) => ({ warning, ...one })) : planned;
   return methods && { sql, content, isDropped, missesUpdates, triggers, methods };
 }
 
@@ -176,7 +182,11 @@ class IndexPlanner {
     if (wasWritten) return isSplit ? unchecked : [repeating, ...unchecked.slice(1)];
     const earlier = this.#earlier();
     if (earlier === undefined) return unchecked;
-    return [{ ...repeating, earlier }, { action: 'triggers', earlier }, ...unchecked];
+    return [
+      { ...repeating, earlier, isAdvisory: true },
+      { action: 'triggers', earlier },
+      ...unchecked,
+    ];
   }
 
   /** Returns undefined if SQLite cannot read the index. */

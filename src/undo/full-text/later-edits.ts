@@ -87,7 +87,8 @@ export class LaterEdits {
       `CREATE TABLE ${this.#edits} (id INTEGER PRIMARY KEY, ${values.join(', ')})`,
       `CREATE TABLE temp.${this.#standIn} (dqlited_change, ${columnsOf(table).join(', ')})`,
       ...triggers.map(
-        (one, at) => `CREATE TEMP TRIGGER ${this.#standIn}_${at + 1} ${one.movedTo(this.#standIn)}`,
+        (one, at) =>
+          `CREATE TEMP TRIGGER ${this.#standIn}_${at + 1} ${one.movedTo(this.#standIn, this.#fires(one))}`,
       ),
       complete(
         `(SELECT count(*) FROM ${left}) = ${rows.counts.update} AND (${hasTriggers}) = ${triggers.length}`,
@@ -105,25 +106,35 @@ export class LaterEdits {
   }
 
   /**
-   * Sets the inputs to the values that the commit left (a), or to the live ones (b). It names only the
-   * columns that differ, because a trigger may fire on UPDATE OF. OR REPLACE keeps a trigger that adds
-   * an existing document from failing.
+   * Sets the inputs to the values that the commit left (a), or to the live ones (b). OR REPLACE keeps a
+   * trigger that adds an existing document from failing.
    */
-  moveTo(version: 'a' | 'b'): string[] {
-    return this.#edited.inputs.map(
+  moveTo(version: 'a' | 'b'): string {
+    const values = this.#edited.inputs.map(
       ({ name }, at) =>
-        `UPDATE OR REPLACE temp.${this.#standIn} AS r SET ${quotedName(name)} = e.${version}${at} FROM ${this.#edits} e WHERE e.id = r.dqlited_change AND e.a${at} IS NOT e.b${at}`,
+        `${quotedName(name)} = iif(e.a${at} IS e.b${at}, r.${quotedName(name)}, e.${version}${at})`,
     );
+    return `UPDATE OR REPLACE temp.${this.#standIn} AS r SET ${values.join(', ')}
+  FROM ${this.#edits} e WHERE e.id = r.dqlited_change`;
   }
 
   takeBack(): string[] {
-    return [...this.moveTo('a'), this.#hasMovedTo('a')];
+    return [this.moveTo('a'), this.#hasMovedTo('a')];
   }
 
   /** It must follow the undo's writes. */
   repeat(): string[] {
     const clear = `DELETE FROM temp.${this.#standIn}`;
-    return [clear, this.#copy(true), ...this.moveTo('b'), this.#hasMovedTo('b')];
+    return [clear, this.#copy(true), this.moveTo('b'), this.#hasMovedTo('b')];
+  }
+
+  /** The condition that an UPDATE of only the changed columns would fire the trigger. */
+  #fires({ firingColumns }: IndexTrigger): string {
+    if (firingColumns.length === 0) return '1';
+    const changes = this.#edited.inputs
+      .filter(({ name }) => mentions(firingColumns, [name]))
+      .map(({ name }) => `old.${quotedName(name)} IS NOT new.${quotedName(name)} COLLATE BINARY`);
+    return `1 IN (${changes.join(', ')})`;
   }
 
   #hasMovedTo(version: 'a' | 'b'): string {

@@ -168,9 +168,9 @@ export class StagedIndex {
       `CREATE TABLE ${trial} (totals, documents)`,
       'SAVEPOINT dqlited_trial',
       `INSERT INTO ${trial} VALUES (${totals}, ${documents})`,
-      ...edits.flatMap((one) => one.moveTo('a')),
+      ...edits.map((one) => one.moveTo('a')),
       `DELETE FROM ${trial} WHERE documents <> ${documents}`,
-      ...edits.flatMap((one) => one.moveTo('b')),
+      ...edits.map((one) => one.moveTo('b')),
       'SAVEPOINT dqlited_tried',
       `INSERT INTO ${trial} (rowid) SELECT -count(*) FROM ${trial} WHERE totals IS ${totals}`,
       'ROLLBACK TO dqlited_trial',
@@ -226,7 +226,7 @@ export class StagedIndex {
   }
 }
 
-function warnIf(condition: string, warning: string): string {
+export function warnIf(condition: string, warning: string): string {
   return `${recordFinding} (reason) SELECT iif(${condition}, ${quotedText(warning)}, NULL)`;
 }
 
