@@ -15,8 +15,8 @@ function withTransactions(asked: readonly Statement[]): readonly Statement[] {
     if (/^(BEGIN|COMMIT|END|ROLLBACK(?! TO))\b/i.test(sql)) return asked;
     outermost ??= /^SAVEPOINT (\w+)/.exec(sql)?.[1];
     if (sql === `RELEASE ${outermost}`) outermost = undefined;
-    const sets = outermost === undefined && sql.startsWith('PRAGMA foreign_keys =');
-    if (sets && /(ON|1)$/.test(sql) !== foreignKeys) {
+    const value = /^PRAGMA (?:main\.)?foreign_keys(?: = |\()(\w+)/i.exec(sql)?.[1];
+    if (outermost === undefined && value && /^(ON|1)$/.test(value) !== foreignKeys) {
       foreignKeys = !foreignKeys;
       parts.push([statement], []);
     } else parts.at(-1)?.push(statement);

@@ -4,4 +4,13 @@
  * still runs. The reason is 'corrected wrong result' or 'reworded message'. Any other failure is a
  * break, and must be fixed in the product.
  */
-export const differences = [];
+export const differences = [
+  {
+    release: '0.6.0',
+    file: 'cli/remote.test.ts',
+    reason: 'corrected wrong result',
+    why: 'A ./data in which no server has run does not hide DQLITED_SERVERS.',
+    before: 'server: { data: {} }',
+    after: "server: { data: { 'dqlite-lock': '' } }",
+  },
+];
