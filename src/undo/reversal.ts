@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import { Failure } from '../base/errors.ts';
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
@@ -14,7 +13,6 @@ import { IndexSql } from './full-text/index-sql.ts';
 import {
   changesAny,
   firesTriggers,
-  inputsOf,
   missesUpdates,
   tokensOfTriggers,
   viewsBehind,
@@ -22,8 +20,7 @@ import {
   writeEveryColumn,
 } from './full-text/index-ties.ts';
 import { type IndexTrigger, triggersOf } from './full-text/index-trigger.ts';
-import { editedTable } from './full-text/later-edits.ts';
-import { mayMissLaterWrites } from './full-text/row-wise.ts';
+import { hasOwnText, ownTextWarnings } from './full-text/own-text.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
@@ -50,6 +47,8 @@ export interface Reversal {
   readonly tables: readonly TableReversal[];
   /** The indexes in virtual tables that must stay in step with the rows. */
   readonly indexes: readonly IndexPlan[];
+  /** Names the indexes that the undo cannot show to be in step afterwards. */
+  readonly warnings: readonly string[];
   /** The violations of foreign keys that are older than the range, and that the undo may bring back. */
   readonly orphans: readonly OldOrphans[];
   /** The AUTOINCREMENT counters to raise. None is ever lowered, because ids must not be reused. */
@@ -116,8 +115,6 @@ export function planReversal(
   return { ...plan, live, history, needsLaterCommits };
 }
 
-type Reversals = Record<'ordinary' | 'virtual', readonly TableReversal[]>;
-
 class Planner {
   readonly #diff: VersionDiff;
   readonly #history: RowHistory;
@@ -171,7 +168,8 @@ class Planner {
       toDrop: created,
       toCreate: dropped,
       tables,
-      indexes: this.#indexes(remaining, dropped, { ordinary, virtual }, sql),
+      indexes: this.#indexes(remaining, dropped, ordinary, sql),
+      warnings: ownTextWarnings(remaining, tables),
       orphans: this.#orphans(ordinary, sql.before),
       counters: this.#counters(dropped, tables),
     };
@@ -344,7 +342,7 @@ class Planner {
   #indexes(
     remaining: readonly SchemaEntry[],
     dropped: readonly SchemaEntry[],
-    tables: Reversals,
+    tables: readonly TableReversal[],
     sql: RangeSql,
   ): IndexPlan[] {
     return remaining.flatMap((entry, at) => {
@@ -353,10 +351,7 @@ class Planner {
       if (plan?.methods.length !== 0 || !plan.isDropped) return plan ?? [];
       throw new Refusal(
         `the earlier entries of the full-text index ${entry.name} cannot be checked`,
-        [
-          fullTextOf(entry)?.content ?? [],
-          ...tables.ordinary.map(({ shape }) => shape.name),
-        ].flat(),
+        [fullTextOf(entry)?.content ?? [], ...tables.map(({ shape }) => shape.name)].flat(),
       );
     });
   }
@@ -370,16 +365,14 @@ class Planner {
     number: number,
     remaining: readonly SchemaEntry[],
     dropped: readonly SchemaEntry[],
-    { ordinary, virtual }: Reversals,
+    tables: readonly TableReversal[],
   ): IndexFacts | undefined {
     if (!entry.isVirtual) return undefined;
     const { name } = entry;
     const { content, hasOffsets, module, options } = virtualTableOf(entry);
     const fullText = content === undefined ? undefined : fullTextOf(entry);
     // Dropping a table fires no triggers, and so leaves its index as it was.
-    const reversals = ordinary.filter(({ shape }) =>
-      this.#isKept(tableIn(this.#before, shape.name)),
-    );
+    const reversals = tables.filter(({ shape }) => this.#isKept(tableIn(this.#before, shape.name)));
     const reversalOf = (table: string): TableReversal | undefined =>
       reversals.find(({ shape }) => foldedName(shape.name) === foldedName(table));
     const isDropped = dropped.includes(entry);
@@ -404,18 +397,16 @@ class Planner {
     const rows = content === undefined ? fed[0] : reversalOf(content);
     const views = viewsBehind(content ?? '', remaining);
     const read = reversals.filter((one) => one === rows || mentions(views, [one.shape.name]));
-    const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
-    const hasOwnText = module === 'fts5' && tableIn(schema, `${name}_content`) !== undefined;
-    const inputs = hasOwnText ? inputsOf(triggers, remaining) : tokensOfTriggers(triggers);
     const changesContent =
       fullText !== undefined && rows !== undefined
         ? rows.counts.insert + rows.counts.delete > 0 ||
           !fullText.sources.every((one) => rows.untouched.has(foldedName(one)))
         : [...read, ...(fullText ? [] : fed)].some((one) =>
-            changesAny(one, [...options, ...views, ...inputs], remaining),
+            changesAny(one, [...options, ...views, ...tokensOfTriggers(triggers)], remaining),
           );
 
     const { kinds, tables: named } = this.#history.selection;
+    const isCheckable = module === 'fts5' && !wasWritten && !hasOwnText(entry, remaining);
     const isAffected = fullText
       ? isDropped ||
         changesContent ||
@@ -424,23 +415,12 @@ class Planner {
       : // What the range wrote to any other virtual table is reversed row by row, or refused.
         (isNewer || !(isDropped || (wasWritten && module !== 'fts5') || /^rtree/.test(module))) &&
         (content !== undefined ||
-          ((isNewer || hasNewTriggers || module === 'fts5') &&
-            !triggers.every(({ isLog }) => isLog)));
-    const isUncertain =
-      module === 'fts5' &&
-      fullText === undefined &&
-      !isDropped &&
-      mayMissLaterWrites({
-        name,
-        triggers: allTriggers,
-        reversals: [...ordinary, ...virtual],
-        schema: remaining,
-      });
-    if (!isAffected && !isUncertain) return undefined;
+          ((isNewer || hasNewTriggers || isCheckable) && !triggers.every(({ isLog }) => isLog)));
+    if (!isAffected) return undefined;
     const idColumn = fullText?.idColumn ?? rows?.shape.hiddenRowid ?? 'rowid';
     const sourceName = content ?? rows?.shape.name ?? '';
     const table = this.#contentTable(sourceName, idColumn, remaining);
-    const own = virtual.find(({ shape }) => shape.name === name);
+    const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
     const hasSizes = tableIn(schema, `${name}_docsize`) !== undefined;
     return {
       sql: new IndexSql(name, module, { sizes: hasSizes, offsets: hasOffsets }, number),
@@ -461,18 +441,8 @@ class Planner {
       changesContent,
       changesInput: changesContent || triggers.some(feeds),
       missesUpdates: rows !== undefined && missesUpdates(rows, triggers, remaining),
-      isUncertain,
-      isSplit: hasOwnText && kinds !== undefined && fed.some((one) => this.#isSplit(one, own)),
-      edited: hasOwnText ? fed.flatMap((one) => editedTable(one, triggers, remaining) ?? []) : [],
       written: views.length > 0 ? undefined : () => (rows ? valuesIn(rows, idColumn) : []),
     };
-  }
-
-  /** The update of a row may add or remove a document, which is another kind of change. */
-  #isSplit({ counts, shape }: TableReversal, documents: TableReversal | undefined): boolean {
-    if (isDeepStrictEqual(counts, documents?.counts)) return false;
-    for (const change of this.#changesOf(shape.name)) if (change.old && change.new) return true;
-    return false;
   }
 
   /** Returns undefined if the content is a view or a virtual table. */

@@ -16,7 +16,7 @@ const shownLength = 120;
 
 /**
  * The temporary table in which the checks record their findings. A row with an `id` is a conflict.
- * A row without one proves that a check has run, and its `reason`, if any, is a warning.
+ * A row without one proves that a check has run.
  */
 export const findings = 'temp.dqlited_undo_findings';
 
@@ -89,21 +89,6 @@ export class StagedTable {
   /** The condition that the upload is complete. */
   get isStaged(): string {
     return `(SELECT count(*) FROM ${this.#changes}) = ${this.count}`;
-  }
-
-  /** The condition that any change has a conflict. */
-  get hasConflicts(): string {
-    return `EXISTS (SELECT 1 FROM ${findings} f CROSS JOIN ${this.#changes} s ON s.id = f.id)`;
-  }
-
-  /**
-   * The FROM and WHERE clauses for the changes `s` without a conflict, and their live rows `t`.
-   * @param list the table `l` of the changes to include, if not all
-   */
-  liveRows(list?: string): string {
-    const changes = `${this.#changes} s`;
-    return `${list ? `${list} l CROSS JOIN ${changes} ON s.id = l.id` : changes}
-  CROSS JOIN ${this.#main} t ON ${this.#isSameRow} WHERE ${isUndisputed}`;
   }
 
   /** Leaves out the columns that would be NULL in every row. */
@@ -487,9 +472,6 @@ const isUndisputed = `NOT EXISTS (SELECT 1 FROM ${findings} f WHERE f.id = s.id)
 
 /** The start of every statement that checks something. */
 export const recordFinding = `INSERT INTO ${findings}`;
-
-/** The query for the warnings of the checks. */
-export const warnings = `SELECT DISTINCT reason AS warning FROM ${findings} WHERE id IS NULL AND reason NOT NULL`;
 
 /** Finds the changes that must be skipped because another one is. */
 export const checkLinks = finding(

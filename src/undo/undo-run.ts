@@ -4,7 +4,7 @@ import { chooseMethod } from './full-text/method-choice.ts';
 import { type StagedIndex, unverifiable } from './full-text/staged-index.ts';
 import type { LaterCommits } from './later-commits.ts';
 import { Refusal, type Reversal } from './reversal.ts';
-import { findings, foundRow, mayDuplicate, phase, warnings } from './staged-table.ts';
+import { findings, foundRow, mayDuplicate, phase } from './staged-table.ts';
 import { begin, foreignKeysOff, type ScriptOptions, UndoScript } from './undo-script.ts';
 import type { LeaderSql } from './undo-session.ts';
 import { unlessRefused } from './virtual-columns.ts';
@@ -27,8 +27,6 @@ export interface Outcome {
   readonly tables: readonly string[];
   /** Whether a skipped row may be the edited copy of a restored row. */
   readonly mayHaveDuplicates: boolean;
-  /** Why indexes may be out of step, if the undo commits. */
-  readonly warnings: readonly string[];
 }
 
 export interface UndoRunDependencies {
@@ -105,7 +103,7 @@ export class UndoRun {
     const mismatched = indexes.find(({ mismatch }) => mismatch === message);
     if (mismatched !== undefined) return this.#abandon(sql, mismatched, message);
     // Any other error may come from a statement of the triggers.
-    const firing = indexes.findLast(({ firesTriggers }) => firesTriggers);
+    const firing = indexes.findLast(({ method }) => method.action === 'triggers');
     if (firing === undefined) {
       throw this.#refusal(isCorrupt ? `a full-text index is damaged (${message})` : message);
     }
@@ -232,7 +230,6 @@ export class UndoRun {
       (options.skipsConflicts && (await sql.number(skippedCount)) < stepCount);
     const mayHaveDuplicates =
       commits && conflictCount > 0 && (await sql.number(mayDuplicate)) === 1;
-    const found = commits ? (await sql.query(warnings)).map(String) : [];
-    return { commits, conflictCount, conflicts, tables, mayHaveDuplicates, warnings: found };
+    return { commits, conflictCount, conflicts, tables, mayHaveDuplicates };
   }
 }

@@ -2,20 +2,12 @@ import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
 import type { IndexMethod, IndexPlan } from './full-text/index-plan.ts';
-import { StagedIndex, warnIf } from './full-text/staged-index.ts';
+import { StagedIndex } from './full-text/staged-index.ts';
 import { literalOf } from './literals.ts';
 import { linksOf, mayMoveRows } from './moved-rows.ts';
 import { isOn, type Reversal } from './reversal.ts';
 import { ScriptGuards } from './script-guards.ts';
-import {
-  checkLinks,
-  findings,
-  links,
-  phase,
-  recordFinding,
-  StagedTable,
-  warnings,
-} from './staged-table.ts';
+import { checkLinks, findings, links, phase, recordFinding, StagedTable } from './staged-table.ts';
 import type { Conflict } from './table-history.ts';
 import { foreignKeysOf, fullTextOf, isWellFormed } from './table-shape.ts';
 import { upload, type Write } from './upload.ts';
@@ -27,8 +19,6 @@ export interface ScriptOptions {
   readonly checksForeignKeys: boolean;
   /** Whether SQLite has its math functions. Without them, SQL cannot tell 0.0 from -0.0. */
   readonly hasMath: boolean;
-  /** Whether the script is printed. It then cannot start over with another method for an index. */
-  readonly isPrinted?: boolean;
 }
 
 /** The conditions that the script asserts, with the errors that SQLite reports if they are false. */
@@ -92,8 +82,7 @@ export class UndoScript {
     this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
     this.#guards = new ScriptGuards(reversal.history);
     this.indexes = [...methods].map(
-      ([plan, method], at) =>
-        new StagedIndex(plan, method, at + 1, { ...options, tables: this.#tables }),
+      ([plan, method], at) => new StagedIndex(plan, method, at + 1, options.skipsConflicts),
     );
     this.transaction = this.#transaction();
     this.conflicts = new Map(
@@ -190,14 +179,7 @@ export class UndoScript {
     const verdict = `INSERT OR ROLLBACK INTO ${findings} (resolved)
   SELECT total(id IS NULL) = ${checks} AND total(${this.#isFatal()}) = 0 FROM ${findings}`;
     const restore = this.#options.checksForeignKeys ? ['PRAGMA foreign_keys = ON'] : [];
-    const ending = [
-      ...this.conflicts.values(),
-      warnings,
-      verdict,
-      'COMMIT',
-      ...restore,
-      ...this.cleanUp(),
-    ];
+    const ending = [...this.conflicts.values(), verdict, 'COMMIT', ...restore, ...this.cleanUp()];
     // The savepoint opens a transaction even if BEGIN has failed.
     const opening = [foreignKeysOff, begin, 'SAVEPOINT dqlited_undo'];
     for (const sql of [...opening, ...transaction, ...ending]) await write(sql);
@@ -284,10 +266,8 @@ export class UndoScript {
       ...existence(droppedFirst, false),
       ...newTables.map(createOf),
       ...this.#compare(schemaCookie, isRecreated),
-      // This may write to an index with its own text, whose rows the next step reads.
-      ...indexes.flatMap((index) => index.prepare()),
-      ...tables.flatMap((table) => table.prepare()),
       ...keys.before,
+      ...indexes.flatMap((index) => index.prepare()),
       ...existence(copies, true),
       ...tables.flatMap((table) => table.write()),
       ...copies.map(dropOf),
@@ -308,21 +288,21 @@ export class UndoScript {
   /** An undo with conflicts leaves the index incomplete, and must report those as the cause. */
   #finish(index: StagedIndex): string[] {
     const hasConflicts = `EXISTS (SELECT 1 FROM ${findings} WHERE ${this.#isFatal()})`;
-    const check = (condition: string): string =>
-      this.#options.isPrinted && index.method.isAdvisory
-        ? warnIf(`NOT (${hasConflicts} OR ${condition})`, index.plan.sql.doubt)
-        : `${recordFinding} (${index.assertion}) SELECT ${hasConflicts} OR ${condition}`;
     return [
       ...(index.method.action === 'rebuild' ? command(index.plan.sql.rebuild) : []),
-      ...index.conditions().map(check),
-      ...index.finish(),
+      ...index
+        .conditions()
+        .map((one) => `${recordFinding} (${index.assertion}) SELECT ${hasConflicts} OR ${one}`),
     ];
   }
 
   #compare(schemaCookie: number, isIncluded: (table: string) => boolean): string[] {
     return this.#tables
       .filter(({ reversal }) => isIncluded(reversal.shape.name))
-      .flatMap((table) => table.compare(schemaCookie, this.#options.hasMath));
+      .flatMap((table) => [
+        ...table.compare(schemaCookie, this.#options.hasMath),
+        ...table.prepare(),
+      ]);
   }
 
   /**

@@ -56,9 +56,9 @@ export class LocalDatabase {
       add(last, newest);
       const options = { skipsConflicts: false, checksForeignKeys: true, hasMath: true };
       const run = new UndoRun({ reversal, options, later: undefined, onProgress() {} });
-      const { commits, conflicts, tables, warnings } = await run.attempt(sql);
+      const { commits, conflicts, tables } = await run.attempt(sql);
       const planned = run.script.indexes.flatMap(({ method }) => method.warning ?? []);
-      this.warnings = [...planned, ...warnings];
+      this.warnings = [...planned, ...reversal.warnings];
       if (commits) this.#exec('COMMIT');
       return commits ? undefined : { message: conflicts.join('\n'), tables };
     } catch (error) {

@@ -5,8 +5,7 @@ const words = ['red', 'green', 'blue', 'fox', 'owl', 'running'];
 
 /**
  * The ways to maintain an index that stores its text. `text` and `filter` are the values and the
- * condition for a row, and `updates` names one of the `updaters` below. A style that `drifts` lets the
- * index depend on the order of the writes, so the rows do not determine it.
+ * condition for a row, and `updates` names one of the `updaters` below.
  */
 const styles = {
   verbatim: {},
@@ -23,9 +22,9 @@ const styles = {
   keyedInPlace: { key: 'post', updates: 'inPlace' },
   keyedEdges: { key: 'post', isFiltered: true, updates: 'edges' },
   versioned: { isFiltered: true, updates: 'versioned' },
-  textOnly: { isFiltered: true, updates: 'textOnly', drifts: true },
-  neverRemoved: { isFiltered: true, updates: 'neverRemoved', drifts: true },
-  neverAdded: { isFiltered: true, updates: 'neverAdded', drifts: true },
+  textOnly: { isFiltered: true, updates: 'textOnly' },
+  neverRemoved: { isFiltered: true, updates: 'neverRemoved' },
+  neverAdded: { isFiltered: true, updates: 'neverAdded' },
 };
 
 /**
@@ -37,7 +36,6 @@ export function ownTextHistoryOf(seed: number): PastHistory {
   const pick = (items) => items[int(0, items.length - 1)];
   const style = Object.keys(styles)[seed % Object.keys(styles).length];
   const {
-    drifts,
     isFiltered,
     key = 'rowid',
     rereads,
@@ -118,7 +116,7 @@ export function ownTextHistoryOf(seed: number): PastHistory {
     key,
     // An edit may conflict with the undo in the index, and a new document may take a free number.
     mustSucceed: edits.length === 0 && key === 'rowid',
-    mayWarn: drifts === true || rereads === true || key !== 'rowid',
+    mayWarn: edits.length > 0,
     earlier: [setup],
     mistake: [mistake],
     later: [...edits, ...unrelated.filter(() => int(0, 2) === 0)],

@@ -27,7 +27,6 @@ const added = `CREATE TRIGGER added AFTER INSERT ON posts BEGIN
 const removed = `CREATE TRIGGER removed AFTER DELETE ON posts BEGIN
   INSERT INTO search (search, rowid, body) VALUES ('delete', old.id, old.body ->> 'text'); END`;
 const found = "SELECT 'found ' || ifnull(group_concat(rowid), 'none') FROM search('tea OR milk')";
-const doubt = 'warning: the full-text index search may not match the restored rows';
 const hidden = "SELECT count(body) FROM search('internal')";
 
 t.test('an index of one field of a document gets only that field back', async (t) => {
@@ -57,9 +56,10 @@ t.test('an index with its own text gets it back, with a warning about new trigge
   t.equal(await sql('own', found, hidden), 'found 1,2,3\n0');
 });
 
-t.test('an index that has missed the mistake and was refilled is restored, or named', async (t) => {
-  const refill = `DELETE FROM search; INSERT INTO search (rowid, body) SELECT id, body ->> 'text' FROM posts`;
-  const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT); CREATE VIRTUAL TABLE search USING fts5 (body);
+t.test('a contentless index that has missed the mistake is restored, or named', async (t) => {
+  const refill = `INSERT INTO search (search) VALUES ('delete-all');
+    INSERT INTO search (rowid, body) SELECT id, body ->> 'text' FROM posts`;
+  const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT); CREATE VIRTUAL TABLE search USING fts5 (body, content = '');
     ${added}; ${documents}`;
   const deletion = 'DELETE FROM posts WHERE id = 1';
   const edit = "UPDATE posts SET body = json_object('text', 'rum') WHERE id = 1";
@@ -77,7 +77,7 @@ t.test('an index that has missed the mistake and was refilled is restored, or na
     const id = await mistaken(name, setup, mistake);
     await sql(name, later);
     const { code, err } = await undo(name, id, '--yes');
-    const hasWarned = err.includes(doubt);
+    const hasWarned = err.includes('warning: the full-text index search has changed since');
     t.same([code, hasWarned, await sql(name, found)], [0, warns, result], name);
   }
 });
@@ -85,96 +85,43 @@ t.test('an index that has missed the mistake and was refilled is restored, or na
 t.test(
   'a trigger that the undo does not fire is not trusted with a row that was edited',
   async (t) => {
-    const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body, published); CREATE VIRTUAL TABLE search USING fts5 (body);
+    const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body, published);
+    CREATE VIRTUAL TABLE search USING fts5 (body, content = '', contentless_delete = 1);
     INSERT INTO posts VALUES (1, 'tea', 1); INSERT INTO search VALUES ('tea');
     CREATE TRIGGER edited AFTER UPDATE OF body ON posts BEGIN DELETE FROM search WHERE rowid = old.id;
       INSERT INTO search (rowid, body) SELECT new.id, new.body WHERE new.published; END`;
     const id = await mistaken('unfired', setup, 'UPDATE posts SET published = 0');
     await sql('unfired', "UPDATE posts SET body = 'milk'");
-    t.match(await undo('unfired', id, '--yes'), { code: 0, err: doubt });
+    const err = 'warning: the full-text index search has changed since the commit';
+    t.match(await undo('unfired', id, '--yes'), { code: 0, err });
   },
 );
 
-const copying = 'INSERT INTO search (rowid, body) SELECT new.id, new.body WHERE new.published;';
-/** An index with its own text, whose trigger for updates runs these statements. */
-const ownText = (statements) => `CREATE TABLE posts (id INTEGER PRIMARY KEY, body, published);
-  CREATE VIRTUAL TABLE search USING fts5 (body);
-  CREATE TRIGGER added AFTER INSERT ON posts BEGIN ${copying} END;
-  CREATE TRIGGER removed AFTER DELETE ON posts BEGIN DELETE FROM search WHERE rowid = old.id; END;
-  CREATE TRIGGER edited AFTER UPDATE ON posts BEGIN ${statements} END;
-  INSERT INTO posts VALUES (1, 'tea', 1), (2, 'milk', 1), (3, 'draft', 0)`;
-const replacing = `DELETE FROM search WHERE rowid = old.id; ${copying}`;
-const text = "SELECT group_concat(body, ' ') FROM search";
-
-t.test('an index with its own text keeps later edits, by the command or its script', async (t) => {
-  const [hide, publish] = ['published = 0 WHERE id = 1', 'published = 1 WHERE id = 3'];
-  for (const [name, mistake, later, wanted] of [
-    ['hidden', hide, "body = 'rum' WHERE id = 1", 'rum milk'],
-    ['published', "body = 'wrong' WHERE id = 3", publish, 'tea milk draft'],
-  ]) {
-    const id = await mistaken(name, ownText(replacing), `UPDATE posts SET ${mistake}`);
-    const input = (await undo(name, id, '--sql')).out;
-    await sql(name, `UPDATE posts SET ${later}`);
-    const copy = await site.dump(name);
-    t.equal(spawnSync('sqlite3', [copy], { input }).status, 0, name);
-    t.equal(sqlite(copy, text).trim(), wanted, name);
-    const { code, err } = await undo(name, id, '--yes');
-    t.same([code, err.includes('warning'), await sql(name, text)], [0, false, wanted], name);
-  }
-});
-
-t.test('an index with its own text is named if the undo cannot keep it in step', async (t) => {
-  const appending = `UPDATE search SET body = body || ' ' || new.body WHERE rowid = new.id`;
-  const both = "UPDATE posts SET body = 'wrong', published = id <> 2 WHERE id < 3";
-  for (const [name, statements, mistake, later, flags] of [
-    [
-      'appended',
-      `${appending} AND new.body <> old.body;`,
-      "UPDATE posts SET published = 0, body = iif(id = 2, 'wrong', body)",
-      "UPDATE posts SET body = 'rum' WHERE id = 1",
-      [],
-    ],
-    ['split', replacing, both, 'SELECT 1', ['--kind', 'update']],
-    [
-      'partial',
-      replacing,
-      both,
-      "UPDATE posts SET body = 'rum' WHERE id = 2",
-      ['--skip-conflicts'],
-    ],
-  ]) {
-    const id = await mistaken(name, ownText(statements), mistake);
-    await sql(name, later);
-    t.match(await undo(name, id, '--yes', ...flags), { code: 0, err: doubt }, name);
-  }
-});
-
-t.test('so is one whose documents do not follow single rows', async (t) => {
-  const tags = 'CREATE TABLE tags (post, tag); INSERT INTO tags VALUES (1, 2)';
-  const tagged = `${tags}; CREATE TRIGGER tagged AFTER INSERT ON tags BEGIN
-    UPDATE search SET body = body || ' ' || new.tag WHERE rowid = new.post; END`;
-  const joining = replacing.replace('new.body', '(SELECT tag FROM tags WHERE post = new.id)');
-  const [plain, hide] = [ownText(replacing), 'UPDATE posts SET published = 0'];
-  for (const [name, setup, mistake] of [
-    ['tagged', `${plain}; ${tagged}`, hide],
-    ['joined', `${tags}; ${ownText(joining)}`, 'DELETE FROM tags'],
-    ['wiped', plain, 'DELETE FROM search'],
-    ['overwiped', plain, 'BEGIN; DELETE FROM posts WHERE id = 1; DELETE FROM search; COMMIT'],
-    ['deaf', plain.replace('AFTER UPDATE', 'AFTER UPDATE OF published'), hide],
+t.test('an index with its own text keeps later writes, and the undo names it', async (t) => {
+  const indexing =
+    'INSERT INTO search (rowid, body) SELECT new.id, new.body || tag FROM tags WHERE new.published';
+  const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body, published, views); CREATE VIEW tags AS SELECT * FROM labels;
+    CREATE TABLE labels (tag); INSERT INTO labels VALUES ('!'); CREATE VIRTUAL TABLE search USING fts5 (body);
+    CREATE TRIGGER added AFTER INSERT ON posts BEGIN ${indexing}; END;
+    CREATE TRIGGER edited AFTER UPDATE OF body, published ON posts BEGIN DELETE FROM search WHERE rowid = old.id; ${indexing}; END;
+    INSERT INTO posts VALUES (1, 'tea', 1, 0), (2, 'draft', 0, 0)`;
+  const scan =
+    "UPDATE posts SET published = 1 WHERE id = 2; UPDATE search SET body = 'scan' WHERE rowid = 2";
+  const doubt = 'warning: the full-text index search may not match the restored rows';
+  for (const [name, mistake, warns] of [
+    ['hidden', 'UPDATE posts SET published = 0', true],
+    ['drafted', "UPDATE posts SET body = 'wrong' WHERE id = 2", true],
+    ['relabeled', "UPDATE labels SET tag = '?'", true],
+    ['wiped', 'DELETE FROM search', true],
+    ['viewed', 'UPDATE posts SET views = 7', false],
   ]) {
     const id = await mistaken(name, setup, mistake);
-    t.match(await undo(name, id, '--yes'), { code: 0, err: `${doubt} if its tables` }, name);
+    await sql(name, scan);
+    t.equal((await undo(name, id, '--sql')).err.includes(doubt), warns, name);
+    const { code, err } = await undo(name, id, '--yes');
+    const text = await sql(name, 'SELECT body FROM search');
+    t.same([code, err.includes(doubt), text], [0, warns, 'tea!\nscan'], name);
   }
-});
-
-t.test('a script warns, and commits, if such an index has been edited directly', async (t) => {
-  const id = await mistaken('overlaid', ownText('SELECT 1;'), 'UPDATE posts SET published = 0');
-  await sql('overlaid', "UPDATE search SET body = 'rum' WHERE rowid = 1");
-  const input = (await undo('overlaid', id, '--sql')).out;
-  const copy = await site.dump('overlaid');
-  const stdout = doubt.replace('warning: ', '');
-  t.match(spawnSync('sqlite3', [copy], { input, encoding: 'utf8' }), { status: 0, stdout });
-  t.equal(sqlite(copy, 'SELECT sum(published) FROM posts', text), '2\nrum milk\n');
 });
 
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
@@ -239,10 +186,10 @@ t.test('an index that was built since gets the rows, by the command or its scrip
 });
 
 t.test('an index that has gained a column which its triggers omit is rebuilt', async (t) => {
-  const verbatim = `${added}; ${removed}`.replaceAll("->> 'text'", "|| ''");
+  const copying = `${added}; ${removed}`.replaceAll("->> 'text'", "|| ''");
   const id = await mistaken(
     'wider',
-    `${posts}; ${verbatim}; INSERT INTO posts (id, body) VALUES (1, 'tea'), (2, 'milk')`,
+    `${posts}; ${copying}; INSERT INTO posts (id, body) VALUES (1, 'tea'), (2, 'milk')`,
     'DELETE FROM posts WHERE id = 1',
   );
   const wider = index.replace('body', 'body, tag');

@@ -38,7 +38,6 @@ async function outcomeOf(history, directory) {
 
 function problemOf({ mayWarn, mustSucceed, refusal, warnings }, differences) {
   if (!refusal) {
-    if (warnings.length > 0 && mayWarn === false) return `warned: ${warnings}`;
     const isExcused = mayWarn && warnings.length > 0 && !('posts' in differences);
     return isExcused || Object.keys(differences).length === 0
       ? undefined
@@ -54,7 +53,7 @@ function problemOf({ mayWarn, mustSucceed, refusal, warnings }, differences) {
 const generators = {
   'an undo gives the rows, violations and searches of native SQLite, or refuses': pastHistoryOf,
   'so it does if the index or its triggers have changed since the mistake': reindexedHistoryOf,
-  'an index with its own text also keeps later edits, or the undo warns': ownTextHistoryOf,
+  'an index with its own text is as it was, and later edits get a warning': ownTextHistoryOf,
 };
 
 for (const [name, historyOf] of Object.entries(generators)) {
@@ -78,14 +77,16 @@ for (const [name, historyOf] of Object.entries(generators)) {
       };
       const verdicts = JSON.parse(execFileSync('python3', [judge], options));
       for (const outcome of outcomes) {
-        const problem = problemOf(outcome, outcome.refusal ? undefined : verdicts.shift());
+        const differences = outcome.refusal ? undefined : verdicts.shift();
+        const problem = problemOf(outcome, differences);
         if (problem !== undefined) wrong.push(`seed ${outcome.seed}, ${outcome.style}: ${problem}`);
         if (outcome.refusal) refused.push(outcome.seed);
-        else if (outcome.warnings.length > 0) warned.push(outcome.seed);
+        else if (problem === undefined && Object.keys(differences).length > 0)
+          warned.push(outcome.seed);
       }
     }
     t.comment(`${refused.length} of ${count} were refused, with the seeds ${refused.join(' ')}`);
-    t.comment(`${warned.length} got a warning, with the seeds ${warned.join(' ')}`);
+    t.comment(`${warned.length} differ after a warning, with the seeds ${warned.join(' ')}`);
     t.strictSame(wrong, []);
   });
 }

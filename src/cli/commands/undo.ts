@@ -195,15 +195,11 @@ async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Pr
     const later = new LaterCommits(effect.follow);
     const run = new UndoRun({
       reversal,
-      options: {
-        ...abilities,
-        skipsConflicts: options.skipConflicts === true,
-        isPrinted: options.sql === true,
-      },
+      options: { ...abilities, skipsConflicts: options.skipConflicts === true },
       later: reversal.needsLaterCommits ? later : undefined,
       onProgress: (step) => steps.show(step),
     });
-    const warn = warnerOf(undo, history, later, run);
+    const warn = warnerOf(undo, reversal, later, run);
     if (options.sql) return await printReversal(undo, run, warn);
     await sessionOf(undo).run((sql) => run.plan(sql));
     warn();
@@ -235,7 +231,7 @@ async function printReversal(undo: Undo, run: UndoRun, warn: Warn): Promise<void
 
 function warnerOf(
   { options, steps, terminal }: Undo,
-  history: RowHistory,
+  { history, warnings: aboutIndexes }: Reversal,
   later: LaterCommits,
   run: UndoRun,
 ): Warn {
@@ -253,8 +249,8 @@ function warnerOf(
       options.sql && !options.strict && history.restoresChildren && unguarded,
       !later.isComplete && incomplete,
       outcome?.mayHaveDuplicates && duplicates,
+      ...aboutIndexes,
       ...run.script.indexes.map(({ method }) => method.warning),
-      ...(outcome?.warnings ?? []),
     ];
     for (const warning of warnings) {
       if (!warning || reported.has(warning)) continue;

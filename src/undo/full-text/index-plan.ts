@@ -12,7 +12,6 @@ import {
 } from './earlier-index.ts';
 import type { IndexSql } from './index-sql.ts';
 import type { IndexTrigger } from './index-trigger.ts';
-import type { EditedTable } from './later-edits.ts';
 
 /** A way to make an index follow the rows that an undo writes. */
 export interface IndexMethod {
@@ -24,14 +23,10 @@ export interface IndexMethod {
   readonly action: 'rebuild' | 'triggers' | 'leave';
   /** The entries that the result must have. Undefined if the method is exact without that check. */
   readonly earlier?: EarlierIndex | undefined;
-  /** Whether a failed check is only worth a warning, if no other method can be tried. */
-  readonly isAdvisory?: boolean;
   /** Whether to check that the triggers delete only documents that the index has, and add none twice. */
   readonly keepsCount?: boolean;
   /** A condition on the live database, without which the method does not apply. */
   readonly requires?: string;
-  /** The tables whose later edits the triggers must take back and repeat. See `LaterEdits`. */
-  readonly repeats?: readonly EditedTable[];
   /** Why the index may be out of step afterwards, if it may. */
   readonly warning?: string;
 }
@@ -72,12 +67,6 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   readonly changesContent: boolean;
   /** Whether it changes those, or any other column that the triggers read. */
   readonly changesInput: boolean;
-  /** Whether writes since the range may have left it out of step, whatever the method. */
-  readonly isUncertain: boolean;
-  /** Whether `--kind` may select other documents than those of the rows that it selects. */
-  readonly isSplit: boolean;
-  /** For an FTS5 table with its own text, the tables whose later edits it must keep. */
-  readonly edited: readonly EditedTable[];
   /** The ids of the rows of `source` that the undo writes. Undefined if that is a view. */
   readonly written: (() => Iterable<SqlValue>) | undefined;
 }
@@ -95,10 +84,8 @@ export function planIndex(
   versions: RangeSql,
   file: RowFile,
 ): IndexPlan | undefined {
-  const { content, isDropped, isUncertain, sql, triggers, missesUpdates } = facts;
-  const planned = new IndexPlanner(facts, versions, file).methods();
-  const warning = `${sql.label} may not match the restored rows if its tables have been written to since the commit: fill it again in that case`;
-  const methods = isUncertain ? (planned ?? [leave]).map((one) => ({ warning, ...one })) : planned;
+  const { content, isDropped, sql, triggers, missesUpdates } = facts;
+  const methods = new IndexPlanner(facts, versions, file).methods();
   return methods && { sql, content, isDropped, missesUpdates, triggers, methods };
 }
 
@@ -171,22 +158,17 @@ class IndexPlanner {
    * its ids need not be those of the rows, so a failed check is no proof that the undo is wrong.
    */
   #leaving(): IndexMethod[] | undefined {
-    const { changesContent, edited, hasNewTriggers, isSplit, sql, wasWritten } = this.#facts;
+    const { changesContent, hasNewTriggers, sql, wasWritten } = this.#facts;
     if (!changesContent) return undefined;
     if (!sql.isReadable) return this.#ifUntouched(leave);
-    const outdated = `the triggers of ${sql.label} have changed since the commit, but its rows get their earlier text back: fill it again if they must follow the new triggers`;
-    if (hasNewTriggers) return [wasWritten ? { ...leave, warning: outdated } : leave];
-    const repeating = { ...leave, repeats: edited };
-    const unchecked = [repeating, leave].map((method) => ({ ...method, warning: sql.doubt }));
     // The undo itself writes the earlier rows of an index that stores its text, as for any table.
-    if (wasWritten) return isSplit ? unchecked : [repeating, ...unchecked.slice(1)];
+    const outdated = `the triggers of ${sql.label} have changed since the commit, but its rows get their earlier text back: fill it again if they must follow the new triggers`;
+    if (wasWritten) return [hasNewTriggers ? { ...leave, warning: outdated } : leave];
+    if (hasNewTriggers) return [leave];
     const earlier = this.#earlier();
-    if (earlier === undefined) return unchecked;
-    return [
-      { ...repeating, earlier, isAdvisory: true },
-      { action: 'triggers', earlier },
-      ...unchecked,
-    ];
+    const warning = `${sql.label} has changed since the commit, and may not match the restored rows: fill it again`;
+    const checked = (['leave', 'triggers'] as const).map((action) => ({ action, earlier }));
+    return [...(earlier === undefined ? [] : checked), { ...leave, warning }];
   }
 
   /** Returns undefined if SQLite cannot read the index. */

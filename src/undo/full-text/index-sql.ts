@@ -32,11 +32,6 @@ export class IndexSql {
     return `the ${this.#module.startsWith('fts') ? 'full-text index' : 'virtual table'} ${this.name}`;
   }
 
-  /** The warning if nothing shows that the undo has left the index in step. */
-  get doubt(): string {
-    return `${this.label} may not match the restored rows: fill it again`;
-  }
-
   /** Whether SQL can list the entries. */
   get isReadable(): boolean {
     return this.#module === 'fts5';
@@ -49,11 +44,6 @@ export class IndexSql {
     if (!this.#module.startsWith('fts')) return undefined;
     return `((SELECT group_concat(level || ' ' || idx || ' ' || end_block || ' ' || hex(root)) FROM ${this.#shadow('segdir')})
     || (SELECT ' ' || total(blockid * length(block)) FROM ${this.#shadow('segments')}))`;
-  }
-
-  /** The expression for the numbers of documents and tokens, as of the last savepoint. */
-  get totals(): string {
-    return `(SELECT rtrim(hex(block), '0') FROM ${this.#shadow('data')} WHERE id = 1)`;
   }
 
   /** The query for the id of each indexed document, as `doc`. */

@@ -108,16 +108,6 @@ export function tokensOfTriggers(triggers: readonly IndexTrigger[]): Token[] {
   return triggers.flatMap(({ definition }) => tokensOf(definition));
 }
 
-/** Returns the definitions of these triggers, and of the views that they read. */
-export function inputsOf(
-  triggers: readonly IndexTrigger[],
-  schema: readonly SchemaEntry[],
-): Token[] {
-  const tokens = tokensOfTriggers(triggers);
-  const views = schema.filter(({ name, type }) => type === 'view' && mentions(tokens, [name]));
-  return [...tokens, ...views.flatMap(({ name }) => viewsBehind(name, schema))];
-}
-
 /** A virtual generated column is never among the untouched ones. */
 function updatesAny(
   { counts, shape, untouched }: TableReversal,

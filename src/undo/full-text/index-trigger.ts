@@ -11,9 +11,7 @@ export interface IndexTrigger {
   readonly firingColumns: readonly Token[];
   /** The definition after the trigger's name, without the statements that do anything else. */
   readonly definition: string;
-  /** The same for another table with the same columns, with a condition in place of UPDATE OF. */
-  movedTo(table: string, fires: string): string;
-  /** The definition without the timing and the columns that it fires on, which do not affect the entries. */
+  /** The same without the timing and the columns that it fires on, which do not affect the entries. */
   readonly rule: string;
   /** Whether it only copies columns, for every row in which they change. */
   readonly isVerbatim: boolean;
@@ -50,18 +48,13 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
     const body = `BEGIN ${writes.map((one) => `${textOf(one)}; `).join('')}END`;
     const on = head.findIndex(({ word }) => word === 'ON');
     const tail = head.slice(on);
-    const when = tail.findIndex(({ word }) => word === 'WHEN');
-    const condition = when < 0 ? '1' : textOf(tail.slice(when + 1));
-    const verb = head.findIndex(({ word }) => word === event);
     return {
       table,
       event,
-      firingColumns: head.slice(verb + 2, on),
+      firingColumns: head.slice(head.findIndex(({ word }) => word === event) + 2, on),
       rule: `${event} ${textOf(tail)} ${body}`,
       isLog: event !== 'INSERT' && writes.every(adds),
       definition: `${textOf(head)} ${body}`,
-      movedTo: (other, fires) =>
-        `${textOf(head.slice(0, verb + 1))} ON ${other} WHEN (${fires}) AND (${condition}) ${body}`,
       isVerbatim: firesOnAnyChange(head) && writes.every(copiesColumns),
     };
   });

@@ -1,9 +1,6 @@
-import { foldedName } from '../../base/sql-tokens.ts';
-import { quotedName, quotedText } from '../../formats/sql-names.ts';
-import { recordFinding, type StagedTable } from '../staged-table.ts';
+import { quotedName } from '../../formats/sql-names.ts';
 import type { Upload } from '../upload.ts';
 import type { IndexMethod, IndexPlan } from './index-plan.ts';
-import { LaterEdits } from './later-edits.ts';
 
 /**
  * The SQL that restores a full-text index by one method, and checks the result. A check uploads:
@@ -14,7 +11,7 @@ import { LaterEdits } from './later-edits.ts';
 export class StagedIndex {
   readonly plan: IndexPlan;
   readonly method: IndexMethod;
-  readonly uploads: readonly Upload[];
+  readonly uploads: readonly Upload[] = [];
   /** The column of the findings whose constraint fails with `mismatch`. */
   readonly assertion: string;
   /** The column whose constraint fails with `staleness`. */
@@ -26,27 +23,8 @@ export class StagedIndex {
   readonly #baseline: string;
   /** The reduced copies of the triggers, by name. */
   readonly #copies: ReadonlyMap<string, string>;
-  readonly #edits: readonly LaterEdits[];
-  /** Holds the index's state while its triggers are tried out. */
-  readonly #trial: string;
-  /** The reversal of the index itself, if it stores its text, and those of the tables that feed it. */
-  readonly #own: StagedTable | undefined;
-  readonly #feeding: readonly StagedTable[];
 
-  constructor(
-    plan: IndexPlan,
-    method: IndexMethod,
-    number: number,
-    { skipsConflicts, tables }: { skipsConflicts: boolean; tables: readonly StagedTable[] },
-  ) {
-    const named = (name: string): StagedTable[] =>
-      tables.filter(({ reversal }) => foldedName(reversal.shape.name) === foldedName(name));
-    this.#own = named(plan.sql.name)[0];
-    this.#feeding = [...new Set(plan.triggers.flatMap(({ table }) => named(table)))];
-    this.#edits = (method.repeats ?? []).flatMap((edited, at) =>
-      named(edited.table.name).map((one) => new LaterEdits(edited, one, `${number}_${at + 1}`)),
-    );
-    this.#trial = `temp.dqlited_undo_trial_${number}`;
+  constructor(plan: IndexPlan, method: IndexMethod, number: number, skipsConflicts: boolean) {
     this.plan = plan;
     this.method = method;
     this.assertion = `index_${number}`;
@@ -63,11 +41,9 @@ export class StagedIndex {
       ]),
     );
     const { earlier } = method;
-    this.uploads = this.#edits.map(({ upload }) => upload);
     if (earlier === undefined) return;
     const values = (plan.content?.columns ?? []).map((_, at) => `c${at}`);
     this.uploads = [
-      ...this.uploads,
       {
         table: this.#documents,
         columns: ['existed', ...values],
@@ -102,13 +78,7 @@ export class StagedIndex {
 
   get temporaries(): string[] {
     const checked = this.method.earlier ? [this.#documents, this.#entries] : [];
-    const edits = this.#edits.flatMap(({ temporaries }) => temporaries);
-    return [...checked, ...edits, this.#trial, this.#baseline, this.plan.sql.terms];
-  }
-
-  /** Whether statements of the user's triggers run, which may fail. */
-  get firesTriggers(): boolean {
-    return this.method.action === 'triggers' || this.#edits.length > 0;
+    return [...checked, this.#baseline, this.plan.sql.terms];
   }
 
   /** The names of the triggers that exist while the undo writes. */
@@ -144,50 +114,11 @@ export class StagedIndex {
   prepare(): string[] {
     const { isDropped, sql } = this.plan;
     const copies = [...this.#copies].map(([name, rest]) => `CREATE TRIGGER main.${name} ${rest}`);
-    const steps = [...copies, ...this.#takeBackEdits()];
-    if (this.method.earlier === undefined && !this.method.keepsCount) return steps;
+    if (this.method.earlier === undefined && !this.method.keepsCount) return copies;
     const others = this.method.earlier ? sql.checksumWithout(this.#documents) : 'NULL';
     const baseline = `CREATE TABLE ${this.#baseline} AS
   SELECT ${others} AS others, ${sql.miscount} AS miscount`;
-    return [sql.createTerms, ...steps, ...(isDropped ? [] : [baseline])];
-  }
-
-  /**
-   * Takes the later edits back, if a trial shows that the triggers can: they must not renumber the
-   * documents that the undo writes, and repeating the edits must bring back the index's totals.
-   * Otherwise the edits are left alone, with a warning.
-   */
-  #takeBackEdits(): string[] {
-    const [edits, trial, { doubt, totals }] = [this.#edits, this.#trial, this.plan.sql];
-    if (edits.length === 0) return [];
-    const documents = this.#own ? `(SELECT count(*) FROM ${this.#own.liveRows()})` : '0';
-    // Nothing else outlasts the rollback.
-    const hasFailed = 'last_insert_rowid() <> -1';
-    return [
-      ...edits.flatMap((one) => one.find()),
-      `CREATE TABLE ${trial} (totals, documents)`,
-      'SAVEPOINT dqlited_trial',
-      `INSERT INTO ${trial} VALUES (${totals}, ${documents})`,
-      ...edits.map((one) => one.moveTo('a')),
-      `DELETE FROM ${trial} WHERE documents <> ${documents}`,
-      ...edits.map((one) => one.moveTo('b')),
-      'SAVEPOINT dqlited_tried',
-      `INSERT INTO ${trial} (rowid) SELECT -count(*) FROM ${trial} WHERE totals IS ${totals}`,
-      'ROLLBACK TO dqlited_trial',
-      'RELEASE dqlited_trial',
-      ...edits.map((one) => one.discardIf(hasFailed)),
-      warnIf(hasFailed, doubt),
-      ...edits.flatMap((one) => one.takeBack()),
-    ];
-  }
-
-  /** The statements that follow the undo's writes and the `conditions`. */
-  finish(): string[] {
-    const repeating = this.#edits.flatMap((one) => one.repeat());
-    if (!this.#skipsConflicts || this.#own === undefined) return repeating;
-    // Nothing tells which document belongs to a skipped row, or the other way round.
-    const hasSkipped = [this.#own, ...this.#feeding].map(({ hasConflicts }) => hasConflicts);
-    return [...repeating, warnIf(hasSkipped.join(' OR '), this.plan.sql.doubt)];
+    return [sql.createTerms, ...(isDropped ? [] : [baseline]), ...copies];
   }
 
   /** The conditions that the index is restored. They must be evaluated in this order. */
@@ -224,10 +155,6 @@ export class StagedIndex {
     const same = content.columns.map((name, at) => `d.c${at} IS +t.${quotedName(name)}`);
     return `iif(d.existed, EXISTS (${row} AND 0 NOT IN (${same.join(', ')})), NOT EXISTS (${row}))`;
   }
-}
-
-export function warnIf(condition: string, warning: string): string {
-  return `${recordFinding} (reason) SELECT iif(${condition}, ${quotedText(warning)}, NULL)`;
 }
 
 /** The reason to refuse an index to which no method applies. */
