@@ -20,7 +20,7 @@ import {
   writeEveryColumn,
 } from './full-text/index-ties.ts';
 import { type IndexTrigger, triggersOf } from './full-text/index-trigger.ts';
-import { hasOwnText, ownTextWarnings } from './full-text/own-text.ts';
+import { hasOwnText, indexWarnings } from './full-text/index-warnings.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
@@ -169,7 +169,7 @@ class Planner {
       toCreate: dropped,
       tables,
       indexes: this.#indexes(remaining, dropped, ordinary, sql),
-      warnings: ownTextWarnings(remaining, tables),
+      warnings: indexWarnings(remaining, [...dropped, ...created], tables),
       orphans: this.#orphans(ordinary, sql.before),
       counters: this.#counters(dropped, tables),
     };

@@ -124,6 +124,23 @@ t.test('an index with its own text keeps later writes, and the undo names it', a
   }
 });
 
+t.test(
+  'any index is named if the undo changes its triggers, or a table that they read',
+  async (t) => {
+    const signing = added.replace("new.body ->> 'text'", '(SELECT name FROM authors)');
+    const setup = `${posts}; CREATE TABLE authors (name); INSERT INTO authors VALUES ('tea'); ${signing}; ${documents}`;
+    for (const [name, mistake, warns] of [
+      ['renamed', "UPDATE authors SET name = 'rum'", true],
+      ['untriggered', 'DROP TRIGGER added', true],
+      ['triggered', removed, true],
+      ['withdrawn', 'UPDATE posts SET published = 0', false],
+    ]) {
+      const { code, err } = await undo(name, await mistaken(name, setup, mistake), '--yes');
+      t.same([code, err.includes('search may not match the restored rows')], [0, warns], name);
+    }
+  },
+);
+
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
   const id = await mistaken(
     'skipped',
