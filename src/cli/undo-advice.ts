@@ -13,7 +13,7 @@ import type { ConfirmOptions } from './confirm.ts';
 
 export interface UndoAdviceDependencies {
   readonly command: Command;
-  readonly options: ArchiveOptions & ConfirmOptions;
+  readonly options: ArchiveOptions & ConfirmOptions & { readonly table?: readonly string[] };
   readonly database: string;
   readonly range: CommitRange;
   readonly effect: RangeEffect;
@@ -33,7 +33,7 @@ export class UndoAdvice {
   }
 
   explain({ message, tables }: Refusal): Failure {
-    const { before, database, effect, range } = this.#deps;
+    const { before, database, effect, options, range } = this.#deps;
     const { first, simultaneous } = effect;
     const restore = this.#flags({
       timeline: range.timeline > 1 ? String(range.timeline) : undefined,
@@ -52,8 +52,9 @@ export class UndoAdvice {
       unreadable.length > 0
         ? `\n--copy-to cannot read the rows of ${escaped(unreadable.join(', '))}.`
         : '';
+    const hint = options.table === undefined ? ' --table can select other tables.' : '';
     return new Failure(
-      `${textOfRange(range)} cannot be undone exactly, because ${escaped(message)}. Nothing was changed. --table can select other tables.${this.copies(tables)}${limit}\nTo get a second database with the earlier state${caveat}:\n  dqlited restore ${restore}`,
+      `${textOfRange(range)} cannot be undone exactly, because ${escaped(message)}. Nothing was changed.${hint}${this.copies(tables)}${limit}\nTo get a second database with the earlier state${caveat}:\n  dqlited restore ${restore}`,
     );
   }
 
