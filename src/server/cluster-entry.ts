@@ -6,9 +6,10 @@ import {
   ClusterSearch,
   type ClusterSearchDependencies,
 } from '../cluster/forming/cluster-search.ts';
+import { keepAddressCurrent } from '../cluster/members/address-correction.ts';
 import { CloneGuard } from '../cluster/members/clone-guard.ts';
 import { silentMembers } from '../cluster/members/follower-monitor.ts';
-import { joinCluster } from '../cluster/members/join.ts';
+import { joinCluster, leaderRequests } from '../cluster/members/join.ts';
 import { lookout } from '../cluster/members/lookout.ts';
 import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
@@ -206,6 +207,20 @@ export class ClusterEntry {
       if (this.#founding === undefined) await this.#learnName(servers);
     }
     if (this.#founding === undefined) void this.#learnNameFromLeader(signal);
+    else this.#keepAddressCurrent(this.#founding.cluster, signal).catch(this.#deps.fatal);
+  }
+
+  #keepAddressCurrent(cluster: string, signal: AbortSignal): Promise<void> {
+    const { config, dial, identity, raft } = this.#deps;
+    const deps = {
+      ...this.#deps,
+      cluster,
+      guard: this.#guard,
+      lookout: lookout(config, identity, dial),
+      ...leaderRequests({ consensus: raft.consensus, dial, identity }, signal),
+      clock: nodeClock,
+    };
+    return keepAddressCurrent(deps, signal);
   }
 
   /**

@@ -132,7 +132,6 @@ export class RaftNode {
     this.#peers = new Peers({
       self: { ...options.self, isWitness: options.raft.isWitness },
       join: options.join,
-      hasDiscardedLog: Boolean(options.raft.minLastTerm),
       limits: options.peers,
       clock,
       random,

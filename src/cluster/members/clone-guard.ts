@@ -23,7 +23,7 @@ const unsureMs = 500;
 /** Servers that have moved together wait this long for each other while their cluster is running. */
 const companionsMs = 10_000;
 /** The pause between checks while a running server has no leader. Most elections are shorter. */
-const leaderlessMs = 3000;
+export const leaderlessMs = 3000;
 
 /** A guard's view of the other servers. No method rejects for a server that cannot be reached. */
 export interface Lookout {
@@ -112,7 +112,7 @@ export class CloneGuard {
   /** Resolves once this server may take part, which a clone never may. Rejects on abort. */
   async untilCleared(signal: AbortSignal): Promise<void> {
     for (let pauseMs = 0; this.because !== undefined && !signal.aborted; pauseMs = unsureMs) {
-      await this.#pause(this.#verdict.kind === 'unsure' ? pauseMs : undefined, signal);
+      await pause(this.#deps.clock, this.#verdict.kind === 'unsure' ? pauseMs : undefined, signal);
       if (!signal.aborted) await this.#adopt(await this.#check(askTimeoutMs, signal));
     }
     signal.throwIfAborted();
@@ -134,23 +134,15 @@ export class CloneGuard {
         throw new StartFailure(this.advice);
       }
       await raftState.until((transition) => isLeftOut(transition, identity.id));
-      await this.#pause(leaderlessMs, signal);
+      await pause(this.#deps.clock, leaderlessMs, signal);
       isDue = isLeftOut(raft.consensus.latest, identity.id);
     }
   }
 
-  /** Resolves after `ms`, if that is given, or on abort. */
-  #pause(ms: number | undefined, signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer?.cancel();
-        signal.removeEventListener('abort', end);
-        resolve();
-      };
-      const timer = ms === undefined ? undefined : this.#deps.clock.after(ms, end);
-      if (signal.aborted) end();
-      else signal.addEventListener('abort', end);
-    });
+  /** Repeats the check, and returns whether it has found nothing against this server. */
+  async isGenuine(signal: AbortSignal): Promise<boolean> {
+    const verdict = await this.#check(lookupTimeoutMs, signal).catch(() => undefined);
+    return verdict?.kind === 'genuine';
   }
 
   /** Returns the previous address, if this server has yet to announce its new one. */
@@ -217,9 +209,23 @@ export class CloneGuard {
 }
 
 /** Returns whether a leader should be contacting the server `self`, but none is. */
-function isLeftOut({ configuration, leader }: Transition, self: bigint): boolean {
+export function isLeftOut({ configuration, leader }: Transition, self: bigint): boolean {
   return (
     leader === undefined &&
     configuration.servers.some(({ id, role }) => id === self && role !== 'spare')
   );
+}
+
+/** Resolves after `ms`, if that is given, or on abort. */
+export function pause(clock: Clock, ms: number | undefined, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      timer?.cancel();
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = ms === undefined ? undefined : clock.after(ms, end);
+    if (signal.aborted) end();
+    else signal.addEventListener('abort', end);
+  });
 }

@@ -1,10 +1,11 @@
 import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
-import { Cluster } from '../../admin/cluster.ts';
+import { Cluster, membersKnownBy } from '../../admin/cluster.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
+import type { AddressCorrectionDependencies } from './address-correction.ts';
 import type { RaftStateTracker } from './raft-state-tracker.ts';
 
 const attemptTimeoutMs = 15_000;
@@ -36,6 +37,27 @@ export async function joinCluster(deps: JoinDependencies, signal: AbortSignal): 
   const ended = anySignal([signal, over.signal]);
   await Promise.race([askLeader(deps, ended), moveAsLeader(deps, ended)]);
   over.abort();
+}
+
+/** Implements the requests with which a member corrects its address. Each makes one attempt. */
+export function leaderRequests(
+  { consensus, dial, identity }: Pick<JoinDependencies, 'consensus' | 'dial' | 'identity'>,
+  signal: AbortSignal,
+): Pick<AddressCorrectionDependencies, 'announce' | 'membersAt'> {
+  const attempt = (): AbortSignal => anySignal([signal, AbortSignal.timeout(attemptTimeoutMs)]);
+  return {
+    membersAt: (address) => membersKnownBy(address, attempt(), dial).catch(() => undefined),
+    async announce({ address, id }) {
+      try {
+        if (id === identity.id) await consensus.change({ kind: 'move', ...identity });
+        else await new Cluster([address], dial).join(identity.id, identity.address, attempt());
+        return undefined;
+      } catch (error) {
+        if (error instanceof ClientError || error instanceof DqliteError) return error.message;
+        throw error;
+      }
+    },
+  };
 }
 
 /**

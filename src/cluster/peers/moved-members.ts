@@ -12,8 +12,6 @@ export interface MovedMembersDependencies {
   readonly self: Sender;
   /** Returns the addresses that --cluster or --join currently resolves to. */
   readonly listed: () => Promise<readonly string[]>;
-  /** Whether this server has set its log aside for a leader's, and so may not know the members. */
-  readonly hasDiscardedLog?: boolean | undefined;
   readonly rules?: () => MoveRules | undefined;
   /** Connects to a member that the search has found. A standby would otherwise send it nothing. */
   readonly greet?: (member: Sender) => void;
@@ -174,13 +172,7 @@ export class MovedMembers {
   #isLost(): boolean {
     const { id } = this.#deps.self;
     const { role = 'spare' } = this.#members.find((member) => member.id === id) ?? {};
-    const isExpected = role !== 'spare' || this.#hasLostMembers();
-    return !this.#closed && !this.#isLed && isExpected && this.cluster !== undefined;
-  }
-
-  /** The leader may have another address for such a server, which must then make itself known. */
-  #hasLostMembers(): boolean {
-    return this.#members.length === 0 && this.#deps.hasDiscardedLog === true;
+    return !this.#closed && !this.#isLed && role !== 'spare' && this.cluster !== undefined;
   }
 
   async #search(): Promise<void> {
@@ -200,8 +192,7 @@ export class MovedMembers {
     const found = await this.#ask(address);
     if (found === undefined || found.id === this.#deps.self.id) return;
     const member = this.#members.find(({ id }) => id === found.id);
-    const isKnown = member?.address === found.address || this.#hasLostMembers();
-    const isThere = isKnown && found.cluster === this.cluster;
+    const isThere = member?.address === found.address && found.cluster === this.cluster;
     if (!isThere && !(await this.hasMoved(found, true))) return;
     this.found(found.id, found.address);
     this.#deps.greet?.(found);

@@ -40,8 +40,6 @@ export interface PeersDependencies {
   readonly events: TransportEvents;
   /** The addresses of the servers that this server was configured to join. */
   readonly join: readonly string[];
-  /** See `MovedMembersDependencies.hasDiscardedLog`. */
-  readonly hasDiscardedLog?: boolean;
   /** Connects to other servers. Defaults to real sockets; tests override it. */
   readonly dial?: Dial;
   /**

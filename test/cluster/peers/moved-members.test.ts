@@ -22,7 +22,6 @@ function worldWith(
   responses: Readonly<Record<string, Introduction>>,
   list: readonly string[] = [],
   rules = {},
-  more = {},
 ) {
   const clock = new TestClock();
   const asked: string[] = [];
@@ -33,7 +32,6 @@ function worldWith(
     rules: () => rules,
     limits,
     clock,
-    ...more,
     queries: {
       identity: async (address) => {
         asked.push(address);
@@ -156,20 +154,3 @@ t.test('a server does not listen to messages for the former owner of its address
   t.notOk(arrive({ ...b, cluster, meant: a.id }).destroyed);
   t.notOk(arrive({ ...c, cluster }).destroyed, 'an older version does not say whom it means');
 });
-
-t.test(
-  'a server that has discarded its log greets the listed members of its cluster',
-  async (t) => {
-    const running = { [b.address]: { ...b, cluster }, [c.address]: { ...c, cluster: 'c2' } };
-    for (const hasDiscardedLog of [true, false]) {
-      const greeted = [];
-      const more = { hasDiscardedLog, greet: ({ id }) => greeted.push(id) };
-      const { clock, moved } = worldWith(running, [b.address, c.address], {}, more);
-      moved.raftStateChanged(placeWith([]));
-      await clock.advance(limits.searchIntervalMs);
-      await turns();
-      t.same(greeted, hasDiscardedLog ? [b.id] : []);
-      moved.close();
-    }
-  },
-);

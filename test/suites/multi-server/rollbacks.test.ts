@@ -2,8 +2,9 @@
 
 import { cp } from 'node:fs/promises';
 import t from 'tap';
-import { reportOf } from '../../../src/admin/cluster.ts';
+import { membersKnownBy, reportOf } from '../../../src/admin/cluster.ts';
 import { readIdentity } from '../../../src/storage/directory/app-files.ts';
+import { readCommitNote } from '../../../src/storage/directory/commit-note.ts';
 import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { readMilestones } from '../../support/milestones.ts';
@@ -118,6 +119,30 @@ t.test('a cluster starts from snapshots of all its disks, with the newest data',
   await untilStatusSays(restored.directory(2), /all is well/);
 });
 
+t.test('a disk that is rolled back to before a move rejoins at its old address', async (t) => {
+  const [servers, moved] = [await startedCluster(t), await Listed.of(t, 3)];
+  await Promise.all([0, 1, 2].map((at) => servers.kill(at)));
+  for (const at of [0, 1, 2]) await copy(servers.directory(at), moved.directory(at));
+  await moved.startAll();
+  await writeUntilSeen(moved, 0, 1);
+  await writeUntilSeen(moved, 0, 2);
+  await moved.kill(0);
+  await sql(moved.addresses[1], "INSERT INTO orders VALUES ('last')");
+
+  const addresses = [servers.addresses[0], ...moved.addresses.slice(1)];
+  servers.ownFlags.set(0, ['--cluster', addresses.join()]);
+  await servers.start(0);
+  const recorded = async () => (await membersKnownBy(addresses[1])).map(({ address }) => address);
+  await until(
+    async () => (await recorded()).includes(addresses[0]),
+    () => 'the members have its old address again',
+  );
+  t.same((await recorded()).sort(), [...addresses].sort());
+  await untilStatusSays(moved.directory(1), /all is well/);
+  await moved.kill(1);
+  t.equal(await sql(addresses[2], "SELECT count(*) FROM orders WHERE v = 'last'"), '1');
+});
+
 t.test('two starts from one disk are two histories, and the running one stays', async (t) => {
   const [servers, copies] = [await startedCluster(t), await Listed.of(t, 2)];
   for (const address of servers.addresses)
@@ -138,6 +163,12 @@ t.test('two starts from one disk are two histories, and the running one stays', 
   };
   await branch(0, 1, 'first');
   t.equal(await values(servers.addresses[1]), 'first');
+  // A server truncates the entries that it does not know to be committed, instead of keeping them.
+  const { committed } = await reportOf(servers.addresses[1]);
+  await until(
+    () => readCommitNote(servers.directory(1))?.index >= committed.index,
+    () => 'the member has noted the commit',
+  );
   await Promise.all([copies.kill(0), servers.kill(1)]);
   await branch(1, 2, 'second');
 

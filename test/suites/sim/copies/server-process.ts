@@ -2,6 +2,7 @@ import { DqliteError } from '../../../../src/base/errors.ts';
 import { nullLogger } from '../../../../src/base/logger.ts';
 import type { Random } from '../../../../src/base/random.ts';
 import { RaftNode } from '../../../../src/cluster/consensus/raft-node.ts';
+import { keepAddressCurrent } from '../../../../src/cluster/members/address-correction.ts';
 import { CloneGuard, type Lookout } from '../../../../src/cluster/members/clone-guard.ts';
 import { peerLimits } from '../../../../src/cluster/peers/peer-limits.ts';
 import { changeFor } from '../../../../src/gateway/requests/join.ts';
@@ -31,8 +32,8 @@ export interface Surroundings {
 }
 
 /**
- * One run of a server. Raft, the peer links, the milestones, the clone guard and the leader's check
- * of a move are the daemon's code. The files and the startup steps around them are modelled.
+ * One run of a server. Raft, the peer links, the milestones, the clone guard, the correction of
+ * addresses and the leader's check of a move are the daemon's code. The files and the startup steps around them are modelled.
  */
 export class ServerProcess {
   readonly directory: Directory;
@@ -59,7 +60,7 @@ export class ServerProcess {
     this.clock = new HostClock(around.clock, 1, 0);
     if (address !== directory.address) Object.assign(directory, { address, isJoining: true });
     this.node = this.#createNode();
-    this.#guard = this.#createGuard();
+    this.#guard = new CloneGuard(this.#guardDependencies());
     around.wires.processes.set(address, this);
     this.#log(() => `starts with ${directory.entries.length} entries and the list ${list}`);
     this.#start().catch((error) =>
@@ -128,10 +129,10 @@ export class ServerProcess {
     await this.#guard.untilCleared(signal);
     this.#around.checker.begins(this);
     await node.start();
-    await Promise.all([this.#guard.watch(signal), this.#join()]);
+    await Promise.all([this.#guard.watch(signal), this.#join(signal)]);
   }
 
-  async #join(): Promise<void> {
+  async #join(signal: AbortSignal): Promise<void> {
     const { directory } = this;
     const self = { id: directory.id, address: this.address };
     while (directory.isJoining) {
@@ -142,6 +143,17 @@ export class ServerProcess {
       else if (leader) await this.#ask(leader.address, (other) => other.#admitMove(self));
       await new Promise((resolve) => this.clock.after(joinPauseMs, resolve));
     }
+    const correction = {
+      ...this.#guardDependencies(),
+      cluster: directory.cluster,
+      guard: this.#guard,
+      membersAt: (at) => this.#ask(at, (other) => other.transition?.configuration.servers),
+      announce: async (leader) => {
+        if (leader.id === self.id) this.#change({ kind: 'move', ...self });
+        else await this.#ask(leader.address, (other) => other.#admitMove(self));
+      },
+    };
+    await keepAddressCurrent(correction, signal);
   }
 
   async #admitMove(self): Promise<void> {
@@ -217,7 +229,7 @@ export class ServerProcess {
     );
   }
 
-  #createGuard(): CloneGuard {
+  #guardDependencies() {
     const { address, clock, directory } = this;
     const process = this;
     const lookout: Lookout = {
@@ -234,7 +246,7 @@ export class ServerProcess {
         return sighting ?? (this.#around.wires.listens(this, at) ? { isStalled: true } : undefined);
       },
     };
-    return new CloneGuard({
+    return {
       identity: { id: directory.id, address },
       run: this.#run,
       listensElsewhere: false,
@@ -271,7 +283,7 @@ export class ServerProcess {
       clock,
       logger: nullLogger,
       onWaiting: (because) => this.#log(() => `waits: ${because}`),
-    });
+    };
   }
 
   #changed(transition: Transition): void {
