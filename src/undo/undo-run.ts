@@ -133,7 +133,9 @@ export class UndoRun {
   #refusal(reason: string, index?: IndexPlan): Refusal {
     const { tables, toCreate } = this.#deps.reversal;
     const names = [...tables.map(({ shape }) => shape.name), ...toCreate.map(({ table }) => table)];
-    return new Refusal(reason, [...names, index?.content?.name ?? []].flat());
+    const remedy =
+      index && names.length === 0 ? '. There are no rows to restore, so fill the index again' : '';
+    return new Refusal(reason + remedy, [...names, index?.content?.name ?? []].flat());
   }
 
   /** Returns the first index that is to be rebuilt although it does not mirror its live content. */

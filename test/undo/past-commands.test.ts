@@ -170,6 +170,21 @@ t.test('an index that nothing can recreate is refused, with the cause and --copy
   t.equal(contentOfFile(copy), before, 'neither the command nor its script changes anything');
 });
 
+t.test('a refusal that concerns only an index says to fill it again', async (t) => {
+  const setup = [posts, added, removed, documents].join(';');
+  const id = await mistaken('emptied', setup, "INSERT INTO search (search) VALUES ('delete-all')");
+  const err =
+    /There are no rows to restore, so fill the index again\. Nothing was changed\. --table/;
+  t.match(await undo('emptied', id, '--yes'), { code: 1, err });
+});
+
+t.test('a refusal does not suggest a --table that was given', async (t) => {
+  const id = await mistaken('altered', [posts, documents].join(';'), 'ALTER TABLE posts DROP body');
+  const { code, err } = await undo('altered', id, '--yes', '--table', 'posts');
+  t.equal(code, 1);
+  t.match(err, /Nothing was changed\.\n.*\n.*--copy-to posts_before/);
+});
+
 t.test('a mirror is rebuilt if its triggers do not restore it', async (t) => {
   const setup = `${posts}; INSERT INTO posts (id, body) VALUES (1, 'tea'), (2, 'milk');
     INSERT INTO search (search) VALUES ('rebuild');
