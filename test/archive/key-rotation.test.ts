@@ -101,6 +101,42 @@ t.test('rotations leave no gap and mix no keys, even if the writer dies during o
   }
 });
 
+t.test('a writer that dies just before it publishes the new timeline leaves no gap', async (t) => {
+  for (const first of [[], [keyA]]) {
+    const site = new SimulatedSite({ key: first });
+    for (const slot of [0, 1, 2]) site.start(slot, { leads: slot === 0 });
+    let isWriting = true;
+    const write = () => void site.log.grow().then(() => isWriting && site.clock.after(400, write));
+    write();
+    await untilKey(site, first[0]);
+    const { objects } = site.bucket;
+    let dead = null;
+    objects.set = (name, bytes) => {
+      if (dead || !/timelines\/.*\/timeline$/.test(name))
+        return Map.prototype.set.call(objects, name, bytes);
+      dead = writerOf(site);
+      dead.isAlive = false;
+    };
+    site.settings.key = [keyB, ...first];
+    for (const slot of [0, 1, 2]) site.start(slot, { leads: slot === 0 });
+    await site.until(() => dead, 'the writer publishes');
+    await site.run(25_000);
+    site.start(dead.id, { leads: dead.id === 0 });
+    await untilKey(site, keyB);
+    isWriting = false;
+    await site.run(3000);
+
+    const ranges = await site.restoreRanges();
+    t.same(
+      ranges.map(({ cause }) => cause),
+      ['first', 'key'],
+    );
+    t.equal(ranges[1].fromMs, ranges[0].untilMs + 1);
+    site.settings.key = keyB;
+    t.equal(await site.restore(), site.log.entries.length);
+  }
+});
+
 t.test('the key does not change while a member lacks it, whichever member writes', async (t) => {
   const site = new SimulatedSite({ key: keyA });
   site.start(0, { keys: [keyA] });

@@ -102,14 +102,17 @@ export class TimelinePlanner {
     );
     if (outcome === undefined) return undefined;
     // Another server may have started a timeline that it has yet to publish. In that case, this
-    // server must start an even newer one.
+    // server must finish that one, or start an even newer one.
     const isOvertaken = begun !== undefined && begun > timeline.name;
-    const continues = typeof outcome === 'object' && !isOvertaken && damage === undefined;
-    const prepared =
-      continues && (await this.#fits(successor, timeline, end)) ? successor : undefined;
+    const isSound = typeof outcome === 'object' && damage === undefined;
+    const continues = isSound && !isOvertaken;
+    const fits = continues && (await this.#fits(successor, timeline, end));
+    const resumed =
+      isSound && isOvertaken ? await this.#resumeRotation(begun, fingerprint, end) : undefined;
+    const prepared = fits ? successor?.plan : resumed;
     const hasNewKey =
-      continues &&
-      (prepared !== undefined || (fingerprint === noKey && (await this.#encryptsAtOnce(end))));
+      prepared !== undefined ||
+      (continues && fingerprint === noKey && (await this.#encryptsAtOnce(end)));
     if (continues && !hasNewKey) {
       const lastJump = (await timeline.jumps()).findLast(({ index }) => index <= end.index);
       const continued = timeline.withKey(fingerprint === noKey ? undefined : key);
@@ -143,8 +146,7 @@ export class TimelinePlanner {
         idleUntilMs: cause === 'diverged' ? ownWatermark?.idleUntilMs : undefined,
       },
     };
-    const plan =
-      prepared?.plan ?? emptyPlan(archive.timeline(newTimelineName(number)).withKey(key));
+    const plan = prepared ?? emptyPlan(archive.timeline(newTimelineName(number)).withKey(key));
     return { ...plan, start };
   }
 
@@ -157,6 +159,38 @@ export class TimelinePlanner {
     if (successor?.previous !== name || successor.plan.after.index > end.index) return false;
     const next = (successor.plan.after.index + 1) as Index;
     return (await this.#deps.source.read(next, 0)).entries !== undefined;
+  }
+
+  /**
+   * Takes over a rotation whose writer has announced the new timeline, but not published it. Another
+   * timeline would start at this server's snapshot, and leave a gap after the old one.
+   * @param oldKey the fingerprint of the old timeline's key
+   */
+  async #resumeRotation(
+    begun: TimelineName,
+    oldKey: string | undefined,
+    oldEnd: TimelineEnd,
+  ): Promise<TimelinePlan | undefined> {
+    const { archive, source } = this.#deps;
+    const timeline = archive.timeline(begun);
+    try {
+      const [snapshot] = await timeline.snapshots();
+      if (snapshot === undefined || snapshot.index > oldEnd.index) return undefined;
+      const key = await timeline.keyInUse();
+      if (key === oldKey || key !== timeline.fingerprint) return undefined;
+      const end = await timeline.end();
+      if (end.hasMore || (await continuityOf(timeline, end, source)) !== 'continues')
+        return undefined;
+      const chain = await timeline.chainAt(end.index);
+      const lastJump = (await timeline.jumps()).findLast(({ index }) => index <= end.index);
+      const after = { index: end.index, timeMs: Math.max(end.timeMs, snapshot.timeMs) };
+      return chain === undefined
+        ? undefined
+        : { timeline, after, chain, lastJump, start: undefined };
+    } catch (error) {
+      if (await timeline.isDamage(error)) return undefined;
+      throw error;
+    }
   }
 
   /**
