@@ -7,6 +7,8 @@ interface ClientError {
   readonly code?: string | undefined;
   readonly message: string;
   readonly rawPacket?: Buffer;
+  /** The position of the error in `rawPacket`. */
+  readonly bytesParsed?: number;
 }
 
 const requestLine = /^[\w-]+ \S+ HTTP\/\d\.\d\r\n/;
@@ -17,13 +19,15 @@ const nonAscii = /[\x80-\xff]/;
 const validHost = /^(?:[@/]|[^\s/\\?#@]*$)/;
 
 /** Returns the response to an error of the HTTP parser, or undefined for one of the socket. */
-export function parseErrorOf({ code, message, rawPacket }: ClientError): HttpError | undefined {
+export function parseErrorOf(error: ClientError): HttpError | undefined {
+  const { bytesParsed = 0, code, message, rawPacket } = error;
   if (code?.startsWith('HPE_') !== true) return undefined;
   if (code === 'HPE_HEADER_OVERFLOW') return headTooLarge();
   if (code === 'HPE_INVALID_URL') return invalidUrl();
   // Bytes that aren't HTTP at all get the same codes as an unknown method or version.
   const line = requestLine.exec(rawPacket?.toString('latin1', 0, maxHeaderSize) ?? '')?.[0];
-  if (line !== undefined) {
+  // A packet may begin with the end of a body, so its first line counts only if the error is there.
+  if (line !== undefined && bytesParsed <= line.length) {
     const [method = ''] = line.split(' ');
     if (!METHODS.includes(method)) return notImplemented(`the method ${method}`);
     if (!/\/1\.[01]\r\n$/.test(line)) return unsupportedVersion();

@@ -102,6 +102,21 @@ for (const isSecure of [false, true]) {
     }
   });
 
+  t.test(
+    `${transport}, the end of a body is not taken for the next request's method`,
+    async (t) => {
+      const client = await open(t);
+      const first = post('/app', 'SELECT 1 AS one', expects);
+      t.match(await exchange(client, first.slice(0, -3)), ' 100 ');
+      await client.send(`one${query('a\0: b\r\n')}`);
+      await until(
+        () => client.hasEnded,
+        () => client.received,
+      );
+      t.match(client.received, /HTTP\/1.1 400 .*MALFORMED/s);
+    },
+  );
+
   t.test(`${transport}, only a complete handshake upgrades an HTTP/1.0 request`, async (t) => {
     const offer = h2c.replace('h2c', 'websocket');
     const handshake = `${offer}Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n`;
