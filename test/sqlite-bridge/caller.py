@@ -189,7 +189,7 @@ def inheritance(seed):
         signal.pthread_sigmask(signal.SIG_SETMASK, blocked)
         os.umask(umask)
         os.nice(niceness)
-        for limit, soft in [(resource.RLIMIT_NOFILE, max_files), *((limit, 2**23 + 4096 * seed) for limit in limits)]:
+        for limit, soft in [(resource.RLIMIT_NOFILE, max_files), *((limit, 2**23 + 4096 * (seed % 1024)) for limit in limits)]:
             hard = resource.getrlimit(limit)[1]
             resource.setrlimit(limit, (soft if hard < 0 else min(soft, hard - 1), hard))
 

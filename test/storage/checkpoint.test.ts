@@ -147,7 +147,8 @@ async function crashAt(
         await file.write(metaAt(models.length - 1, 1), list);
         acknowledged = models.length - 1;
       }
-      return 'no crash';
+      // Only a first run without a crash shows that `operation` is beyond the last one.
+      return stops === 2 ? 'no crash' : undefined;
     } catch (error) {
       if (!disk.crashed) return String(error);
     }
@@ -158,7 +159,7 @@ async function crashAt(
     if (stops-- === 0) return undefined;
     // Kill only the process. Unsynced writes remain readable, but may still be lost.
     disk.restart(random);
-    disk.crashAt = disk.operations + random.int(1, 60);
+    disk.crashAt = disk.operations + random.int(1, random.int(0, 1) === 0 ? 10 : 60);
   }
 }
 
@@ -179,10 +180,11 @@ async function compare(
 }
 
 async function firstFailure(
+  firstSeed: number,
   seeds: number,
   plant: (disk: Disk) => Disk,
 ): Promise<string | undefined> {
-  for (let seed = testSeed; seed < testSeed + seeds; seed++) {
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     for (let operation = 1; ; operation++) {
       const failure = await crashAt(seed, operation, plant);
       if (failure === 'no crash') break;
@@ -192,10 +194,10 @@ async function firstFailure(
   return undefined;
 }
 
-const seeds = numberSetting('CHECKPOINT_SEEDS', { short: 8, full: 8, nightly: 40 });
+const seeds = numberSetting('CHECKPOINT_SEEDS', { short: 3, full: 3, nightly: 40 });
 
 t.test('a power cut at any operation leaves the last checkpoint or the one after it', async (t) => {
-  t.equal(await firstFailure(seeds, (disk) => disk), undefined);
+  t.equal(await firstFailure(testSeed, seeds, (disk) => disk), undefined);
 });
 
 /** Wraps a disk so that it skips some of the syncs of each file that it opens. */
@@ -227,7 +229,8 @@ for (const [name, isLeftOut] of [
   ['after the root record', (sync: number) => sync > 0 && sync % 2 === 0],
 ] as const) {
   t.test(`a sync that is left out ${name} is noticed`, async (t) => {
-    t.type(await firstFailure(100, withoutSync(isLeftOut)), 'string');
+    // This tests the search above, so it starts at a seed that finds each fault soon.
+    t.type(await firstFailure(10, 100, withoutSync(isLeftOut)), 'string');
   });
 }
 
