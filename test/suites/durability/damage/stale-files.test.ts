@@ -144,7 +144,8 @@ const failures: string[] = [];
 let checks = 0;
 for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
   const random = seededRandom(seed);
-  const life = new Life(random, seed % 2 === 0);
+  const isAlone = seed % 2 === 0;
+  const life = new Life(random, isAlone);
   const steps: string[] = [];
   const images: Image[] = [];
   while (steps.length < stepsPerSeed) {
@@ -161,7 +162,12 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     };
     for (const [what, [files, isCopy]] of Object.entries(variants)) {
       checks++;
-      const fault = await faultOf(new Map(files), isCopy, life.entries, retainedFrom).catch(String);
+      const fault = await faultOf(
+        new Map(files),
+        { isAlone, isCopy },
+        life.entries,
+        retainedFrom,
+      ).catch(String);
       if (fault) failures.push(`seed ${seed}, ${steps.join(' ')}, ${what}: ${fault}`);
     }
   }
@@ -178,7 +184,7 @@ t.same(failures.slice(0, 10), [], `${failures.length} of ${checks} directories h
  */
 async function faultOf(
   image: Image,
-  isCopy: boolean,
+  { isAlone, isCopy },
   entries,
   retainedFrom,
 ): Promise<string | undefined> {
@@ -199,7 +205,7 @@ async function faultOf(
     for await (const one of entriesAfter(log, base)) salvaged.push(one);
     const ends = [missingEnd ?? (startable && lastIndex), reached, endOf(salvaged, base)];
     for (let starts = 0; starts < 2; starts++) {
-      const store = storeOn(disk, directory);
+      const store = storeOn(disk, directory, { hasOtherVoters: !isAlone });
       const loaded = await store.load();
       await store.close();
       ends.push(
