@@ -178,7 +178,8 @@ function vectorValue(script: Script, elements: readonly string[]): string {
       "'[NaN]'",
       "'[ ]'",
     ],
-    ...["x'0000803f'", "x'0000803f01'", "x'0000'", "x'00'", 'zeroblob(20)'],
+    ...["x'0000803f'", "x'0000803f01'", "x'000001'", "x'00'", 'zeroblob(20)'],
+    ...unlessListed('Blobs with a partial float', "x'0000'"),
     ...anyValues.filter((one) => one !== 'NULL'),
     ...unlessListed('NULL as a vector', 'NULL'),
     ...unlessListed('Other vector types', "x'000000000000f03f02'"),
@@ -202,8 +203,8 @@ const conversions: Scalar = {
     ]),
 };
 
-/** Sums of these floats are exact in any order. */
-const exactFloats = floats.slice(0, 13);
+/** Sums of these floats are exact in any order, and so is the product of two norms. */
+const exactFloats = floats.slice(0, 13).filter((text) => Number(text) < 10);
 
 const distances: Scalar = {
   value: (script) =>

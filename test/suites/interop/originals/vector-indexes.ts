@@ -22,8 +22,8 @@ const keyKinds: readonly (readonly [string, string, (n: number) => string])[] = 
 
 /**
  * libSQL's search is approximate, and leaves ties in any order. The tables are therefore small
- * enough for each row to be every other's neighbor, their vectors are random enough to avoid ties, and
- * the index is rebuilt after a row has left it.
+ * enough for each row to be every other's neighbor, a large `alpha` keeps all those edges, the vectors
+ * are random enough to avoid ties, and the index is rebuilt after a row has left it.
  */
 function useIndex(script: Script): void {
   const [definition, options, keyOf] = script.pick(keyKinds);
@@ -60,7 +60,7 @@ function useIndex(script: Script): void {
       "'search_l=300'",
     ]),
   );
-  const key = `${script.pick(['libsql_vector_idx', 'LIBSQL_VECTOR_IDX'])}(${[script.pick(['v', 'v', '"v"', '[V]', '(v)']), ...settings, "'max_neighbors=40'"].join()})`;
+  const key = `${script.pick(['libsql_vector_idx', 'LIBSQL_VECTOR_IDX'])}(${[script.pick(['v', 'v', '"v"', '[V]', '(v)']), ...settings, "'max_neighbors=40'", "'alpha=1e30'"].join()})`;
   const where = script.maybe(
     `WHERE ${script.pick(['n % 3', 't.n > 2', 'v IS NOT NULL AND n < 9'])}`,
     3,
