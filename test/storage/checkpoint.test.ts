@@ -195,6 +195,7 @@ async function firstFailure(
 }
 
 const seeds = numberSetting('CHECKPOINT_SEEDS', { short: 3, full: 3, nightly: 40 });
+t.setTimeout(300_000 + seeds * 30_000);
 
 t.test('a power cut at any operation leaves the last checkpoint or the one after it', async (t) => {
   t.equal(await firstFailure(testSeed, seeds, (disk) => disk), undefined);
