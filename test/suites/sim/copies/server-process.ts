@@ -32,8 +32,9 @@ export interface Surroundings {
 }
 
 /**
- * One run of a server. Raft, the peer links, the milestones, the clone guard, the correction of
- * addresses and the leader's check of a move are the daemon's code. The files and the startup steps around them are modelled.
+ * A simulated server process, from its start to its death. Raft, the peer links, the milestones,
+ * the clone guard, address correction and the leader's check of a move are the daemon's code. The
+ * files and the startup steps around them are modelled.
  */
 export class ServerProcess {
   readonly directory: Directory;
