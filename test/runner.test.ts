@@ -12,6 +12,8 @@ import { outside } from './support/outside.ts';
 import { until } from './support/until.ts';
 
 const runner = join(import.meta.dirname, '../scripts/test.mjs');
+const compiled = join(import.meta.dirname, '../node_modules/.cache/compiled');
+const tapBundle = join(compiled, 'node_modules/@tapjs/bundle.mjs');
 
 /** Runs `npm test` on one file, in which `t` is the root test. */
 async function run(
@@ -23,7 +25,7 @@ async function run(
 ) {
   const cwd = await temporaryDirectory(t);
   const file = join(cwd, 'one.test.mjs');
-  writeFileSync(file, `import t from '${import.meta.resolve('tap')}';\n${body}`);
+  writeFileSync(file, `import t from '${tapBundle}';\n${body}`);
   const command = outside('env', [
     `CI=${ci}`,
     `NIGHTLY=${nightly}`,
@@ -48,10 +50,7 @@ t.test('a file that would pass the second time fails the run', async (t) => {
 });
 
 t.test('a failure prints the command that repeats it, with its seed and settings', async (t) => {
-  const settings = join(
-    import.meta.dirname,
-    '../node_modules/.cache/compiled/test/support/settings.mjs',
-  );
+  const settings = join(compiled, 'test/support/settings.mjs');
   const body = `import { numberSetting, testSeed } from '${settings}';
     t.fail('seed ' + testSeed + ' in ' + numberSetting('ROUNDS', 1) + ' rounds');`;
   const given = await run(t, body, '1', '', ['TEST_SEED=7', 'ROUNDS=3']);
@@ -74,6 +73,28 @@ t.test('a skip counts as a skip, and fails CI unless it is listed', async (t) =>
 
 t.test('a file that ends before its first test fails the run', async (t) => {
   t.match(await run(t, 'process.exit(0);', ''), { status: 1, total: /^0 passed, 1 failed$/ });
+});
+
+t.test('an uncaught error fails the test that is running, and the rest still run', async (t) => {
+  const head = `const forever = (t) => new Promise((resolve) => t.teardown(clearTimeout.bind(null, setTimeout(resolve, 9e5))));`;
+  const strays = [
+    "setTimeout(() => { throw new Error('stray'); })",
+    "Promise.reject(new Error('stray'))",
+  ];
+  for (const stray of strays) {
+    const body = `${head}
+      t.test('faulty', (t) => { ${stray}; return forever(t); });
+      t.test('next', async (t) => t.pass('runs'));`;
+    const { log, status, total } = await run(t, body, '');
+    t.strictSame([status, total], [1, '1 passed, 1 failed'], stray);
+    t.match(log, /not ok 1 - stray.*\nnot ok 1 - faulty.*\nok 2 - next/s);
+  }
+  for (const body of [
+    "t.pass('runs'); throw new Error('stray');",
+    "t.pass('runs'); t.end(); setTimeout(() => { throw new Error('stray'); }, 50);",
+  ]) {
+    t.match(await run(t, `${head}\n${body}`, ''), { status: 1, stdout: /stray/ }, body);
+  }
 });
 
 t.test('a stack trace refers to the TypeScript source', async (t) => {

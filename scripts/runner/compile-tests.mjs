@@ -37,6 +37,7 @@ const manifestPath = join(compiledRoot, 'manifest.json');
  * stack traces, so placing the bundle there keeps tap's own frames out of failure reports.
  */
 export const tapBundle = join(compiledRoot, 'node_modules/@tapjs/bundle.mjs');
+const strayErrors = join(root, 'scripts/runner/stray-errors.mjs');
 
 /**
  * Maps `path`, which is relative to the repository, to its compiled file. Returns `path` itself if
@@ -51,7 +52,8 @@ export function compiledPath(path, tree = compiledRoot) {
 export async function compileTests() {
   const known = readManifest();
   const compiler = digest(root, version, readFileSync(import.meta.filename));
-  const current = { tap: digest(compiler, readFileSync(join(root, 'package-lock.json'))) };
+  const tapSources = [join(root, 'package-lock.json'), strayErrors];
+  const current = { tap: digest(compiler, ...tapSources.map((path) => readFileSync(path))) };
   const jobs = current.tap === known.tap ? [] : [bundleTap()];
   for (const path of sourceDirectories.flatMap(sourcesIn)) {
     const source = readFileSync(join(root, path), 'utf8');
@@ -156,7 +158,9 @@ function withCompiledImports(code, file) {
 async function bundleTap() {
   const contents = `
     import root from 'tap';
+    import { catchStrayErrors } from ${JSON.stringify(strayErrors)};
     export * from 'tap';
+    catchStrayErrors(root);
     let current = root;
     export { current as default };
     export function setDefaultTest(test) { current = test; }`;
@@ -167,6 +171,7 @@ async function bundleTap() {
     platform: 'node',
     format: 'esm',
     write: false,
+    alias: { 'async-hook-domain': strayErrors },
     banner: {
       js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);",
     },

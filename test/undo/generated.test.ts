@@ -93,7 +93,7 @@ const { totals, wrong } = await withTeardown(async (owner) => {
   return judge;
 });
 
-// Imported last, because its async hooks would slow down the commands, which run in this process.
+// Imported last, so that tap's timeout does not limit the size of the run.
 const { default: t } = await import('tap');
 
 t.test('the commands give what native SQLite gives without the commit, or refuse', async (t) => {

@@ -78,7 +78,7 @@ const results = [];
 for (const [title, mode] of Object.entries<Mode>(modes)) results.push(await runAll(title, mode));
 for (const end of teardowns) end();
 
-// Once it is loaded, tap traces every promise, which would slow the runs down by a fifth.
+// Imported last, so that tap's timeout does not limit the size of the run.
 const { default: t } = await import('tap');
 for (const { failures, tally, title } of results) {
   t.comment(`${title}: ${tally}`);

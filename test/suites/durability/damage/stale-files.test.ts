@@ -174,7 +174,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
   await life.crash();
 }
 
-// Once it is loaded, tap traces every promise, which would slow the runs down.
+// Imported last, so that tap's timeout does not limit the size of the run.
 const { default: t } = await import('tap');
 t.same(failures.slice(0, 10), [], `${failures.length} of ${checks} directories have a wrong log`);
 
