@@ -9,7 +9,7 @@ import { Servers } from './servers.ts';
 import { type Court, Trial } from './trial.ts';
 
 const first = testSeed;
-const seeds = numberSetting('JUDGE_SEEDS', { short: 25, full: 25, nightly: 500 });
+const seeds = numberSetting('JUDGE_SEEDS', { short: 15, full: 15, nightly: 500 });
 /** Set this to test a different build, such as an older release. */
 const program = textSetting('JUDGE_PROGRAM', ownProgram);
 /** The run stops once this many seeds have failed. */
@@ -40,8 +40,10 @@ t.test('every result matches that of native SQLite', { skip: noNativeSqlite }, a
   let next = first;
   let seedsRun = 0;
   let failures = 0;
+  // Go on until each kind of fault has occurred, unless the run only repeats one seed.
+  const needsMore = () => next < first + seeds || (seeds > 1 && !servers.hasHadEachFault);
   const runSeeds = async (): Promise<void> => {
-    while (next < first + seeds && failures < maxFailures) {
+    while (needsMore() && failures < maxFailures) {
       const seed = next++;
       if (!isInThisPart(seed)) continue;
       seedsRun++;

@@ -8,7 +8,7 @@ import { Race } from './race.ts';
 import { Servers } from './servers.ts';
 
 const first = testSeed;
-const seeds = numberSetting('RACE_SEEDS', { short: 20, full: 20, nightly: 200 });
+const seeds = numberSetting('RACE_SEEDS', { short: 10, full: 10, nightly: 200 });
 const lanes = 4;
 const maxFailures = 3;
 
@@ -26,8 +26,10 @@ t.test('concurrent transactions are serializable', { skip: noNativeSqlite }, asy
   const tally = { committed: 0, overtaken: 0, overtakenWithIds: 0, conflicts: 0, lost: 0 };
   let next = first;
   let failures = 0;
+  // Go on until each kind of fault has occurred, unless the run only repeats one seed.
+  const needsMore = () => next < first + seeds || (seeds > 1 && !servers.hasHadEachFault);
   const runSeeds = async (): Promise<void> => {
-    while (next < first + seeds && failures < maxFailures) {
+    while (needsMore() && failures < maxFailures) {
       const seed = next++;
       const race = await Race.of(servers, native, tally, seed);
       await race.run().catch((error) => {

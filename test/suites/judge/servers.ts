@@ -43,6 +43,11 @@ export class Servers {
     return this.cluster.addresses;
   }
 
+  /** Whether each kind of fault has occurred. */
+  get hasHadEachFault(): boolean {
+    return Object.values(this.faults).every((count) => count > 0);
+  }
+
   /** Opens a database on the leader over the dqlite protocol. */
   async connect(database: string): Promise<SqlConnection> {
     let found: SqlConnection | undefined;
