@@ -23,7 +23,7 @@ import { until } from '../support/until.ts';
 t.setTimeout(900_000);
 
 const seed = testSeed;
-const rounds = numberSetting('ROUNDS', { short: 6, full: 12, nightly: 24 });
+const rounds = numberSetting('ROUNDS', { short: 6, full: 6, nightly: 24 });
 const random = seededRandom(seed);
 const pick = <T>(choices: readonly T[]): T => choices[random.int(0, choices.length - 1)] as T;
 

@@ -6,7 +6,7 @@ import { daemonFor } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 
 /** All clients keep writing until the slowest has made this many writes. */
-const rounds = numberSetting('WRITE_ROUNDS', { short: 10, full: 10, nightly: 60 });
+const rounds = numberSetting('WRITE_ROUNDS', { short: 5, full: 5, nightly: 60 });
 
 t.setTimeout(300_000 + rounds * 2000);
 

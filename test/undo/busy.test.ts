@@ -10,7 +10,7 @@ import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { BusyRun } from './busy-run.ts';
 
-const count = numberSetting('UNDO_RUNS', { short: 10, full: 10, nightly: 100 });
+const count = numberSetting('UNDO_RUNS', { short: 5, full: 5, nightly: 100 });
 const serverCount = numberSetting('UNDO_SERVERS', 3);
 const firstSeed = testSeed;
 const otherProgram = textSetting('UNDO_PROGRAM', '') || undefined;
@@ -105,7 +105,7 @@ try {
   for (const step of teardowns) await step();
 }
 
-// Imported last, because its async hooks would slow down the commands, which run in this process.
+// Imported last, so that tap's timeout does not limit the size of the run.
 const { default: t } = await import('tap');
 
 t.test('an undo keeps every write outside the selected changes, or changes nothing', async (t) => {

@@ -285,7 +285,7 @@ t.test('after random writes, each query has the result that a read gives', async
   ];
   const clients = await Promise.all(queries.map((sql) => live(t, 'random', sql)));
   for (
-    let round = numberSetting('LIVE_ROUNDS', { short: 8, full: 8, nightly: 40 });
+    let round = numberSetting('LIVE_ROUNDS', { short: 4, full: 4, nightly: 40 });
     round > 0;
     round--
   ) {

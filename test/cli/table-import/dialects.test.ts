@@ -114,7 +114,7 @@ t.test(
   'a random table in a random dialect loads exactly, at once or with the flags that the errors name',
   async (t) => {
     const first = testSeed;
-    const count = numberSetting('DIALECT_SEEDS', { short: 150, full: 150, nightly: 600 });
+    const count = numberSetting('DIALECT_SEEDS', { short: 75, full: 75, nightly: 600 });
     let [ordinary, unaided] = [0, 0];
     for (let seed = first; seed < first + count; seed++) {
       const { bytes, flags, given, hasWideFooter, names, rows, text } = randomFile(

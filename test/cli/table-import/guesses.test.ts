@@ -285,7 +285,9 @@ t.test('an error in JSON names the key and the value', async (t) => {
 });
 
 t.test('foreign keys are checked at the end, and the error names the line at fault', async (t) => {
-  const staff = 'CREATE TABLE t(id INTEGER PRIMARY KEY, boss INTEGER REFERENCES t)';
+  // Without the index, SQLite scans the table for every new row while a violation is pending.
+  const staff = `CREATE TABLE t(id INTEGER PRIMARY KEY, boss INTEGER REFERENCES t);
+    CREATE INDEX bosses ON t(boss)`;
   const large = `id,boss\n1,7001\n${numbered(7000, (i) => `${i + 1},`)}`;
   t.match(await load(large, {}, staff), { said: /loaded 7001 rows/ });
   t.match(

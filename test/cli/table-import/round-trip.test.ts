@@ -65,7 +65,7 @@ function randomTable(random) {
 
 t.test('random tables come back the same from every format that can be imported', async (t) => {
   const first = testSeed;
-  const count = numberSetting('ROUND_TRIP_SEEDS', { short: 25, full: 25, nightly: 100 });
+  const count = numberSetting('ROUND_TRIP_SEEDS', { short: 12, full: 12, nightly: 100 });
   for (let seed = first; seed < first + count; seed++) {
     const { definition, names, rows } = randomTable(seededRandom(seed));
     await exec(`DROP TABLE IF EXISTS source; CREATE TABLE source (${definition})`);

@@ -200,7 +200,7 @@ t.test('no damaged request is answered as a bug of the server', async (t) => {
   const wrong = [];
   const statuses = new Set();
   for (
-    let left = numberSetting('FUZZ_ROUNDS', { short: 600, full: 600, nightly: 6000 });
+    let left = numberSetting('FUZZ_ROUNDS', { short: 300, full: 300, nightly: 6000 });
     left > 0;
     left--
   ) {

@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
-import { temporaryDirectory } from '../../support/daemon.ts';
+import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { outside } from '../../support/outside.ts';
 import { launchServer, type ServerProcess } from '../../support/server-process.ts';
@@ -55,7 +55,7 @@ export class Host {
     }
     this.#profile = [
       `cd ${this.home}`,
-      `export PATH=${root}/bin:$PATH AWS_EC2_METADATA_DISABLED=true`,
+      `export PATH=${dirname(program)}:$PATH AWS_EC2_METADATA_DISABLED=true`,
       'sudo() { "$@"; }',
       `scp() { cp "$1" "${base}/\${2/://home/}" "$3"; }`,
     ];

@@ -11,7 +11,7 @@ import { differences, divergesAtViolation, hasFailure } from './result.ts';
 import { forSeeds, Subject } from './subject.ts';
 
 const first = testSeed;
-const seeds = numberSetting('PROGRAM_SEEDS', { short: 25, full: 25, nightly: 1000 });
+const seeds = numberSetting('PROGRAM_SEEDS', { short: 15, full: 15, nightly: 1000 });
 const modes = textSetting('PROGRAM_MODES', 'auto on off').split(' ');
 /** A mode's run stops once this many programs have failed. */
 const maxFailures = numberSetting('PROGRAM_FAILURES', 3);

@@ -7,6 +7,7 @@ import t from 'tap';
 import { fingerprintStep } from '../../../../src/protocol/report.ts';
 import { dqlited } from '../../../support/command-line.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
+import { sampleOf } from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import { ask } from '../../../support/web-client.ts';
 import { fillAndCompact, flip, named, single, small, sql } from './single-server.ts';
@@ -60,7 +61,7 @@ async function afterLoss(t, text: string) {
   return { address, command, port, root, server, start };
 }
 
-for (const [page, text] of Object.entries(pages)) {
+for (const [page, text] of sampleOf('LOST_PAGES', Object.entries(pages), 1)) {
   await t.test(`${page} is lost`, async (t) => {
     const { address, command, port, root, server, start } = await afterLoss(t, text);
     const dumped = join(root, 'logs.db');

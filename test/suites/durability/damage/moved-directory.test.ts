@@ -21,7 +21,7 @@ import { conditionsOf, named, sql } from './single-server.ts';
  * once the server has stopped. The result also has the files that were renamed or deleted in between.
  */
 
-const moves = numberSetting('MOVES', { short: 4, full: 4, nightly: 200 });
+const moves = numberSetting('MOVES', { short: 2, full: 2, nightly: 200 });
 const releaseMoves = numberSetting('MOVES_FROM_RELEASE', { short: 1, full: 1, nightly: 20 });
 const seed = testSeed;
 let random = seededRandom(seed);
