@@ -177,6 +177,15 @@ def followed(changes, before, after, states):
     return has_conflict, changes, before, after
 
 
+def has_twin(changes, before, states):
+    """Returns whether a deleted row that has lost its rowid equals one that is newer than the VACUUM."""
+    since = next((states[at:] for at, one in enumerate(states) if at > 0 and one.is_vacuum), [])
+    inserted = [key for old, new in zip(since, since[1:]) for key in new["loose"].keys() - old["loose"].keys()]
+    values = lambda row: [struct.unpack(">d", value)[0] if kind is float else (kind, value) if kind is Text else value for kind, value in row]
+    newer = [values(row) for key, row in states[-1]["loose"].items() if inserted and key >= min(inserted)]
+    return any(values(before[table][key]) in newer for table, key in changes if table == "loose" and key[0] < 0 and key in before[table])
+
+
 def with_lost_rowids(found, wanted, live):
     """Gives the rows that the undo has appended the negative rowids that they have in `wanted`."""
     lost = [key for key in wanted["loose"] if key[0] < 0]
@@ -322,6 +331,7 @@ def verdict(case):
         assert counts == {table: one for table, one in listed.items() if any(one.values())}, f"history: {counts}"
     original = before
     is_rewritten, changes, before, after = followed(changes, before, after, states)
+    is_rewritten |= has_twin(changes, before, states)
     wanted, has_conflict = merged(changes, before, after, live)
     for found in (first, second):
         with_lost_rowids(found, wanted, live)
