@@ -83,11 +83,14 @@ export function reindexedHistoryOf(seed: number): PastHistory {
   const body = () => `json_object('text', ${phrase()}, 'note', ${phrase()})`;
   const insert = (id, published = int(0, 1)) =>
     `INSERT INTO posts VALUES (${id}, ${phrase()}, ${body()}, ${published}, 0, ${id});`;
-  const some = pick([`id = ${int(1, 6)}`, `id < 20 AND id % 2 = ${int(0, 1)}`, 'id < 20']);
+  const single = int(1, 6);
+  const some = pick([`id = ${single}`, `id < 20 AND id % 2 = ${int(0, 1)}`, 'id < 20']);
+  // If the mistake missed the index, nothing would show that it has not been refilled since.
+  const mustBeIndexed = (id) => keepsText && [1, 2, single].includes(id);
   const setup = [
     'CREATE TABLE posts (id INTEGER PRIMARY KEY, title, body, published, views, slug UNIQUE);',
     'CREATE VIEW all_posts AS SELECT * FROM posts;',
-    ...[1, 2, 3, 4, 5, 6].map((id) => insert(id)),
+    ...[1, 2, 3, 4, 5, 6].map((id) => insert(id, int(0, 1) || Number(mustBeIndexed(id)))),
     insert(20, 0),
     insert(21, 1),
     event !== 'created' && [create(), wasFilled && fill(oldRule), hadTriggers && triggers(oldRule)],
