@@ -82,6 +82,25 @@ t.test('a contentless index that has missed the mistake is restored, or named', 
   }
 });
 
+t.test('an index that is built again in the same shape is not taken for the old one', async (t) => {
+  const build = `CREATE VIRTUAL TABLE search USING fts5 (body, content = '');
+    INSERT INTO search (rowid, body) SELECT id, body FROM posts`;
+  const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT);
+    INSERT INTO posts VALUES (1, 'tea'), (2, 'milk'); ${build}`;
+  const edited = `CREATE TRIGGER edited AFTER UPDATE ON posts BEGIN
+    INSERT INTO search (search, rowid, body) VALUES ('delete', old.id, old.body);
+    INSERT INTO search (rowid, body) VALUES (new.id, new.body); END`;
+  for (const [name, later] of [
+    ['same_shape', `DROP TABLE search; ${build}; ${edited}`],
+    ['same_index', edited],
+  ]) {
+    const id = await mistaken(name, setup, "UPDATE posts SET body = 'tee' WHERE id = 1");
+    await sql(name, `BEGIN; ${later}; COMMIT`);
+    t.match(await undo(name, id, '--yes'), { code: 0 }, name);
+    t.equal(await sql(name, found, "SELECT count(*) FROM search('tee')"), 'found 1,2\n0', name);
+  }
+});
+
 t.test(
   'a trigger that the undo does not fire is not trusted with a row that was edited',
   async (t) => {

@@ -180,11 +180,17 @@ class IndexPlanner {
     );
   }
 
-  /** Restricts a method to an index that nothing has written since the range. */
+  /**
+   * Restricts a method to an index that nothing has written since the range. An index that was dropped
+   * and built again can have the same layout, so one that is left alone must have its earlier entries too.
+   */
   #ifUntouched(method: IndexMethod): IndexMethod[] {
-    const { layout } = this.#facts.sql;
+    const { isReadable, layout } = this.#facts.sql;
     const value = layout && valueIn(this.#versions.after, layout);
-    return value === undefined ? [] : [{ ...method, requires: `${layout} IS ${literalOf(value)}` }];
+    if (value === undefined) return [];
+    const isChecked = isReadable && method.action === 'leave';
+    const earlier = method.earlier ?? (isChecked ? this.#earlier() : undefined);
+    return [{ ...method, earlier, requires: `${layout} IS ${literalOf(value)}` }];
   }
 
   #written(): Iterable<SqlValue> {
