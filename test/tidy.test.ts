@@ -484,8 +484,9 @@ t.test('no test asserts that a literal phrase is absent from a log', (t) => {
 });
 
 t.test('another file uses each exported constant, function and class', (t) => {
-  // Exports that may have no user in this repository. `postsTags` is used only by drizzle-kit.
-  const exceptions = ['postsTags'];
+  // Exports that may have no user in this repository. `postsTags` is used only by drizzle-kit, and
+  // `Domain` only by tap.
+  const exceptions = ['postsTags', 'Domain'];
   const texts = code.map((path) => ({ path, text: withoutComments(read(path)) }));
   const uses = new Map<string, number>();
   for (const { text } of texts) {
