@@ -125,7 +125,9 @@ t.test('a subchart of 0.6.0 keeps its name and its volume', { timeout }, async (
     'persistentvolumeclaim/data-early-0\n',
   );
   t.match(await inPod('--version'), version);
-  t.match(await inPod('sql app "SELECT text FROM notes"'), /kept/);
+  // Until the DNS cache expires, the pod's name has the address of the pod that it replaced.
+  const select = 'kubectl exec early-0 -- dqlited sql app "SELECT text FROM notes"';
+  t.match(await operator.expect(select, () => true), /kept/);
 });
 
 t.test('the chart does what the manual says', { timeout }, async (t) => {
