@@ -9,14 +9,19 @@ import type { Cluster } from './cluster.ts';
 
 const retryAfterMs = 100;
 
-/** Repeats a change for as long as another is in progress. The change must have a deadline. */
-export async function afterOtherChanges(change: () => Promise<void>): Promise<void> {
+/** Repeats a change for as long as another is in progress, or until `signal` is aborted. */
+export async function afterOtherChanges(
+  change: () => Promise<void>,
+  signal: AbortSignal | undefined,
+): Promise<void> {
   for (;;) {
     try {
       return await change();
     } catch (error) {
       if (!isRefusal(error, 'changeInProgress')) throw error;
       await sleep(retryAfterMs);
+      // The refusal says more than the timeout with which another attempt would fail.
+      if (signal?.aborted) throw error;
     }
   }
 }
@@ -30,7 +35,7 @@ export async function ensureRole(
   force = false,
 ): Promise<void> {
   try {
-    await afterOtherChanges(() => cluster.assign(id, role, signal, force));
+    await afterOtherChanges(() => cluster.assign(id, role, signal, force), signal);
   } catch (error) {
     // This is how the protocol says that a member already has a role.
     if (!isRefusal(error, 'badServerRole')) throw error;

@@ -135,7 +135,7 @@ function addChanges(cluster: Command, terminal: Terminal): void {
     .action(async (id: bigint, at: string, wanted: Role | undefined, options: ServersOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
       const members = new Cluster(options.servers, options.dial);
-      await afterOtherChanges(() => members.add(id, at, signal));
+      await afterOtherChanges(() => members.add(id, at, signal), signal);
       try {
         if (wanted !== undefined && wanted !== 'spare')
           await ensureRole(members, id, wanted, signal);
@@ -157,7 +157,8 @@ function addChanges(cluster: Command, terminal: Terminal): void {
       const warning = `This removes server ${member.id} at ${member.address}, whose copy of the data cannot be used again.`;
       await confirm(terminal, options, { warning, declined: 'no server was removed' });
       const signal = signalOf({ timeoutMs: options.timeout });
-      await new Cluster(options.servers, options.dial).remove(member.id, signal, options.force);
+      const members = new Cluster(options.servers, options.dial);
+      await afterOtherChanges(() => members.remove(member.id, signal, options.force), signal);
       say(terminal, `server ${member.id} at ${member.address} was removed: you can stop it now`);
     });
   withServers(cluster.command('assign'), changeTimeoutMs)

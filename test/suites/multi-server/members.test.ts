@@ -3,8 +3,9 @@
 import { rm } from 'node:fs/promises';
 import t from 'tap';
 import { Database } from '../../../packages/client/src/database.ts';
-import { leaderKnownBy } from '../../../src/admin/cluster.ts';
+import { Cluster, leaderKnownBy } from '../../../src/admin/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
+import { lastingPort } from '../../support/server-process.ts';
 import { ciOnly } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -42,6 +43,28 @@ t.test(
     await database.exec('INSERT INTO t VALUES (2)', [], { timeoutMs: 10_000 });
   },
 );
+
+t.test('a removal waits for a change that is in progress', async (t) => {
+  const cluster = await TestCluster.empty(t, ['--no-role-management']);
+  const [leader, promoted] = [await cluster.add(), await cluster.add()];
+  const members = new Cluster([leader.address]);
+  await members.add(9n, `127.0.0.1:${await lastingPort()}`);
+  await promoted.process.kill();
+  // The promotion lasts until that server has caught up.
+  const promotion = members.assign(BigInt(promoted.id), 'voter');
+  await until(
+    () => members.remove(99n).catch(({ message }) => message.includes('in progress')),
+    () => 'the promotion has begun',
+  );
+  const removal = dqlited(['cluster', 'remove', '9', '--servers', leader.address]);
+  await cluster.start(promoted);
+  await promotion;
+  t.match(await removal, { code: 0, err: /was removed/ });
+  t.same(
+    (await members.members()).members.map(({ address }) => address),
+    cluster.addresses,
+  );
+});
 
 t.test('a leader that was demoted or removed knows the next leader at once', ciOnly, async (t) => {
   const cluster = await TestCluster.empty(t, ['--no-role-management']);
