@@ -112,11 +112,14 @@ t.test('old servers that come back after a recovery', async (t) => {
   await recovered.process.kill();
 
   await t.test('a removed server joins again as a new one', async (t) => {
-    const [kept, removed] = old;
+    // The leader of two members makes itself the only voter, which cannot be removed.
+    const kept = await cluster.leader();
+    const removed = old.find((node) => node !== kept);
     const statusOf = async ({ directory }) =>
       (await dqlited(['status', '--data-dir', directory])).out;
     const remove = ['cluster', 'remove', removed.address, '--force', '-s', kept.address];
-    t.match(await dqlited(remove), { code: 0 });
+    const { code, err } = await dqlited(remove);
+    t.equal(code, 0, err);
     await until(
       async () => /^next: this server was removed.* stop it/m.test(await statusOf(removed)),
       () => 'the server says that it was removed',

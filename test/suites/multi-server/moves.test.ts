@@ -133,9 +133,9 @@ t.test('writes that a copy has displaced are kept and reported', async (t) => {
   await untilLogged(production.processes[0], /a copy has taken its place.*--salvage OUT/);
   await production.kill(0);
   await production.start(1).catch(() => {});
-  await untilLogged(production.processes[1], /runs on an outdated copy|different history/);
-  await staging.kill(0);
+  // The copy's history prevails only while it has a leader. Otherwise, the higher term would win.
   await untilLogged(production.processes[1], /different history/);
+  await staging.kill(0);
   await until(
     async () => /SET ASIDE/.test(await statusOf(production.directory(1))),
     () => `server 1 sets its files aside: ${production.processes[1].log()}`,
