@@ -19,6 +19,11 @@ t.setTimeout(240_000);
 
 /** The low snapshot threshold ensures that the servers also take snapshots during the test. */
 const flags = ['--fingerprint-interval', '5000', '--snapshot-threshold', '100'];
+/**
+ * The flags of the server that will be damaged. A snapshot would find the page by its checksum, and
+ * the server would repair itself before the fingerprints were compared.
+ */
+const noSnapshots = ['--snapshot-threshold', '1000000', '--snapshot-trailing', '1000000'];
 const damageOnSignal = join(import.meta.dirname, 'damage-on-signal.mjs');
 
 /**
@@ -61,7 +66,7 @@ t.test(
     damaged.process = await startDaemon({
       directory,
       id,
-      flags: [...flags, ...noDiskHandover],
+      flags: [...flags, ...noSnapshots, ...noDiskHandover],
       port: before.port,
       preload: damageOnSignal,
     });
@@ -93,6 +98,7 @@ t.test(
 t.test('with --cluster it starts again, and gets its databases from the others', async (t) => {
   const servers = await Listed.of(t, 3, flags);
   servers.preload = damageOnSignal;
+  servers.ownFlags.set(0, noSnapshots);
   await servers.startAll();
   const before = await untilThreeVoters(servers);
   const load = await Load.start(servers.addresses);
@@ -106,7 +112,7 @@ t.test('with --cluster it starts again, and gets its databases from the others',
   process.kill(damaged?.processId ?? 0, 'SIGUSR2');
   await until(
     async () => damaged?.running === false,
-    () => 'the server ends',
+    () => `the server ends: ${damaged?.log()}`,
   );
   t.match(damaged?.log(), /its databases differ from those of .* it must restart/);
   await servers.start(0);
