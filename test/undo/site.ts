@@ -11,6 +11,12 @@ import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 
+const untilAfter = (timeMs) =>
+  until(
+    () => Date.now() > timeMs,
+    () => 'the clock advances',
+  );
+
 /** Starts a server with an archive, and returns the commands that work on it. */
 export async function siteFor(t: Test, flags: readonly string[] = []) {
   const [archive, directory] = [await temporaryDirectory(t), await temporaryDirectory(t)];
@@ -56,14 +62,13 @@ export async function siteFor(t: Test, flags: readonly string[] = []) {
     steps,
     /** Runs `work`, waits until the archive has its writes, and returns the flags that select them. */
     period: async (work) => {
+      // --since is inclusive, and the previous commit may be from this very millisecond.
+      await untilAfter(Date.now());
       const since = new Date().toISOString();
       await work();
       const untilMs = Date.now();
       // A later write shows `history` at once that it need not wait for the archive.
-      await until(
-        () => Date.now() > untilMs + 1,
-        () => 'the clock advances',
-      );
+      await untilAfter(untilMs + 1);
       await steps('clock', [`PRAGMA user_version = ${++tick}`]);
       const { lastIndex } = await askControl(data, 'status', 10_000);
       await until(
