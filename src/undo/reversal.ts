@@ -12,6 +12,7 @@ import { type IndexFacts, type IndexPlan, planIndex } from './full-text/index-pl
 import { IndexSql } from './full-text/index-sql.ts';
 import {
   changesAny,
+  documentsThatShowMiss,
   firesTriggers,
   missesUpdates,
   tokensOfTriggers,
@@ -422,6 +423,11 @@ class Planner {
     const table = this.#contentTable(sourceName, idColumn, remaining);
     const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
     const hasSizes = tableIn(schema, `${name}_docsize`) !== undefined;
+    const onlyAdds =
+      fed.every(({ counts }) => counts.insert + counts.update === 0) &&
+      triggers.every((one) => one.event !== 'INSERT' || one.onlyAdds);
+    // With this option, FTS5 does not subtract a deleted document from its totals.
+    const keepsTotals = !mentions(options, ['contentless_delete']) || (onlyAdds && !isNewer);
     return {
       sql: new IndexSql(name, module, { sizes: hasSizes, offsets: hasOffsets }, number),
       content: table,
@@ -436,7 +442,11 @@ class Planner {
         fed.length > 0 &&
         fed.every((one) => firesTriggers(one, triggers, remaining)) &&
         (fullText === undefined || writeEveryColumn(triggers, options)),
-      canMiscount: module === 'fts5' && hasSizes && !mentions(options, ['contentless_delete']),
+      canMiscount: module === 'fts5' && hasSizes && keepsTotals,
+      documentsThatShowMiss:
+        rows !== undefined && fed.length === 1
+          ? documentsThatShowMiss(rows, triggers, hasOwnText(entry, remaining), remaining)
+          : undefined,
       wasWritten,
       changesContent,
       changesInput: changesContent || triggers.some(feeds),

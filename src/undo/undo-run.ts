@@ -68,6 +68,20 @@ export class UndoRun {
   }
 
   /**
+   * Like `plan`, for a script that cannot fall back on another method. Only a trial run shows whether an
+   * index holds what its triggers expect, or has to be left alone. A user who may not write gets none.
+   * @throws Refusal
+   */
+  async planScript(sql: LeaderSql): Promise<void> {
+    await this.plan(sql);
+    const isTentative = ({ method, plan }: StagedIndex): boolean =>
+      method.action === 'triggers' && plan.methods.some(({ warning }) => warning !== undefined);
+    if (!this.script.indexes.some(isTentative)) return;
+    await this.attempt(sql).catch(unlessRefused);
+    await sql.exec('ROLLBACK').catch(unlessRefused);
+  }
+
+  /**
    * Runs the script, and leaves its transaction open.
    * @throws Refusal
    */

@@ -18,6 +18,9 @@ async function mistaken(database, setup, mistake) {
   return (await commits(database, mistake)).at(-1).id;
 }
 
+/** The line break keeps the script's first comment from looking like an option. */
+const scriptOf = async (database, id) => `\n${(await undo(database, id, '--sql')).out}`;
+
 const posts = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT, published DEFAULT 1);
   CREATE VIRTUAL TABLE search USING fts5 (body, content = posts, content_rowid = id)`;
 const documents = `INSERT INTO posts (id, body) VALUES
@@ -81,6 +84,71 @@ t.test('a contentless index that has missed the mistake is restored, or named', 
     t.same([code, hasWarned, await sql(name, found)], [0, warns, result], name);
   }
 });
+
+t.test('an index that missed the mistake stays as it is under later triggers', async (t) => {
+  const add = 'INSERT INTO search (rowid, body) VALUES (new.id, new.body)';
+  const removals = {
+    '': "INSERT INTO search (search, rowid, body) VALUES ('delete', old.id, old.body)",
+    ', contentless_delete = 1': 'DELETE FROM search WHERE rowid = old.id',
+  };
+  const mistakes = [
+    'DELETE FROM posts WHERE id = 1',
+    "UPDATE posts SET body = 'no more' WHERE id = 1",
+    "INSERT INTO posts VALUES (3, 'tea')",
+  ];
+  const index = 'SELECT id, hex(block) FROM search_data';
+  let count = 0;
+  for (const [option, remove] of Object.entries(removals)) {
+    const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT);
+      INSERT INTO posts VALUES (1, 'tea'), (2, 'milk');
+      CREATE VIRTUAL TABLE search USING fts5 (body, content = ''${option});
+      INSERT INTO search (rowid, body) SELECT id, body FROM posts`;
+    const later = `CREATE TRIGGER added AFTER INSERT ON posts BEGIN ${add}; END;
+      CREATE TRIGGER removed AFTER DELETE ON posts BEGIN ${remove}; END;
+      CREATE TRIGGER edited AFTER UPDATE ON posts BEGIN ${remove}; ${add}; END;
+      INSERT INTO posts VALUES (10, 'coffee')`;
+    for (const mistake of mistakes) {
+      const [name, twin] = [`late_${++count}`, `late_${count}_script`];
+      const id = await mistaken(name, setup, mistake);
+      const wanted = `tea,milk,coffee\n${await sql(name, later, index)}`;
+      const result = ['SELECT group_concat(body) FROM posts', index];
+      await sql(twin, setup, mistake, later, await scriptOf(name, id));
+      t.equal(await sql(twin, ...result), wanted, `the script: ${mistake}${option}`);
+      t.match(await undo(name, id, '--yes'), { code: 0 });
+      t.equal(await sql(name, ...result), wanted, `the command: ${mistake}${option}`);
+    }
+  }
+});
+
+t.test(
+  "later triggers add no document twice, and are run if the index's ids are its own",
+  async (t) => {
+    const fill = `INSERT INTO search (search) VALUES ('delete-all');
+    INSERT INTO search (rowid, body) SELECT id + 1, body FROM posts`;
+    const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT);
+    INSERT INTO posts VALUES (1, 'tea'), (2, 'milk');
+    CREATE VIRTUAL TABLE search USING fts5 (body, content = '', contentless_delete = 1); ${fill}`;
+    const later = `CREATE TRIGGER added AFTER INSERT ON posts BEGIN
+    INSERT INTO search (rowid, body) VALUES (new.id + 1, new.body); END;
+    INSERT INTO posts VALUES (10, 'coffee')`;
+    const totals = 'SELECT hex(block) FROM search_data WHERE id = 1';
+    const mistake = 'DELETE FROM posts WHERE id = 2';
+    for (const [name, refills] of [
+      ['shifted', false],
+      ['shifted_refilled', true],
+    ]) {
+      const id = await mistaken(name, setup, mistake);
+      const since = refills ? `${fill}; ${later}` : later;
+      await sql(name, since);
+      await sql(`${name}_script`, setup, mistake, since, await scriptOf(name, id));
+      t.equal(await sql(`${name}_script`, found, totals), 'found 2,3\n0303', 'the script');
+      const { code, err } = await undo(name, id, '--yes');
+      t.equal(code, 0, err);
+      t.equal(await sql(name, found, totals), 'found 2,3\n0303', name);
+      t.equal(err.includes('may not match the restored rows'), !refills, err);
+    }
+  },
+);
 
 t.test('an index that is built again in the same shape is not taken for the old one', async (t) => {
   const build = `CREATE VIRTUAL TABLE search USING fts5 (body, content = '');

@@ -13,7 +13,7 @@ import { numberSetting, testSeed } from '../support/settings.ts';
 import { LocalDatabase } from './local-database.ts';
 import { ownTextHistoryOf } from './own-text-histories.ts';
 import { pastHistoryOf } from './past-histories.ts';
-import { reindexedHistoryOf } from './reindexed-histories.ts';
+import { lateTriggersHistoryOf, reindexedHistoryOf } from './reindexed-histories.ts';
 
 const count = numberSetting('UNDO_PASTS', { short: 55, full: 55, nightly: 2000 });
 const batchSize = 100;
@@ -53,6 +53,7 @@ function problemOf({ mayWarn, mustSucceed, refusal, warnings }, differences) {
 const generators = {
   'an undo gives the rows, violations and searches of native SQLite, or refuses': pastHistoryOf,
   'so it does if the index or its triggers have changed since the mistake': reindexedHistoryOf,
+  'so it does if an index that missed the mistake has got triggers since': lateTriggersHistoryOf,
   'an index with its own text is as it was, and later edits get a warning': ownTextHistoryOf,
 };
 

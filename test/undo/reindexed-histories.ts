@@ -27,29 +27,45 @@ const words = ['red', 'green', 'blue', 'fox', 'owl', 'running'];
  * which rule has filled the index.
  */
 export function reindexedHistoryOf(seed: number): PastHistory {
+  return historyOf(seed, events[seed % events.length], ['external', ...Object.keys(kinds)]);
+}
+
+/**
+ * Generates a history in which an index misses the mistake, and then gets its first triggers and
+ * further writes. Every other index is also filled again, which the undo has to tell.
+ */
+export function lateTriggersHistoryOf(seed: number): PastHistory {
+  const event = seed % 2 === 0 ? 'triggered' : 'retriggered';
+  return historyOf(seed, event, ['contentless', 'ordinary'], true);
+}
+
+function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory {
   const { int } = seededRandom(seed);
   const pick = (items) => items[int(0, items.length - 1)];
-  const event = events[seed % events.length];
-  const kind = pick(['external', ...Object.keys(kinds)]);
+  const kind = pick(kindNames);
   const hasContent = kind === 'external' || kind === 'view';
   const anyRule = () => pick(['verbatim', ...Object.keys(rules)]);
   const oldRule = anyRule();
   const rule = ['recreated', 'retriggered'].includes(event) ? anyRule() : oldRule;
   // Without triggers or content, nothing would tie the index to the table.
   const hadTriggers =
-    event === 'untriggered' || (event === 'refilled' && !hasContent) || int(0, 1) === 0;
+    !hasLateTriggers &&
+    (event === 'untriggered' || (event === 'refilled' && !hasContent) || int(0, 1) === 0);
   const hasTriggers =
     {
       created: !hasContent || int(0, 1) === 0,
       recreated: !hasContent || int(0, 1) === 0,
       retriggered: true,
+      triggered: true,
       untriggered: false,
     }[event] ?? hadTriggers;
   // As in any table, the restored rows of an index with its own text miss a later migration.
   const keepsText = kind === 'ordinary' && event === 'retriggered' && hadTriggers;
   const isRefilled =
-    event === 'untriggered' ? hasContent && int(0, 1) === 0 : event !== 'kept' && !keepsText;
-  const wasFilled = hadTriggers || int(0, 3) > 0;
+    event === 'untriggered'
+      ? hasContent && int(0, 1) === 0
+      : !['kept', 'triggered'].includes(event) && !keepsText;
+  const wasFilled = hadTriggers || event === 'triggered' || int(0, 3) > 0;
 
   const select = (name, row, from = '', command = '') => {
     const { filter, text } = rules[name];
@@ -113,6 +129,7 @@ export function reindexedHistoryOf(seed: number): PastHistory {
     isRefilled && fill(rule),
     hasTriggers && event !== 'refilled' && event !== 'kept' && triggers(rule),
     hasTriggers && int(0, 1) === 0 && insert(30),
+    hasLateTriggers && `UPDATE posts SET title = ${phrase()} WHERE id = 21;`,
   ];
   const transaction = (parts) => `BEGIN; ${parts.flat().filter(Boolean).join('\n')} COMMIT`;
   const wasFed = hadTriggers && event !== 'created';

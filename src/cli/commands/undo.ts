@@ -216,7 +216,7 @@ async function printReversal(undo: Undo, run: UndoRun, warn: Warn): Promise<void
   const { options, range, terminal } = undo;
   // A script cannot start over, so a trial run finds the rows that violate constraints.
   await sessionOf(undo).run(async (sql) => {
-    if (!options.skipConflicts) return run.plan(sql).then(() => warn());
+    if (!options.skipConflicts) return run.planScript(sql).then(() => warn());
     const outcome = await run.attempt(sql);
     await sql.exec('ROLLBACK');
     warn(outcome);

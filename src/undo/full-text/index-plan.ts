@@ -57,8 +57,10 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   readonly hasNewTriggers: boolean;
   /** Whether they would pass on to the index all that the undo's writes change in it. */
   readonly firesTriggers: boolean;
-  /** Whether FTS5 miscounts its documents if a trigger deletes one that the index lacks. */
+  /** Whether FTS5's totals reveal a trigger that deletes a missing document, or adds one twice. */
   readonly canMiscount: boolean;
+  /** See `documentsThatShowMiss`. */
+  readonly documentsThatShowMiss: number | undefined;
   /** Whether the index was created after the range, so that it has no earlier state. */
   readonly isNewer: boolean;
   /** Whether the range wrote to the index, even if only to reorganize it. */
@@ -70,6 +72,9 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   /** The ids of the rows of `source` that the undo writes. Undefined if that is a view. */
   readonly written: (() => Iterable<SqlValue>) | undefined;
 }
+
+/** The number of documents by which a method is chosen. Its check then covers all of them. */
+const sampledDocuments = 100;
 
 const rebuild: IndexMethod = { action: 'rebuild' };
 const leave: IndexMethod = { action: 'leave' };
@@ -117,7 +122,30 @@ class IndexPlanner {
       : hasNewTriggers && !wasWritten;
     if (!isRedefined) return restoring;
     if (!changesInput && !wasWritten) return undefined;
-    return [...restoring.flatMap((method) => this.#ifUntouched(method)), ...this.#following()];
+    const untouched = restoring.flatMap((method) => this.#ifUntouched(method));
+    const earlier = isExternal ? undefined : untouched[0]?.earlier;
+    if (earlier === undefined) return [...untouched, ...this.#following()];
+    const unproven = { ...leave, earlier, warning: this.#mayNotMatch() };
+    return [...untouched, ...this.#leaveIfMissed(earlier), ...this.#following(), unproven];
+  }
+
+  #mayNotMatch(): string {
+    return `${this.#facts.sql.label} has changed since the commit, and may not match the restored rows: fill it again`;
+  }
+
+  /** An index that has missed the range is right already, whatever has happened to other documents. */
+  #leaveIfMissed(earlier: EarlierIndex): IndexMethod[] {
+    const { documentsThatShowMiss, sql } = this.#facts;
+    if (documentsThatShowMiss === undefined) return [];
+    const held = new Set<SqlValue | undefined>();
+    for (const [id] of earlier.entries.rows()) held.add(id);
+    if (held.size < documentsThatShowMiss) return [];
+    const step = Math.ceil(earlier.documents.size / sampledDocuments);
+    const ids = Array.from(earlier.documents.rows(), ([id]) => id as bigint);
+    const checksum = sql.checksumOf(ids.filter((_, at) => at % step === 0));
+    const value = valueIn(this.#versions.before, checksum);
+    if (value === undefined) return [];
+    return [{ ...leave, earlier, requires: `${checksum} IS ${literalOf(value)}` }];
   }
 
   /** An index that had yet to be filled is as good as a newer one. */
@@ -166,9 +194,8 @@ class IndexPlanner {
     if (wasWritten) return [hasNewTriggers ? { ...leave, warning: outdated } : leave];
     if (hasNewTriggers) return [leave];
     const earlier = this.#earlier();
-    const warning = `${sql.label} has changed since the commit, and may not match the restored rows: fill it again`;
     const checked = (['leave', 'triggers'] as const).map((action) => ({ action, earlier }));
-    return [...(earlier === undefined ? [] : checked), { ...leave, warning }];
+    return [...(earlier === undefined ? [] : checked), { ...leave, warning: this.#mayNotMatch() }];
   }
 
   /** Returns undefined if SQLite cannot read the index. */

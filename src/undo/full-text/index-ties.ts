@@ -81,6 +81,29 @@ export function missesUpdates(
   );
 }
 
+/**
+ * An index that still has its earlier entries for a reversal's rows has either missed the range, or
+ * has been filled again by a rule that happens to give the same entries. Returns how many of those
+ * rows it must hold in order to rule out the latter, or undefined if no number does.
+ * @param storesText whether the index also stores text, which its entries do not fully reflect
+ */
+export function documentsThatShowMiss(
+  rows: TableReversal,
+  triggers: readonly IndexTrigger[],
+  storesText: boolean,
+  schema: readonly SchemaEntry[],
+): number | undefined {
+  const { counts, shape } = rows;
+  const writes = triggers.flatMap(({ writes }) => writes);
+  const rowids = shape.isLocatedByKey ? [] : ['rowid', foldedName(shape.locator[0]?.name ?? '')];
+  if (!writes.every(({ idColumn }) => idColumn && rowids.includes(idColumn))) return undefined;
+  // No rule indexes a row that has been deleted, so one such document is enough.
+  if (counts.delete > 0) return counts.update + rows.replacedCount + 1;
+  if (counts.update === 0) return 0;
+  const conditions = writes.flatMap(({ conditions }) => conditions);
+  return storesText || updatesAny(rows, conditions, schema) ? undefined : 1;
+}
+
 /** Returns the triggers on a reversal's table, with and without those whose UPDATE OF it misses. */
 function triggersOn(
   rows: TableReversal,

@@ -1,5 +1,6 @@
 import { foldedName, type Token, tokensOf } from '../../base/sql-tokens.ts';
 import type { SchemaEntry } from '../../changes/diff/schema.ts';
+import { type IndexWrite, indexWriteOf } from './index-write.ts';
 
 /** The part of a trigger that writes to one full-text index. */
 export interface IndexTrigger {
@@ -17,6 +18,9 @@ export interface IndexTrigger {
   readonly isVerbatim: boolean;
   /** Whether it only logs changes, by adding a document when a row is updated or deleted. */
   readonly isLog: boolean;
+  /** Whether it neither deletes nor replaces a document. */
+  readonly onlyAdds: boolean;
+  readonly writes: readonly IndexWrite[];
 }
 
 const events = ['INSERT', 'UPDATE', 'DELETE'];
@@ -48,14 +52,17 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
     const body = `BEGIN ${writes.map((one) => `${textOf(one)}; `).join('')}END`;
     const on = head.findIndex(({ word }) => word === 'ON');
     const tail = head.slice(on);
+    const filter = firesOnAnyChange(head) ? [] : tail.slice(2);
     return {
       table,
       event,
       firingColumns: head.slice(head.findIndex(({ word }) => word === event) + 2, on),
       rule: `${event} ${textOf(tail)} ${body}`,
       isLog: event !== 'INSERT' && writes.every(adds),
+      onlyAdds: writes.every(adds),
       definition: `${textOf(head)} ${body}`,
       isVerbatim: firesOnAnyChange(head) && writes.every(copiesColumns),
+      writes: writes.map((statement) => indexWriteOf(statement, filter)),
     };
   });
 }

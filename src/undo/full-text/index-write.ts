@@ -1,0 +1,43 @@
+import { foldedName, itemsOf, type Token, tokensAfter } from '../../base/sql-tokens.ts';
+
+/** How one statement of a trigger derives a document from the trigger's row. */
+export interface IndexWrite {
+  /** The case-folded column that is the document's id. Undefined if the id is anything else. */
+  readonly idColumn: string | undefined;
+  /** The expressions by which a column can decide whether the text of another is indexed. */
+  readonly conditions: readonly Token[];
+}
+
+/** @param filter the trigger's WHEN clause */
+export function indexWriteOf(statement: readonly Token[], filter: readonly Token[]): IndexWrite {
+  const where = tokensAfter(statement, 'WHERE');
+  const conditions = [...filter, ...where];
+  const source = statement.findIndex(({ word }) => word === 'VALUES' || word === 'SELECT');
+  if (source < 0) {
+    const [name, sign, ...value] = where;
+    const id = value.slice(0, value[3]?.word === 'AND' ? 3 : undefined);
+    const isById = isRowid(name) && sign?.word === '=';
+    return { idColumn: isById ? columnOf(id) : undefined, conditions };
+  }
+  const rest = statement.slice(source + 1, where.length > 0 ? -where.length - 1 : undefined);
+  const values = itemsOf((rest.length === 1 && rest[0]?.inner) || rest);
+  const at = itemsOf(statement[source - 1]?.inner ?? []).findIndex(([name]) => isRowid(name));
+  const combining = values.filter((value) => new Set(qualifiedNames(value)).size > 1);
+  return { idColumn: columnOf(values[at] ?? []), conditions: [...conditions, ...combining.flat()] };
+}
+
+function isRowid(name: Token | undefined): boolean {
+  return foldedName(name?.text ?? '') === 'rowid';
+}
+
+/** Returns the column of an expression that is just `new.column` or `old.column`. */
+function columnOf(value: readonly Token[]): string | undefined {
+  const isOfRow = value.length === 3 && /^(new|old)$/i.test(value[0]?.text ?? '');
+  return isOfRow ? qualifiedNames(value)[0] : undefined;
+}
+
+function qualifiedNames(tokens: readonly Token[]): string[] {
+  return tokens.flatMap(({ inner = [], text }, at) =>
+    tokens[at - 1]?.word === '.' ? [foldedName(text)] : qualifiedNames(inner),
+  );
+}
