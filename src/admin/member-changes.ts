@@ -14,14 +14,16 @@ export async function afterOtherChanges(
   change: () => Promise<void>,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  for (;;) {
+  for (let hasWaited = false; ; hasWaited = true) {
     try {
       return await change();
     } catch (error) {
+      if (hasWaited && signal?.aborted && error instanceof ClientError) {
+        const message = 'the deadline passed while waiting for another membership change';
+        throw new ClientError('timeout', message, { cause: error });
+      }
       if (!isRefusal(error, 'changeInProgress')) throw error;
       await sleep(retryAfterMs);
-      // The refusal says more than the timeout with which another attempt would fail.
-      if (signal?.aborted) throw error;
     }
   }
 }

@@ -8,10 +8,13 @@ t.test('a change that runs out of time behind another reports that one', async (
   const deadline = new AbortController();
   let attempts = 0;
   const change = async () => {
-    deadline.signal.throwIfAborted();
-    if (++attempts === 2) deadline.abort();
-    throw new ClientError('refused', message);
+    if (++attempts < 3) throw new ClientError('refused', message);
+    deadline.abort();
+    throw new ClientError('timeout', 'the deadline passed');
   };
-  await t.rejects(afterOtherChanges(change, deadline.signal), { message });
-  t.equal(attempts, 2);
+  await t.rejects(afterOtherChanges(change, deadline.signal), {
+    code: 'timeout',
+    message: /another membership change/,
+  });
+  t.equal(attempts, 3);
 });
