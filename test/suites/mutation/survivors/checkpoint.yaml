@@ -21,9 +21,6 @@ src/storage/checkpoint/changed-locations.ts:
   - reason: The extra step reads beyond the array, and finds no block there.
     f385f12e13: at < entries.length -> at <= entries.length
     410277b320: at < entries.length -> at <= entries.length
-src/storage/checkpoint/checkpoint-data.ts:
-  - reason: "A fast path: the locations are otherwise copied from the tables."
-    ffe4033f40: known !== undefined -> false
 src/storage/checkpoint/checkpoint-file.ts:
   - reason: Later checkpoints then take the lowest free blocks, which only makes their writes more scattered.
     824dccf92b: false -> true

@@ -46,10 +46,6 @@ src/storage/recovery/recover.ts:
     ec23f0bbbd: from === undefined -> false
   - reason: "Only the type checker needs the `?.`: a segment that is to be closed has been scanned."
     6765efed09: segment?.end -> segment.end
-src/storage/recovery/repair.ts:
-  - reason: Syncing an unchanged directory only takes time.
-    233798660f: repairs.length > 0 -> true
-    90ca5f97a7: repairs.length > 0 -> repairs.length >= 0
 src/storage/recovery/scan-segments.ts:
   - reason: Without a limit, the search finds that every segment is needed, so skipping it only saves time.
     bac2749a58: Number.isFinite(keepBytes) -> true
