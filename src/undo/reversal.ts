@@ -379,7 +379,11 @@ class Planner {
     const isDropped = dropped.includes(entry);
     const isNewer = !has(this.#before, entry) || !(isDropped || has(this.#after, entry));
     const standing = remaining.filter((one) => !dropped.includes(one));
-    const triggers = triggersOf(name, standing).filter(({ table }) => reversalOf(table));
+    const deletesById = mentions(options, ['contentless_delete']);
+    const canReplace = deletesById || hasOwnText(entry, remaining);
+    const triggers = triggersOf(name, standing, canReplace).filter(({ table }) =>
+      reversalOf(table),
+    );
     const fed = reversals.filter((one) => triggers.some(({ table }) => reversalOf(table) === one));
     const allTriggers = triggersOf(name, remaining);
     const oldRules = triggersOf(name, this.#before).map(({ rule }) => rule);
@@ -423,11 +427,6 @@ class Planner {
     const table = this.#contentTable(sourceName, idColumn, remaining);
     const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
     const hasSizes = tableIn(schema, `${name}_docsize`) !== undefined;
-    const onlyAdds =
-      fed.every(({ counts }) => counts.insert + counts.update === 0) &&
-      triggers.every((one) => one.event !== 'INSERT' || one.onlyAdds);
-    // With this option, FTS5 does not subtract a deleted document from its totals.
-    const keepsTotals = !mentions(options, ['contentless_delete']) || (onlyAdds && !isNewer);
     return {
       sql: new IndexSql(name, module, { sizes: hasSizes, offsets: hasOffsets }, number),
       content: table,
@@ -442,7 +441,7 @@ class Planner {
         fed.length > 0 &&
         fed.every((one) => firesTriggers(one, triggers, remaining)) &&
         (fullText === undefined || writeEveryColumn(triggers, options)),
-      canMiscount: module === 'fts5' && hasSizes && keepsTotals,
+      canMiscount: module === 'fts5' && hasSizes && !deletesById,
       documentsThatShowMiss:
         rows !== undefined && fed.length === 1
           ? documentsThatShowMiss(rows, triggers, hasOwnText(entry, remaining), remaining)

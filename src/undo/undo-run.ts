@@ -69,13 +69,15 @@ export class UndoRun {
 
   /**
    * Like `plan`, for a script that cannot fall back on another method. Only a trial run shows whether an
-   * index holds what its triggers expect, or has to be left alone. A user who may not write gets none.
+   * index without external content has to be left alone. A user who may not write gets none.
    * @throws Refusal
    */
   async planScript(sql: LeaderSql): Promise<void> {
     await this.plan(sql);
     const isTentative = ({ method, plan }: StagedIndex): boolean =>
-      method.action === 'triggers' && plan.methods.some(({ warning }) => warning !== undefined);
+      !plan.isExternal &&
+      method !== plan.methods.at(-1) &&
+      plan.methods.some(({ earlier }) => earlier);
     if (!this.script.indexes.some(isTentative)) return;
     await this.attempt(sql).catch(unlessRefused);
     await sql.exec('ROLLBACK').catch(unlessRefused);

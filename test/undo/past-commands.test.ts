@@ -125,18 +125,21 @@ t.test(
   async (t) => {
     const fill = `INSERT INTO search (search) VALUES ('delete-all');
     INSERT INTO search (rowid, body) SELECT id + 1, body FROM posts`;
-    const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT);
+    const setupWith = (option) => `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT);
     INSERT INTO posts VALUES (1, 'tea'), (2, 'milk');
-    CREATE VIRTUAL TABLE search USING fts5 (body, content = '', contentless_delete = 1); ${fill}`;
+    CREATE VIRTUAL TABLE search USING fts5 (body, content = '', ${option}); ${fill}`;
     const later = `CREATE TRIGGER added AFTER INSERT ON posts BEGIN
     INSERT INTO search (rowid, body) VALUES (new.id + 1, new.body); END;
     INSERT INTO posts VALUES (10, 'coffee')`;
     const totals = 'SELECT hex(block) FROM search_data WHERE id = 1';
     const mistake = 'DELETE FROM posts WHERE id = 2';
-    for (const [name, refills] of [
-      ['shifted', false],
-      ['shifted_refilled', true],
+    for (const [name, option, refills] of [
+      ['shifted', 'contentless_delete = 1', false],
+      ['shifted_refilled', 'contentless_delete = 1', true],
+      ['sizeless', 'columnsize = 0', false],
+      ['sizeless_refilled', 'columnsize = 0', true],
     ]) {
+      const setup = setupWith(option);
       const id = await mistaken(name, setup, mistake);
       const since = refills ? `${fill}; ${later}` : later;
       await sql(name, since);
@@ -146,6 +149,34 @@ t.test(
       t.equal(code, 0, err);
       t.equal(await sql(name, found, totals), 'found 2,3\n0303', name);
       t.equal(err.includes('may not match the restored rows'), !refills, err);
+    }
+  },
+);
+
+t.test(
+  "a trigger's REPLACE removes the mistake's text from an index that was filled since",
+  async (t) => {
+    const fill = 'REPLACE INTO search (rowid, body) SELECT id, body FROM posts';
+    const mistake = "UPDATE posts SET body = 'tea green' WHERE id = 1";
+    const phrases = ['green + tea', 'tea + green'].map(
+      (one) => `SELECT count(*) FROM search('${one}')`,
+    );
+    const values = 'INSERT OR REPLACE INTO search (rowid, body) VALUES (new.id, new.body)';
+    let count = 0;
+    for (const options of ['', ", content = '', contentless_delete = 1"]) {
+      for (const write of [values, `${fill} WHERE id = new.id`]) {
+        const name = `replaced_${++count}`;
+        const setup = `CREATE TABLE posts (id INTEGER PRIMARY KEY, body TEXT);
+        INSERT INTO posts VALUES (1, 'green tea'), (2, 'milk');
+        CREATE VIRTUAL TABLE search USING fts5 (body${options}); ${fill}`;
+        const later = `${fill}; CREATE TRIGGER edited AFTER UPDATE ON posts BEGIN ${write}; END`;
+        const id = await mistaken(name, setup, mistake);
+        await sql(name, later);
+        await sql(`${name}_script`, setup, mistake, later, await scriptOf(name, id));
+        t.match(await undo(name, id, '--yes'), { code: 0 });
+        for (const database of [name, `${name}_script`])
+          t.equal(await sql(database, ...phrases, found), '1\n0\nfound 1,2', database);
+      }
     }
   },
 );

@@ -41,14 +41,14 @@ export interface IndexPlan {
   readonly missesUpdates: boolean;
   /** The triggers that the undo's writes would fire. */
   readonly triggers: readonly IndexTrigger[];
+  /** Whether it is an FTS5 index with external content. Triggers alone tie most others to a table. */
+  readonly isExternal: boolean;
   /** The methods to try, in order. If none applies, the index cannot be restored exactly. */
   readonly methods: readonly IndexMethod[];
 }
 
 /** What the schema and the changed rows tell about an index. */
 export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
-  /** Whether it is an FTS5 index with external content. Triggers alone tie most others to a table. */
-  readonly isExternal: boolean;
   /** The table or view whose rows are the documents. */
   readonly source: ContentTable;
   /** The triggers that maintain the index after the undo, on any table. */
@@ -73,9 +73,6 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   readonly written: (() => Iterable<SqlValue>) | undefined;
 }
 
-/** The number of documents by which a method is chosen. Its check then covers all of them. */
-const sampledDocuments = 100;
-
 const rebuild: IndexMethod = { action: 'rebuild' };
 const leave: IndexMethod = { action: 'leave' };
 
@@ -89,9 +86,9 @@ export function planIndex(
   versions: RangeSql,
   file: RowFile,
 ): IndexPlan | undefined {
-  const { content, isDropped, sql, triggers, missesUpdates } = facts;
+  const { content, isDropped, isExternal, sql, triggers, missesUpdates } = facts;
   const methods = new IndexPlanner(facts, versions, file).methods();
-  return methods && { sql, content, isDropped, missesUpdates, triggers, methods };
+  return methods && { sql, content, isDropped, isExternal, missesUpdates, triggers, methods };
 }
 
 class IndexPlanner {
@@ -124,28 +121,28 @@ class IndexPlanner {
     if (!changesInput && !wasWritten) return undefined;
     const untouched = restoring.flatMap((method) => this.#ifUntouched(method));
     const earlier = isExternal ? undefined : untouched[0]?.earlier;
-    if (earlier === undefined) return [...untouched, ...this.#following()];
-    const unproven = { ...leave, earlier, warning: this.#mayNotMatch() };
-    return [...untouched, ...this.#leaveIfMissed(earlier), ...this.#following(), unproven];
+    return [...untouched, ...(earlier ? this.#missedOrRefilled(earlier) : this.#following())];
   }
 
   #mayNotMatch(): string {
     return `${this.#facts.sql.label} has changed since the commit, and may not match the restored rows: fill it again`;
   }
 
-  /** An index that has missed the range is right already, whatever has happened to other documents. */
-  #leaveIfMissed(earlier: EarlierIndex): IndexMethod[] {
-    const { documentsThatShowMiss, sql } = this.#facts;
-    if (documentsThatShowMiss === undefined) return [];
+  /**
+   * The methods for an index that has missed the range, and is right already unless it has been filled
+   * again since. Its entries may show the former, and its totals the latter. Otherwise the undo warns.
+   */
+  #missedOrRefilled(earlier: EarlierIndex): IndexMethod[] {
+    const { documentsThatShowMiss = Number.POSITIVE_INFINITY } = this.#facts;
+    const following = this.#following();
     const held = new Set<SqlValue | undefined>();
     for (const [id] of earlier.entries.rows()) held.add(id);
-    if (held.size < documentsThatShowMiss) return [];
-    const step = Math.ceil(earlier.documents.size / sampledDocuments);
-    const ids = Array.from(earlier.documents.rows(), ([id]) => id as bigint);
-    const checksum = sql.checksumOf(ids.filter((_, at) => at % step === 0));
-    const value = valueIn(this.#versions.before, checksum);
-    if (value === undefined) return [];
-    return [{ ...leave, earlier, requires: `${checksum} IS ${literalOf(value)}` }];
+    if (held.size >= documentsThatShowMiss) return [{ ...leave, earlier }, ...following];
+    return [
+      ...following.map((method) => ({ ...method, keepsCount: method.action === 'triggers' })),
+      { ...leave, earlier, warning: this.#mayNotMatch() },
+      ...following.filter(({ keepsCount }) => keepsCount === false),
+    ];
   }
 
   /** An index that had yet to be filled is as good as a newer one. */

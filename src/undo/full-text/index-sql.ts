@@ -1,8 +1,5 @@
 import { quotedName, quotedText } from '../../formats/sql-names.ts';
 
-/** Hashing in SQL is slow, and other writers wait for it. */
-const maxHashedEntries = 5000;
-
 /**
  * The SQL that reads an FTS5 index, whether in the archive or on the server. An *entry* is one
  * occurrence of a term in a document, or the document's size, on which its rank depends. Of any other
@@ -109,15 +106,6 @@ export class IndexSql {
     const filter = documents ? ` WHERE doc NOT IN (SELECT id FROM ${documents})` : '';
     return `(SELECT count(*) || ' ' || total((doc % 65521 + ifnull("offset", 0)) * (unicode(term) + length(term)))
     FROM ${this.terms}${filter})`;
-  }
-
-  /** The expression for a checksum of every byte of these documents' first entries. */
-  checksumOf(ids: readonly bigint[]): string {
-    const entries = `SELECT * FROM (${this.entries}) WHERE doc IN (${ids.join(', ')}) LIMIT ${maxHashedEntries}`;
-    return `(WITH RECURSIVE digest (rest, value) AS (
-      SELECT entry, abs(doc % 65521) FROM (${entries}) UNION ALL
-      SELECT substr(rest, 2), (value * value + unicode(rest)) % 2147483647 FROM digest WHERE rest <> '')
-    SELECT sum(value) FROM digest WHERE rest = '')`;
   }
 
   #command(values: string): string {

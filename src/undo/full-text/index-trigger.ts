@@ -1,6 +1,6 @@
 import { foldedName, type Token, tokensOf } from '../../base/sql-tokens.ts';
 import type { SchemaEntry } from '../../changes/diff/schema.ts';
-import { type IndexWrite, indexWriteOf } from './index-write.ts';
+import { deleteOfReplace, type IndexWrite, indexWriteOf } from './index-write.ts';
 
 /** The part of a trigger that writes to one full-text index. */
 export interface IndexTrigger {
@@ -18,16 +18,21 @@ export interface IndexTrigger {
   readonly isVerbatim: boolean;
   /** Whether it only logs changes, by adding a document when a row is updated or deleted. */
   readonly isLog: boolean;
-  /** Whether it neither deletes nor replaces a document. */
-  readonly onlyAdds: boolean;
   readonly writes: readonly IndexWrite[];
 }
 
 const events = ['INSERT', 'UPDATE', 'DELETE'];
 const statementStarts = [...events, 'REPLACE', 'SELECT', 'VALUES', 'WITH'];
 
-/** Returns the triggers of a schema that write to an index, in the order of their creation. */
-export function triggersOf(index: string, schema: readonly SchemaEntry[]): IndexTrigger[] {
+/**
+ * Returns the triggers of a schema that write to an index, in the order of their creation.
+ * @param canReplace whether a REPLACE removes the former document from this index
+ */
+export function triggersOf(
+  index: string,
+  schema: readonly SchemaEntry[],
+  canReplace = false,
+): IndexTrigger[] {
   return schema.flatMap(({ sql, table, type }) => {
     if (type !== 'trigger') return [];
     const tokens = tokensOf(sql);
@@ -50,6 +55,9 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
     const adds = (statement: readonly Token[]): boolean =>
       statement[0]?.word === 'INSERT' && !/'delete'|\bOR\s+REPLACE\b/i.test(textOf(statement));
     const body = `BEGIN ${writes.map((one) => `${textOf(one)}; `).join('')}END`;
+    const steps = writes.flatMap((one) =>
+      [(canReplace && deleteOfReplace(index, one, textOf)) || [], textOf(one)].flat(),
+    );
     const on = head.findIndex(({ word }) => word === 'ON');
     const tail = head.slice(on);
     const filter = firesOnAnyChange(head) ? [] : tail.slice(2);
@@ -59,8 +67,7 @@ export function triggersOf(index: string, schema: readonly SchemaEntry[]): Index
       firingColumns: head.slice(head.findIndex(({ word }) => word === event) + 2, on),
       rule: `${event} ${textOf(tail)} ${body}`,
       isLog: event !== 'INSERT' && writes.every(adds),
-      onlyAdds: writes.every(adds),
-      definition: `${textOf(head)} ${body}`,
+      definition: `${textOf(head)} BEGIN ${steps.join('; ')}; END`,
       isVerbatim: firesOnAnyChange(head) && writes.every(copiesColumns),
       writes: writes.map((statement) => indexWriteOf(statement, filter)),
     };

@@ -1,4 +1,5 @@
 import { foldedName, itemsOf, type Token, tokensAfter } from '../../base/sql-tokens.ts';
+import { quotedName } from '../../formats/sql-names.ts';
 
 /** How one statement of a trigger derives a document from the trigger's row. */
 export interface IndexWrite {
@@ -24,6 +25,22 @@ export function indexWriteOf(statement: readonly Token[], filter: readonly Token
   const at = itemsOf(statement[source - 1]?.inner ?? []).findIndex(([name]) => isRowid(name));
   const combining = values.filter((value) => new Set(qualifiedNames(value)).size > 1);
   return { idColumn: columnOf(values[at] ?? []), conditions: [...conditions, ...combining.flat()] };
+}
+
+/**
+ * Returns the DELETE that a REPLACE implies, or undefined for any other statement. An undo writes with
+ * OR IGNORE, which overrides the conflict clauses in the triggers that it fires.
+ */
+export function deleteOfReplace(
+  index: string,
+  statement: readonly Token[],
+  textOf: (tokens: readonly Token[]) => string,
+): string | undefined {
+  const into = statement.findIndex(({ word }) => word === 'INTO');
+  const columns = statement[into + 2]?.inner ?? [];
+  if (statement[into - 1]?.word !== 'REPLACE' || !columns.some(isRowid)) return undefined;
+  const documents = `dqlited_new (${textOf(columns)}) AS (${textOf(statement.slice(into + 3))})`;
+  return `DELETE FROM ${quotedName(index)} WHERE rowid IN (WITH ${documents} SELECT rowid FROM dqlited_new)`;
 }
 
 function isRowid(name: Token | undefined): boolean {
