@@ -2,7 +2,7 @@ import type { Dial } from '../../packages/client/src/internal.ts';
 import type { Server } from '../protocol/log.ts';
 import type { ContactFailure, Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';
-import { Cluster, describeServer, isUnknownRequest, reportOf } from './cluster.ts';
+import { Cluster, describeServer, isUnknownRequest, membersKnownBy, reportOf } from './cluster.ts';
 import { contactFailureOf } from './contact-failure.ts';
 
 /** How long to wait for the other servers to respond. */
@@ -32,6 +32,9 @@ export async function reportsOfMembers(
   const expired = new Set<bigint>();
   const foreign = new Set<bigint>();
   const failures = new Map<bigint, ContactFailure>();
+  // An empty server calls itself a member as soon as it tries to join, even if it finds no leader.
+  const hasNoLog = async (address: string): Promise<boolean> =>
+    (await membersKnownBy(address, signal, dial).catch(() => undefined))?.length === 0;
   const ask = async ({ id, address }: Pick<Server, 'id' | 'address'>): Promise<void> => {
     try {
       const report = await reportOf(address, undefined, signal, dial);
@@ -43,7 +46,7 @@ export async function reportsOfMembers(
       // Accept the report only if the id matches. Otherwise a different server has taken over the
       // member's address, and the member is treated as unreachable.
       else if (report.id === id) reports.set(id, report);
-      else if (report.state === 'empty') empty.add(id);
+      else if (report.state === 'empty' || (await hasNoLog(address))) empty.add(id);
       else failures.set(id, { step: 'response', reason: `server ${report.id} responds instead` });
     } catch (error) {
       if (hasExpiredCertificate(error)) expired.add(id);

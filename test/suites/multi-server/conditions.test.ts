@@ -83,6 +83,22 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
   const { stdout } = await promisify(execFile)(program, status);
   t.match(JSON.parse(stdout).conditions, [{ name: 'no_leader', severity: 'critical' }]);
 
+  // These have begun to join, as servers do that come back before the leader is missed.
+  const joining = [second, third].map(({ directory, process }) => {
+    const place = { directory: `${directory}-new`, id: 'generated', port: process.port };
+    const { ready, server } = cluster.launch(place, ['--join', first.address]);
+    ready.catch(() => {});
+    return server;
+  });
+  await until(
+    async () =>
+      /have lost their data/.test(
+        clusterText(await askControl(first.directory, 'overview', 30_000)),
+      ),
+    () => 'the status says that the joining servers are empty',
+  );
+  await Promise.all(joining.map((server) => server.kill()));
+
   for (const { directory, id, process } of [second, third]) {
     rmSync(directory, { recursive: true });
     const place = { directory, id, port: process.port };
