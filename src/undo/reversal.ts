@@ -380,7 +380,7 @@ class Planner {
     const isNewer = !has(this.#before, entry) || !(isDropped || has(this.#after, entry));
     const standing = remaining.filter((one) => !dropped.includes(one));
     const deletesById = mentions(options, ['contentless_delete']);
-    const canReplace = deletesById || hasOwnText(entry, remaining);
+    const canReplace = content === undefined && (deletesById || hasOwnText(entry, remaining));
     const triggers = triggersOf(name, standing, canReplace).filter(({ table }) =>
       reversalOf(table),
     );

@@ -181,6 +181,19 @@ t.test(
   },
 );
 
+t.test('a REPLACE that copies from the former document loses none of its text', async (t) => {
+  const setup =
+    "CREATE TABLE posts (id INTEGER PRIMARY KEY, body); INSERT INTO posts VALUES (1, 'tea')";
+  const later = `CREATE VIRTUAL TABLE search USING fts5 (body, note);
+    INSERT INTO search (rowid, body, note) SELECT id, body, 'only here' FROM posts;
+    CREATE TRIGGER edited AFTER UPDATE ON posts BEGIN REPLACE INTO search (rowid, body, note)
+      SELECT rowid, new.body, note FROM search WHERE rowid = new.id; END`;
+  const id = await mistaken('copying', setup, "UPDATE posts SET body = 'oops'");
+  await sql('copying', later);
+  t.match(await undo('copying', id, '--yes'), { code: 0, err: 'may not match the restored rows' });
+  t.equal(await sql('copying', 'SELECT note FROM search'), 'only here');
+});
+
 t.test('an index that is built again in the same shape is not taken for the old one', async (t) => {
   const build = `CREATE VIRTUAL TABLE search USING fts5 (body, content = '');
     INSERT INTO search (rowid, body) SELECT id, body FROM posts`;

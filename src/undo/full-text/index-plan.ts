@@ -59,7 +59,7 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   readonly firesTriggers: boolean;
   /** Whether FTS5's totals reveal a trigger that deletes a missing document, or adds one twice. */
   readonly canMiscount: boolean;
-  /** See `documentsThatShowMiss`. */
+  /** How many of the undo's rows the index must still hold, to show that it has missed the range. */
   readonly documentsThatShowMiss: number | undefined;
   /** Whether the index was created after the range, so that it has no earlier state. */
   readonly isNewer: boolean;

@@ -1,4 +1,5 @@
 import { foldedName, itemsOf, type Token, tokensAfter } from '../../base/sql-tokens.ts';
+import { mentions } from '../../base/table-text.ts';
 import { quotedName } from '../../formats/sql-names.ts';
 
 /** How one statement of a trigger derives a document from the trigger's row. */
@@ -39,7 +40,10 @@ export function deleteOfReplace(
   const into = statement.findIndex(({ word }) => word === 'INTO');
   const columns = statement[into + 2]?.inner ?? [];
   if (statement[into - 1]?.word !== 'REPLACE' || !columns.some(isRowid)) return undefined;
-  const documents = `dqlited_new (${textOf(columns)}) AS (${textOf(statement.slice(into + 3))})`;
+  const source = statement.slice(into + 3);
+  // The DELETE would destroy any text that the statement copies from the former document.
+  if (mentions(source, [index])) return undefined;
+  const documents = `dqlited_new (${textOf(columns)}) AS (${textOf(source)})`;
   return `DELETE FROM ${quotedName(index)} WHERE rowid IN (WITH ${documents} SELECT rowid FROM dqlited_new)`;
 }
 
