@@ -121,7 +121,7 @@ t.test('an index that missed the mistake stays as it is under later triggers', a
 });
 
 t.test(
-  "later triggers add no document twice, and are run if the index's ids are its own",
+  'an index with ids of its own is left alone under later triggers, with a warning',
   async (t) => {
     const fill = `INSERT INTO search (search) VALUES ('delete-all');
     INSERT INTO search (rowid, body) SELECT id + 1, body FROM posts`;
@@ -142,13 +142,14 @@ t.test(
       const setup = setupWith(option);
       const id = await mistaken(name, setup, mistake);
       const since = refills ? `${fill}; ${later}` : later;
-      await sql(name, since);
+      const wanted = await sql(name, since, found, totals);
+      t.equal(wanted, refills ? 'found 2\n0202' : 'found 2,3\n0303');
       await sql(`${name}_script`, setup, mistake, since, await scriptOf(name, id));
-      t.equal(await sql(`${name}_script`, found, totals), 'found 2,3\n0303', 'the script');
+      t.equal(await sql(`${name}_script`, found, totals), wanted, 'the script');
       const { code, err } = await undo(name, id, '--yes');
       t.equal(code, 0, err);
-      t.equal(await sql(name, found, totals), 'found 2,3\n0303', name);
-      t.equal(err.includes('may not match the restored rows'), !refills, err);
+      t.equal(await sql(name, found, totals), wanted, name);
+      t.match(err, 'may not match the restored rows: fill it again');
     }
   },
 );

@@ -7,6 +7,8 @@ const kinds = {
   view: ', content = all_posts, content_rowid = id',
   contentless: ", content = ''",
   ordinary: '',
+  /** SQLite chooses the documents' ids, and a column has those of the rows. */
+  keyed: ', post UNINDEXED',
 };
 
 /** What an index holds for a row, and for which rows. */
@@ -27,7 +29,8 @@ const words = ['red', 'green', 'blue', 'fox', 'owl', 'running'];
  * which rule has filled the index.
  */
 export function reindexedHistoryOf(seed: number): PastHistory {
-  return historyOf(seed, events[seed % events.length], ['external', ...Object.keys(kinds)]);
+  const kindNames = ['external', 'external', 'view', 'contentless', 'ordinary'];
+  return historyOf(seed, events[seed % events.length], kindNames);
 }
 
 /**
@@ -36,7 +39,7 @@ export function reindexedHistoryOf(seed: number): PastHistory {
  */
 export function lateTriggersHistoryOf(seed: number): PastHistory {
   const event = seed % 2 === 0 ? 'triggered' : 'retriggered';
-  return historyOf(seed, event, ['contentless', 'ordinary'], true);
+  return historyOf(seed, event, ['contentless', 'ordinary', 'keyed'], true);
 }
 
 function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory {
@@ -44,6 +47,8 @@ function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory
   const pick = (items) => items[int(0, items.length - 1)];
   const kind = pick(kindNames);
   const hasContent = kind === 'external' || kind === 'view';
+  const hasOwnText = kind === 'ordinary' || kind === 'keyed';
+  const key = kind === 'keyed' ? 'post' : 'rowid';
   const anyRule = () => pick(['verbatim', ...Object.keys(rules)]);
   const oldRule = anyRule();
   const rule = ['recreated', 'retriggered'].includes(event) ? anyRule() : oldRule;
@@ -74,10 +79,10 @@ function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory
       ? `SELECT ${values} ${from} WHERE ${filter?.(row) ?? 1}`
       : `VALUES (${values})`;
   };
-  const add = (...source) => `INSERT INTO search (rowid, title, body) ${select(...source)};`;
+  const add = (...source) => `INSERT INTO search (${key}, title, body) ${select(...source)};`;
   const remove = (name) =>
-    kind === 'ordinary'
-      ? 'DELETE FROM search WHERE rowid = old.id;'
+    hasOwnText
+      ? `DELETE FROM search WHERE ${key} = old.id;`
       : `INSERT INTO search (search, rowid, title, body) ${select(name, 'old', '', "'delete', ")};`;
   const triggers = (name) => `
     CREATE TRIGGER added AFTER INSERT ON posts BEGIN ${add(name, 'new')} END;
@@ -86,10 +91,9 @@ function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory
   const untrigger = ['added', 'removed', 'edited'].map((name) => `DROP TRIGGER IF EXISTS ${name};`);
   const create = (more = '') =>
     `CREATE VIRTUAL TABLE search USING fts5 (title, body${kinds[kind]}${more});`;
-  const clear =
-    kind === 'ordinary'
-      ? 'DELETE FROM search;'
-      : "INSERT INTO search (search) VALUES ('delete-all');";
+  const clear = hasOwnText
+    ? 'DELETE FROM search;'
+    : "INSERT INTO search (search) VALUES ('delete-all');";
   const fill = (name) =>
     hasContent && name === 'verbatim'
       ? "INSERT INTO search (search) VALUES ('rebuild');"
@@ -136,6 +140,7 @@ function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory
   const follows = hasTriggers || (hasContent && rule === 'verbatim');
   return {
     seed,
+    key,
     style: `${kind} index, ${oldRule} ${wasFed ? 'with' : 'without'} triggers, ${mistake}, ${event}, ${rule} ${hasTriggers ? 'with' : 'without'} triggers`,
     // A mistake that has written to the index is also subject to the rules for virtual tables.
     mustSucceed: wasFed
@@ -143,6 +148,8 @@ function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory
       : follows || !isRefilled || mistake === 'unindexed',
     // If the table has its old definition again, nothing shows that it was refilled by the new rule.
     ...(kind === 'ordinary' && wasFed && event === 'recreated' && { mayWarn: true }),
+    // Nor does anything show whether an index with ids of its own was filled again.
+    ...(kind === 'keyed' && isRefilled && { mayWarn: true }),
     earlier: [transaction(setup)],
     mistake: [mistakes[mistake]],
     later: [transaction(later)],

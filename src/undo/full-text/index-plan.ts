@@ -59,7 +59,10 @@ export interface IndexFacts extends Omit<IndexPlan, 'methods'> {
   readonly firesTriggers: boolean;
   /** Whether FTS5's totals reveal a trigger that deletes a missing document, or adds one twice. */
   readonly canMiscount: boolean;
-  /** How many of the undo's rows the index must still hold, to show that it has missed the range. */
+  /**
+   * How many of the undo's rows the index must still hold, to show that it has missed the range.
+   * Undefined if its documents do not have the ids of those rows.
+   */
   readonly documentsThatShowMiss: number | undefined;
   /** Whether the index was created after the range, so that it has no earlier state. */
   readonly isNewer: boolean;
@@ -131,9 +134,11 @@ class IndexPlanner {
   /**
    * The methods for an index that has missed the range, and is right already unless it has been filled
    * again since. Its entries may show the former, and its totals the latter. Otherwise the undo warns.
+   * Neither shows anything unless the documents have the rows' ids.
    */
   #missedOrRefilled(earlier: EarlierIndex): IndexMethod[] {
-    const { documentsThatShowMiss = Number.POSITIVE_INFINITY } = this.#facts;
+    const { documentsThatShowMiss } = this.#facts;
+    if (documentsThatShowMiss === undefined) return [{ ...leave, warning: this.#mayNotMatch() }];
     const following = this.#following();
     const held = new Set<SqlValue | undefined>();
     for (const [id] of earlier.entries.rows()) held.add(id);

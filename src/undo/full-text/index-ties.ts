@@ -84,7 +84,8 @@ export function missesUpdates(
 /**
  * An index that still has its earlier entries for a reversal's rows has either missed the range, or
  * has been filled again by a rule that happens to give the same entries. Returns how many of those
- * rows it must hold in order to rule out the latter, or undefined if no number does.
+ * rows it must hold in order to rule out the latter, which is infinite if no number does. Returns
+ * undefined if the triggers do not give the documents the ids of the rows.
  * @param storesText whether the index also stores text, which its entries do not fully reflect
  */
 export function documentsThatShowMiss(
@@ -101,7 +102,7 @@ export function documentsThatShowMiss(
   if (counts.delete > 0) return counts.update + rows.replacedCount + 1;
   if (counts.update === 0) return 0;
   const conditions = writes.flatMap(({ conditions }) => conditions);
-  return storesText || updatesAny(rows, conditions, schema) ? undefined : 1;
+  return storesText || updatesAny(rows, conditions, schema) ? Number.POSITIVE_INFINITY : 1;
 }
 
 /** Returns the triggers on a reversal's table, with and without those whose UPDATE OF it misses. */

@@ -16,16 +16,16 @@ export function indexWriteOf(statement: readonly Token[], filter: readonly Token
   const conditions = [...filter, ...where];
   const source = statement.findIndex(({ word }) => word === 'VALUES' || word === 'SELECT');
   if (source < 0) {
-    const [name, sign, ...value] = where;
-    const id = value.slice(0, value[3]?.word === 'AND' ? 3 : undefined);
-    const isById = isRowid(name) && sign?.word === '=';
-    return { idColumn: isById ? columnOf(id) : undefined, conditions };
+    const id = isRowid(where[0]) ? where.slice(0, 1) : [];
+    return { idColumn: columnEqualTo(id, where), conditions };
   }
   const rest = statement.slice(source + 1, where.length > 0 ? -where.length - 1 : undefined);
   const values = itemsOf((rest.length === 1 && rest[0]?.inner) || rest);
   const at = itemsOf(statement[source - 1]?.inner ?? []).findIndex(([name]) => isRowid(name));
   const combining = values.filter((value) => new Set(qualifiedNames(value)).size > 1);
-  return { idColumn: columnOf(values[at] ?? []), conditions: [...conditions, ...combining.flat()] };
+  const id = values[at] ?? [];
+  const idColumn = columnOf(id) ?? columnEqualTo(id, where);
+  return { idColumn, conditions: [...conditions, ...combining.flat()] };
 }
 
 /**
@@ -55,6 +55,16 @@ function isRowid(name: Token | undefined): boolean {
 function columnOf(value: readonly Token[]): string | undefined {
   const isOfRow = value.length === 3 && /^(new|old)$/i.test(value[0]?.text ?? '');
   return isOfRow ? qualifiedNames(value)[0] : undefined;
+}
+
+/** Returns the column of the trigger's row that a WHERE clause begins by equating with an expression. */
+function columnEqualTo(expression: readonly Token[], where: readonly Token[]): string | undefined {
+  const [sign, ...value] = where.slice(expression.length);
+  const begins = expression.every(
+    ({ text }, at) => foldedName(text) === foldedName(where[at]?.text ?? ''),
+  );
+  if (!begins || sign?.word !== '=') return undefined;
+  return columnOf(value.slice(0, value[3]?.word === 'AND' ? 3 : undefined));
 }
 
 function qualifiedNames(tokens: readonly Token[]): string[] {
