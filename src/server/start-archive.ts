@@ -6,7 +6,7 @@ import { isVacant } from '../admin/listening.ts';
 import { reportIfSupported } from '../admin/member-reports.ts';
 import type { Archive } from '../archive/format/archive.ts';
 import { type ArchiveLocation, openLocation } from '../archive/format/archive-location.ts';
-import { readKeyring } from '../archive/format/keyring.ts';
+import { isPipe, type Keyring, readKeyring } from '../archive/format/keyring.ts';
 import {
   markEncrypted,
   readKnownArchive,
@@ -62,14 +62,27 @@ export interface ArchiveDependencies {
   readonly logger: Logger;
 }
 
+/** The keys that each server has read from a pipe. */
+const pipedKeys = new WeakMap<Config, Keyring>();
+
+/** @throws UsageError if the key file is unusable */
+function keyringOf(config: Config): Keyring {
+  const file = config.backupKeyFile;
+  const piped = pipedKeys.get(config);
+  if (piped !== undefined) return piped;
+  const keyring = readKeyring(file);
+  if (file !== undefined && isPipe(file)) pipedKeys.set(config, keyring);
+  return keyring;
+}
+
 /**
  * Creates the channel from the Raft thread to the archive thread. Returns undefined if there is no
  * archive.
  * @throws UsageError if the archive key is unusable, so that the problem shows up at startup
  */
-export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChannel | undefined {
-  if (backupTo === undefined) return undefined;
-  readKeyring(backupKeyFile);
+export function archiveChannel(config: Config): MessageChannel | undefined {
+  if (config.backupTo === undefined) return undefined;
+  keyringOf(config);
   return new MessageChannel();
 }
 
@@ -79,7 +92,7 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
   if (data === undefined) return undefined;
   const location = `${data.location.to.replace(/\/+$/, '')}/${data.cluster}`;
   const knownCreatedMs = await readKnownArchive(deps.directory, location);
-  const { fingerprints, keys } = readKeyring(data.location.keyFile);
+  const { fingerprints, keys } = keyringOf(deps.config);
   // Query the leader over a dedicated connection, so as not to delay client reads, which also have
   // to query it.
   const questions = new NewestEntryQueries({ ...deps, dial: deps.memberDial });
@@ -171,7 +184,7 @@ export async function openArchive(
   // Loaded lazily, because a normal start does not need it.
   const { Archive } = await import('../archive/format/archive.ts');
   const name = archiveNameOf(await directory.founding());
-  return new Archive(await openLocation(location), name, readKeyring(location.keyFile));
+  return new Archive(await openLocation(location), name, keyringOf(config));
 }
 
 function archiveLocationOf(config: Config): ArchiveLocation | undefined {

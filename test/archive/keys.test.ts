@@ -1,6 +1,8 @@
 // Plan: long
 
+import { execFileSync } from 'node:child_process';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { fingerprintOf, readKeyring } from '../../src/archive/format/keyring.ts';
@@ -36,6 +38,18 @@ async function archivingServer(t: Test, key: Buffer | undefined) {
   await untilArchived(cluster, node, key);
   return { cluster, file, node, servers, to, from: ['--from', to] };
 }
+
+t.test('a server can read its key from a pipe', async (t) => {
+  const pipe = join(await temporaryDirectory(t), 'key');
+  execFileSync('mkfifo', [pipe]);
+  const flags = ['--backup-to', await temporaryDirectory(t), '--backup-key-file', pipe];
+  const cluster = await TestCluster.empty(t, [...flags, '--backup-interval', '100']);
+  cluster.command = steadyProgram;
+  const [node] = await Promise.all([cluster.add(), writeFile(pipe, keyA.toString('hex'))]);
+  await dqlited(['sql', 'app', 'CREATE TABLE t (v)', '--servers', node.address]);
+  await untilArchived(cluster, node, keyA);
+  t.strictSame(await archiveConditionsOf(node), []);
+});
 
 t.test('a key file has one key per line', async (t) => {
   const { path } = await keyFileOf(t);

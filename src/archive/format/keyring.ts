@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { UsageError } from '../../base/errors.ts';
 import { textOfFile } from '../../base/text-file.ts';
 import { noKey } from '../../protocol/backup.ts';
@@ -53,6 +53,11 @@ export class Keyring {
       }
     }
   }
+}
+
+/** Returns whether a key file is a pipe, which can be read only once. */
+export function isPipe(file: string): boolean {
+  return statSync(file, { throwIfNoEntry: false })?.isFIFO() ?? false;
 }
 
 /**

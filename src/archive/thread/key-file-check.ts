@@ -1,5 +1,4 @@
-import { statSync } from 'node:fs';
-import { readKeyring } from '../format/keyring.ts';
+import { isPipe, readKeyring } from '../format/keyring.ts';
 
 /** What the key file holds now, which is what a restore or a restarted server would get. */
 export interface KeyFileState {
@@ -11,7 +10,7 @@ export interface KeyFileState {
 /** Reads the key file again. Returns undefined if there is none, or if reading it might block. */
 export function checkKeyFile(file: string | undefined): KeyFileState | undefined {
   try {
-    if (file === undefined || statSync(file, { throwIfNoEntry: false })?.isFIFO()) return undefined;
+    if (file === undefined || isPipe(file)) return undefined;
     return { fingerprints: readKeyring(file).fingerprints };
   } catch (error) {
     return { fingerprints: [], problem: (error as Error).message };
