@@ -1,3 +1,5 @@
+import { setMaxListeners } from 'node:events';
+
 /** Keeps the sources of each combined signal alive for as long as the signal itself. */
 const sourcesOf = new WeakMap<AbortSignal, readonly AbortSignal[]>();
 
@@ -9,5 +11,7 @@ const sourcesOf = new WeakMap<AbortSignal, readonly AbortSignal[]>();
 export function anySignal(sources: readonly AbortSignal[]): AbortSignal {
   const combined = AbortSignal.any([...sources]);
   sourcesOf.set(combined, sources);
+  // Requests to all servers share one signal, so more than ten listeners are no sign of a leak.
+  setMaxListeners(0, combined);
   return combined;
 }

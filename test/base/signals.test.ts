@@ -29,3 +29,14 @@ t.test('the first source that is aborted gives the reason', async (t) => {
   one.abort('the one');
   t.equal(combined.reason, 'the other');
 });
+
+t.test('a request to many servers causes no warning of a leak', async (t) => {
+  const warnings = [];
+  const note = ({ name }) => warnings.push(name);
+  process.on('warning', note);
+  t.teardown(() => void process.off('warning', note));
+  const combined = anySignal([new AbortController().signal]);
+  for (let server = 0; server < 20; server++) combined.addEventListener('abort', () => {});
+  await setImmediate();
+  t.strictSame(warnings, []);
+});
