@@ -64,7 +64,9 @@ function stepIntoCluster(self: Report, members: readonly Report[]): Step {
   const founding = members.find((member) => member.founding !== undefined)?.founding;
   if (founding?.founders.some(({ id }) => id === self.id)) return { kind: 'found', founding };
   const named = cluster === undefined ? 'the cluster' : `cluster ${cluster}`;
-  return wait(`${named} has no leader: start more of its servers`);
+  return wait(
+    `${named} has no leader: start more of its servers, or run \`dqlited status\` on one that has its data`,
+  );
 }
 
 function stepToFounding(
