@@ -82,6 +82,11 @@ const cases = {
     [retained, unstamped(9, commit(2))],
     notesOf('open-9', 2, 5),
   ],
+  '0.5.0: the same, with a commit note that just reaches the last closed segment': [
+    'open-9',
+    [retained, unstamped(9, commit(2))],
+    notesOf('open-9', 2, 4),
+  ],
   '0.5.0: a segment before the current one': [
     'open-2',
     [retained, unstamped(2, commit(2)), unstamped(9, commit(6))],
