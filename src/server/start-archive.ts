@@ -6,7 +6,7 @@ import { isVacant } from '../admin/listening.ts';
 import { reportIfSupported } from '../admin/member-reports.ts';
 import type { Archive } from '../archive/format/archive.ts';
 import { type ArchiveLocation, openLocation } from '../archive/format/archive-location.ts';
-import { isPipe, type Keyring, readKeyring } from '../archive/format/keyring.ts';
+import { readKeyring } from '../archive/format/keyring.ts';
 import {
   markEncrypted,
   readKnownArchive,
@@ -62,27 +62,14 @@ export interface ArchiveDependencies {
   readonly logger: Logger;
 }
 
-/** The keys that each server has read from a pipe. */
-const pipedKeys = new WeakMap<Config, Keyring>();
-
-/** @throws UsageError if the key file is unusable */
-function keyringOf(config: Config): Keyring {
-  const file = config.backupKeyFile;
-  const piped = pipedKeys.get(config);
-  if (piped !== undefined) return piped;
-  const keyring = readKeyring(file);
-  if (file !== undefined && isPipe(file)) pipedKeys.set(config, keyring);
-  return keyring;
-}
-
 /**
  * Creates the channel from the Raft thread to the archive thread. Returns undefined if there is no
  * archive.
  * @throws UsageError if the archive key is unusable, so that the problem shows up at startup
  */
-export function archiveChannel(config: Config): MessageChannel | undefined {
-  if (config.backupTo === undefined) return undefined;
-  keyringOf(config);
+export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChannel | undefined {
+  if (backupTo === undefined) return undefined;
+  readKeyring(backupKeyFile);
   return new MessageChannel();
 }
 
@@ -92,7 +79,7 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
   if (data === undefined) return undefined;
   const location = `${data.location.to.replace(/\/+$/, '')}/${data.cluster}`;
   const knownCreatedMs = await readKnownArchive(deps.directory, location);
-  const { fingerprints, keys } = keyringOf(deps.config);
+  const { fingerprints, keys } = readKeyring(data.location.keyFile);
   // Query the leader over a dedicated connection, so as not to delay client reads, which also have
   // to query it.
   const questions = new NewestEntryQueries({ ...deps, dial: deps.memberDial });
@@ -184,7 +171,7 @@ export async function openArchive(
   // Loaded lazily, because a normal start does not need it.
   const { Archive } = await import('../archive/format/archive.ts');
   const name = archiveNameOf(await directory.founding());
-  return new Archive(await openLocation(location), name, keyringOf(config));
+  return new Archive(await openLocation(location), name, readKeyring(location.keyFile));
 }
 
 function archiveLocationOf(config: Config): ArchiveLocation | undefined {

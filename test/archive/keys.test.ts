@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { fingerprintOf, readKeyring } from '../../src/archive/format/keyring.ts';
 import { dqlited } from '../support/command-line.ts';
-import { temporaryDirectory } from '../support/daemon.ts';
+import { program, temporaryDirectory } from '../support/daemon.ts';
 import { followAdvice } from '../support/follow-advice.ts';
 import { steadyProgram } from '../support/steady-clock.ts';
 import { TestCluster } from '../support/test-cluster.ts';
@@ -39,16 +39,20 @@ async function archivingServer(t: Test, key: Buffer | undefined) {
   return { cluster, file, node, servers, to, from: ['--from', to] };
 }
 
-t.test('a server can read its key from a pipe', async (t) => {
-  const pipe = join(await temporaryDirectory(t), 'key');
+t.test('servers and commands can read their key from a pipe', async (t) => {
+  const [pipe, to] = [join(await temporaryDirectory(t), 'key'), await temporaryDirectory(t)];
   execFileSync('mkfifo', [pipe]);
-  const flags = ['--backup-to', await temporaryDirectory(t), '--backup-key-file', pipe];
+  const flags = ['--backup-to', to, '--backup-key-file', pipe];
   const cluster = await TestCluster.empty(t, [...flags, '--backup-interval', '100']);
   cluster.command = steadyProgram;
   const [node] = await Promise.all([cluster.add(), writeFile(pipe, keyA.toString('hex'))]);
-  await dqlited(['sql', 'app', 'CREATE TABLE t (v)', '--servers', node.address]);
+  const writes = ['CREATE TABLE t (v)', 'INSERT INTO t VALUES (1)'];
+  await dqlited(['sql', 'app', ...writes, '--servers', node.address]);
   await untilArchived(cluster, node, keyA);
   t.strictSame(await archiveConditionsOf(node), []);
+  const history = '"$0" history app --from "$1" --backup-key-file <(echo "$2")';
+  const args = ['-c', history, program, to, keyA.toString('hex')];
+  t.match(execFileSync('bash', args, { encoding: 'utf8' }), 't: 1 inserted');
 });
 
 t.test('a key file has one key per line', async (t) => {

@@ -55,9 +55,16 @@ export class Keyring {
   }
 }
 
-/** Returns whether a key file is a pipe, which can be read only once. */
-export function isPipe(file: string): boolean {
-  return statSync(file, { throwIfNoEntry: false })?.isFIFO() ?? false;
+/** What this process has read from pipes, which yield their contents only once. */
+const pipeContents = new Map<string, Buffer>();
+
+function contentsOf(file: string): Buffer {
+  const stats = statSync(file, { throwIfNoEntry: false });
+  if (!stats?.isFIFO()) return readFileSync(file);
+  const pipe = `${stats.dev} ${stats.ino} ${stats.birthtimeMs}`;
+  const contents = pipeContents.get(pipe) ?? readFileSync(file);
+  pipeContents.set(pipe, contents);
+  return contents;
 }
 
 /**
@@ -68,7 +75,7 @@ export function readKeyring(file: string | undefined, onPlaintext?: () => void):
   if (file === undefined) return new Keyring();
   let lines: string[];
   try {
-    lines = textOfFile(readFileSync(file))
+    lines = textOfFile(contentsOf(file))
       .split('\n')
       .map((line) => line.trim());
   } catch (error) {

@@ -1,4 +1,5 @@
-import { isPipe, readKeyring } from '../format/keyring.ts';
+import { statSync } from 'node:fs';
+import { readKeyring } from '../format/keyring.ts';
 
 /** What the key file holds now, which is what a restore or a restarted server would get. */
 export interface KeyFileState {
@@ -10,7 +11,7 @@ export interface KeyFileState {
 /** Reads the key file again. Returns undefined if there is none, or if reading it might block. */
 export function checkKeyFile(file: string | undefined): KeyFileState | undefined {
   try {
-    if (file === undefined || isPipe(file)) return undefined;
+    if (file === undefined || statSync(file, { throwIfNoEntry: false })?.isFIFO()) return undefined;
     return { fingerprints: readKeyring(file).fingerprints };
   } catch (error) {
     return { fingerprints: [], problem: (error as Error).message };
