@@ -12,6 +12,14 @@ const writerCount = 8;
 /** Matches "dqlited" where it names Kubernetes objects, rather than the program or a directory. */
 const objectName = /(?<=[^-]|data-)dqlited(?=-\d|-stopped|-operator|:9001)|(?<=name=)dqlited/g;
 
+/** Polls for deleted pods, because a watch can begin after a successor has taken the pod's name. */
+const pollingKubectl = `kubectl() {
+  if [[ "$*" != 'delete pod'* ]]; then command kubectl "$@"; return; fi
+  command kubectl "$@" --wait=false
+  while [ -n "$(command kubectl get pods -o jsonpath='{..deletionTimestamp}')" ]; do sleep 0.2; done
+}
+`;
+
 /** Types the manual's commands in one namespace, and checks what they do to a pod of writers. */
 export class Operator {
   acknowledged: { writer: number; id: string; atMs: number }[] = [];
@@ -52,7 +60,7 @@ export class Operator {
     const own = script
       .replaceAll(/\.default\b/g, `.${this.#namespace}`)
       .replaceAll(objectName, this.#name);
-    return this.#node.run(own, this.directory);
+    return this.#node.run(pollingKubectl + own, this.directory);
   }
 
   /** Starts a command that runs until the node stops, at the latest. */
