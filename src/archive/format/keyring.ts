@@ -55,7 +55,7 @@ export class Keyring {
   }
 }
 
-/** What this process has read from pipes, which yield their contents only once. */
+/** The contents of key files that are pipes, cached because a pipe can be read only once. */
 const pipeContents = new Map<string, Buffer>();
 
 function contentsOf(file: string): Buffer {
