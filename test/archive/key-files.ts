@@ -1,11 +1,16 @@
 import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
+import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
+import { findArchives } from '../../src/archive/format/find-archive.ts';
+import { holderOf } from '../../src/archive/format/holder.ts';
 import { fingerprintOf } from '../../src/archive/format/keyring.ts';
+import { numberOf } from '../../src/archive/format/names.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import type { Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
+import { directoryPlace } from './restored.ts';
 
 export const [keyA, keyB, keyC] = [1, 2, 3].map((byte) => Buffer.alloc(32, 0xa0 + byte));
 
@@ -20,11 +25,17 @@ export async function keyFileOf(t: Test, ...keys: Buffer[]) {
   return { path, write, flags: ['--backup-key-file', path] };
 }
 
-/** Waits until a server reports that the archive is encrypted with `key` and has every write so far. */
+/**
+ * Waits until a server reports that the archive is encrypted with `key` and has every write so far,
+ * and until the lease object names that timeline. Commands that read the archive learn a timeline's
+ * key and extent from that object, which is written just after the status changes.
+ * @param location required unless the archive is in a directory
+ */
 export async function untilArchived(
   cluster: TestCluster,
   node: Node,
   key: Buffer | undefined,
+  location?: ArchiveLocation,
 ): Promise<void> {
   const sinceAt = performance.now();
   let archive: unknown;
@@ -34,7 +45,10 @@ export async function untilArchived(
       const found = (await cluster.status(node)).archive;
       archive = found;
       const isComplete = found?.ageMs !== undefined && found.ageMs < askedAt - sinceAt;
-      return isComplete && found.encryption?.key === fingerprintOf(key);
+      if (!isComplete || found.encryption?.key !== fingerprintOf(key)) return false;
+      const [stored] = await findArchives(location ?? directoryPlace(found.to));
+      const end = (await holderOf(stored))?.end;
+      return end !== undefined && numberOf(end.timeline) === found.timeline;
     },
     () => `the archive is complete with key ${fingerprintOf(key)}: ${JSON.stringify(archive)}`,
     2,

@@ -52,7 +52,7 @@ for (const [at, store] of ['a directory', 'a bucket'].slice(0, stores).entries()
         await cluster.start(node);
         await load.more(20);
       }
-      await untilArchived(cluster, leader, key);
+      await untilArchived(cluster, leader, key, location);
     }
     await load.stop();
     const endedMs = Date.now();
