@@ -11,6 +11,7 @@ import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { builtDqlited as dqlited } from '../support/built-program.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
@@ -117,8 +118,8 @@ t.test('when the leader changes or followers are slow', async (t) => {
 
   const leader = await cluster.leader();
   const followers = cluster.nodes.filter((node) => node !== leader);
-  const signal = (name: string) => {
-    for (const node of followers) process.kill(node.process.processId, name);
+  const resume = () => {
+    for (const node of followers) process.kill(node.process.processId, 'SIGCONT');
   };
   const writer = await connect({ servers: [leader.address], database: 'a' });
   t.teardown(() => writer.close());
@@ -127,7 +128,7 @@ t.test('when the leader changes or followers are slow', async (t) => {
     atText: 'BEGIN EXCLUSIVE',
     action: async () => {
       const { lastIndex } = await cluster.status(leader);
-      signal('SIGSTOP');
+      for (const node of followers) suspend(node.process.processId);
       write = writer.exec("INSERT INTO t VALUES ('second')");
       await until(
         async () => (await cluster.status(leader)).lastIndex > lastIndex,
@@ -135,7 +136,7 @@ t.test('when the leader changes or followers are slow', async (t) => {
       );
       // Keep the followers paused for 1.5 s, so that the write cannot commit until then. A buggy
       // rename that did not wait for the commit would have copied the database in that time.
-      void setTimeout(1500).then(() => signal('SIGCONT'));
+      void setTimeout(1500).then(resume);
     },
   });
   t.match(await proxied('database', 'rename', 'a', 'b'), { code: 0 });

@@ -9,6 +9,7 @@ import { connect } from '../../packages/client/src/index.ts';
 import { knexClient } from '../../packages/client/src/knex-client.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
+import { suspend } from '../support/suspend.ts';
 
 const [outerPort, innerPort] = [await lastingPort(), await lastingPort()];
 const server = await startDaemon({
@@ -73,7 +74,7 @@ t.test('an idle session survives a server that is merely slow', async (t) => {
   const db = await filledPool(t, 'slow', { connections: 1 });
   await db.exec('CREATE TEMP TABLE own AS SELECT 7 AS v');
   await becomeIdle();
-  process.kill(server.processId, 'SIGSTOP');
+  suspend(server.processId);
   await t.rejects(db.exec(insert, [], { timeoutMs: 1000 }), { code: 'timeout' });
   process.kill(server.processId, 'SIGCONT');
   t.same(await db.query('SELECT v FROM own'), [{ v: 7 }]);

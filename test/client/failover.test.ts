@@ -3,6 +3,7 @@
 import { EventEmitter, once } from 'node:events';
 import t, { type Test } from 'tap';
 import { ClientError, connect, type Database } from '../../packages/client/src/index.ts';
+import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { type Mishap, ScriptedServer } from './scripted-server.ts';
 
@@ -218,7 +219,7 @@ t.test('requests to a killed leader are repeated on the next leader', async (t) 
     await transaction.exec(note, ['second']);
   });
   await hasBegun;
-  process.kill(leader.process.processId, 'SIGSTOP');
+  suspend(leader.process.processId);
   const waiting = database.transaction((transaction) => transaction.exec(note, ['third']));
   const reading = database.query("SELECT 'read' AS text").all();
   // Both calls send their first request in this event loop turn. The leader is paused, so it never
@@ -251,7 +252,7 @@ t.test('calls continue when the leader stops responding, and no connection ends'
 
   // Freeze the leader to simulate a machine that has lost power: it stops responding, but does
   // not close its connections.
-  process.kill(leader.process.processId, 'SIGSTOP');
+  suspend(leader.process.processId);
   await Promise.all([
     database.exec("INSERT INTO notes VALUES ('once')"),
     database.query('SELECT count(*) FROM notes').value(),
@@ -274,7 +275,7 @@ t.test("with readFrom: 'all', queries leave whichever server hangs", async (t) =
   await counts();
 
   const follower = cluster.nodes.find((node) => node !== leader);
-  process.kill(follower.process.processId, 'SIGSTOP');
+  suspend(follower.process.processId);
   t.strictSame(await counts(), [0, 0, 0, 0, 0, 0]);
   t.ok(follower.process.running);
 });

@@ -7,6 +7,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { packageModule } from '../../support/embedded.ts';
 import { outside } from '../../support/outside.ts';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
+import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
@@ -181,7 +182,7 @@ t.test('servers in processes', async (t) => {
     t.teardown(() => database.close());
     const results = database.live('SELECT n FROM t');
     t.strictSame((await results.next()).value, [{ n: 1 }]);
-    process.kill(follower.process.processId, 'SIGSTOP');
+    suspend(follower.process.processId);
     await run('UPDATE t SET n = 2');
     t.strictSame((await results.next()).value, [{ n: 2 }]);
   });

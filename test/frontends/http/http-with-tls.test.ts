@@ -9,6 +9,7 @@ import t from 'tap';
 import { TestAuthority } from '../../support/certificates.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort } from '../../support/ports.ts';
+import { suspend } from '../../support/suspend.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 import { handshake, request } from '../../support/wire.ts';
 
@@ -68,7 +69,7 @@ async function halfClosing(
   const endWith = (last: Buffer | string) => {
     // Writing and closing are two system calls. Suspend the server, so that it cannot see a gap
     // between them and conclude that the client has given up.
-    process.kill(processId, 'SIGSTOP');
+    suspend(processId);
     tcp.end(last, () => process.kill(processId, 'SIGCONT'));
   };
   let client: Duplex = tcp;

@@ -9,6 +9,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
+import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
@@ -119,7 +120,7 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
   const reserved = doomed.map(() => insertsOf(random, ++lastId));
   await doomed[0].exec(['BEGIN', ...reserved[0]].join(';'));
   const { commitIndex } = await cluster.status(leader);
-  for (const node of followers) process.kill(node.process.processId, 'SIGSTOP');
+  for (const node of followers) suspend(node.process.processId);
   const outcomes = await Promise.allSettled(
     doomed.map((connection, at) => connection.exec(at === 0 ? 'COMMIT' : reserved[at][at % 4])),
   );
@@ -130,7 +131,7 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
     'no write is acknowledged',
   );
   t.ok((await cluster.status(leader)).lastIndex > commitIndex, 'but the log has some');
-  process.kill(leader.process.processId, 'SIGSTOP');
+  suspend(leader.process.processId);
   try {
     await Promise.all(followers.map((node) => cluster.start(node)));
     await write();

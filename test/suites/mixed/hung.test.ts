@@ -4,6 +4,7 @@ import t from 'tap';
 import { Cluster } from '../../../src/admin/cluster.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import type { Status } from '../../../src/observe/status.ts';
+import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { type Member, MixedCluster } from './mixed-cluster.ts';
@@ -25,7 +26,7 @@ t.test(
     await untilEqual(leader, hung);
     const { term } = await status(leader);
 
-    process.kill(hung.process.processId, 'SIGSTOP');
+    suspend(hung.process.processId);
     await t.rejects(new Cluster([leader.address]).transfer(hung.id), /transfer/);
     await insert();
     process.kill(hung.process.processId, 'SIGCONT');

@@ -2,6 +2,7 @@
 
 import t from 'tap';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
+import { suspend } from '../../support/suspend.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 
@@ -44,7 +45,7 @@ t.test('a live query sees a write that only a snapshot brings to its server', as
   // Repeat until the follower receives a snapshot. While it is paused, its socket buffers some
   // entries, so it may be able to catch up without one.
   for (let round = 0; round < 10 && (await snapshots()) === before; round++) {
-    process.kill(follower.process.processId, 'SIGSTOP');
+    suspend(follower.process.processId);
     for (let i = 0; i < 2 * missedWrites; i++) {
       await cluster.exec('app', 'REPLACE INTO filler VALUES (1, randomblob(300000))');
       if (i === missedWrites) await set(++n);

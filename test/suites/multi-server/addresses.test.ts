@@ -8,6 +8,7 @@ import { askControl } from '../../../src/observe/control.ts';
 import { daemonCommand, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
 import { ciOnly } from '../../support/settings.ts';
+import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { allWell } from './acknowledgements.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
@@ -95,7 +96,7 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
   // because it is unresponsive, since on a busy machine a running server may respond just as
   // slowly.
   const original = servers.processes[2]?.processId as number;
-  process.kill(original, 'SIGSTOP');
+  suspend(original);
   const isFile = (path: string): boolean => !path.endsWith('.sock');
   await cp(servers.directory(2), directory, { recursive: true, filter: isFile });
   const flags = ['--cluster', servers.addresses.join()];

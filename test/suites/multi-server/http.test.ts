@@ -2,6 +2,7 @@
 
 import t from 'tap';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
+import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { Acknowledgements, allWell } from './acknowledgements.ts';
 
@@ -143,7 +144,7 @@ t.test('a follower does not wait for a leader that hangs', async (t) => {
     new LibsqlStream(url).execute('INSERT INTO t VALUES (?)', value),
   );
   await load.more(10);
-  process.kill(leader.process.processId, 'SIGSTOP');
+  suspend(leader.process.processId);
   await load.next();
   await load.more(10);
   await load.stop();

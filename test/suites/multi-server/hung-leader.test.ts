@@ -3,6 +3,7 @@
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { Cluster } from '../../../src/admin/cluster.ts';
+import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
@@ -31,7 +32,7 @@ t.test('with default settings and a witness, clients leave a leader that hangs',
   await database.exec('CREATE TABLE t (v)');
   t.equal((await post("INSERT INTO t VALUES ('before')")).status, 200);
 
-  process.kill(servers.processes[leader]?.processId ?? Number.NaN, 'SIGSTOP');
+  suspend(servers.processes[leader]?.processId ?? Number.NaN);
   const [forwarded] = await Promise.all([
     post("BEGIN; INSERT INTO t VALUES ('http'); COMMIT"),
     database.transaction((transaction) => transaction.exec("INSERT INTO t VALUES ('client')")),

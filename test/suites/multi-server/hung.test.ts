@@ -1,6 +1,7 @@
 // Plan: long
 
 import t from 'tap';
+import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { allWell } from './acknowledgements.ts';
@@ -19,7 +20,7 @@ t.test(
     // Wait until the target has the whole log, so that the leadership transfer sends it TimeoutNow
     // (the request to start an election) right away.
     await cluster.untilApplied();
-    process.kill(hung.process.processId, 'SIGSTOP');
+    suspend(hung.process.processId);
     await t.rejects(cluster.members.transfer(BigInt(hung.id)), /transfer/);
     const load = await Load.start(cluster.addresses);
     t.teardown(() => load.close());

@@ -13,6 +13,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { followAdvice } from '../../support/follow-advice.ts';
 import { sampleOf } from '../../support/settings.ts';
+import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
@@ -54,21 +55,17 @@ async function rowsIn(file: string): Promise<string> {
   return (await run('sqlite3', [file, sql])).stdout.trim();
 }
 
-function signal(servers: Listed, at: number, name: NodeJS.Signals): void {
-  process.kill(servers.processes[at]?.processId as number, name);
-}
-
 /**
  * Copies a server's directory as a machine snapshot would. The returned function restores the copy.
  */
 async function copyOf(servers: Listed, at: number): Promise<() => Promise<void>> {
   const directory = servers.directory(at);
-  signal(servers, at, 'SIGSTOP');
+  suspend(servers.processes[at].processId);
   await cp(directory, `${directory}-copy`, {
     recursive: true,
     filter: (path) => !path.endsWith('.sock'),
   });
-  signal(servers, at, 'SIGCONT');
+  process.kill(servers.processes[at].processId, 'SIGCONT');
   return async () => {
     await servers.kill(at);
     await rm(directory, { recursive: true });
@@ -113,12 +110,12 @@ async function forked(t: Test, { away, flags, writes }: Fork) {
   await servers.kill(c);
   await write([old], 'INSERT INTO t VALUES (1)', lost);
   await servers.kill(b);
-  if (away === 'paused') signal(servers, a, 'SIGSTOP');
+  if (away === 'paused') suspend(servers.processes[a].processId);
   else await servers.processes[a]?.stop();
   await putBack();
   await servers.startAll([b, c]);
   await write(others, 'INSERT INTO u VALUES (1)', writes);
-  if (away === 'paused') signal(servers, a, 'SIGCONT');
+  if (away === 'paused') process.kill(servers.processes[a].processId, 'SIGCONT');
   else await servers.start(a);
   await untilRows(t, old, `0+${writes}`);
   return { servers, a, b };

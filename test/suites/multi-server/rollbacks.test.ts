@@ -8,6 +8,7 @@ import { readCommitNote } from '../../../src/storage/directory/commit-note.ts';
 import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { readMilestones } from '../../support/milestones.ts';
+import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
@@ -48,7 +49,7 @@ async function writeUntilSeen(servers, at, witness) {
 }
 
 async function snapshot(servers, at, to) {
-  process.kill(servers.processes[at].processId, 'SIGSTOP');
+  suspend(servers.processes[at].processId);
   await copy(servers.directory(at), to);
   process.kill(servers.processes[at].processId, 'SIGCONT');
 }

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { directoryUntilExit, program } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
+import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 
 const execute = promisify(execFile);
@@ -185,7 +186,9 @@ export class Site {
   }
 
   signal(n: number, signal: NodeJS.Signals): void {
-    this.#servers.get(n).kill(signal);
+    const server = this.#servers.get(n);
+    if (signal === 'SIGSTOP') suspend(server.pid);
+    else server.kill(signal);
   }
 
   loseDisk(n: number): void {

@@ -6,6 +6,7 @@ import { askControl } from '../../../src/observe/control.ts';
 import { lastingPort } from '../../support/server-process.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
+import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { violationsOf } from '../serializability/check.ts';
@@ -48,7 +49,7 @@ t.test(
       await cluster.start(node);
     };
     const freeze = async ({ process: { processId } }: Node, round: number) => {
-      process.kill(processId, 'SIGSTOP');
+      suspend(processId);
       // In the longer freeze, the leader has time to give up on a relay.
       await pause(round % 2 === 0 ? 2500 : 7000);
       process.kill(processId, 'SIGCONT');

@@ -24,6 +24,7 @@ import { replaceFile } from '../../support/replace-file.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
 import { ciOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
+import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -129,7 +130,7 @@ t.test('a relayed session', async (t) => {
     await DatabaseConnection.open(client, 'app', undefined);
     await exec(client, 'BEGIN; INSERT INTO t VALUES (2)');
     const { processId } = cluster.at(client.dialed).process;
-    process.kill(processId, 'SIGSTOP');
+    suspend(processId);
     t.teardown(() => void process.kill(processId, 'SIGCONT'));
     await t.rejects(exec(client, 'COMMIT'), { code: 'connection', retryable: false });
     await until(

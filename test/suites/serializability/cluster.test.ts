@@ -6,6 +6,7 @@ import { LeaderAccess } from '../../../src/admin/leader-access.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
+import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { violationsOf } from './check.ts';
@@ -38,7 +39,7 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
     await cluster.start(follower);
   },
   async (_, { process: { processId } }) => {
-    process.kill(processId, 'SIGSTOP');
+    suspend(processId);
     await pause(2500);
     process.kill(processId, 'SIGCONT');
   },

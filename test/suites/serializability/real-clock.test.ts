@@ -8,6 +8,7 @@ import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
+import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { violationsOf } from './check.ts';
 import { Clients, connectToLeader } from './clients.ts';
@@ -55,7 +56,7 @@ const faults = {
     return () => start(server);
   },
   frozen({ daemon }) {
-    process.kill(daemon.processId, 'SIGSTOP');
+    suspend(daemon.processId);
     return () => process.kill(daemon.processId, 'SIGCONT');
   },
   // The followers elect a successor as soon as their promises expire, so only the end of its lease

@@ -12,6 +12,7 @@ import { TestAuthority, type TestCertificate } from '../../support/certificates.
 import { program } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
@@ -114,7 +115,7 @@ export class Servers {
   /** Applies a fault for a while, and resolves once the cluster is healthy again. */
   async suffer(server: Server, fault: Fault, durationMs: number): Promise<void> {
     if (fault === 'frozen') {
-      process.kill(server.process.processId, 'SIGSTOP');
+      suspend(server.process.processId);
       await sleep(durationMs);
       process.kill(server.process.processId, 'SIGCONT');
     } else {
