@@ -2,7 +2,6 @@
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -14,7 +13,7 @@ import { program } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import { numberSetting, testSeed, textSetting } from '../../support/settings.ts';
 import { Servers } from '../judge/servers.ts';
-import { nodePackages, type Tool } from './tools.ts';
+import { nodeProject, type Tool } from './tools.ts';
 
 const rounds = numberSetting('MIGRATION_ROUNDS', 2);
 const random = seededRandom(testSeed);
@@ -81,17 +80,6 @@ class Balancer {
 
 const servers = await Servers.start(t, textSetting('MIGRATION_PROGRAM', program));
 const balancer = await Balancer.start(t);
-
-/**
- * Installs the npm packages of the directory `name` next to this file, and copies that directory's
- * scripts to where the packages are installed.
- */
-function installed(name: string): Tool {
-  const source = join(import.meta.dirname, name);
-  const packages = nodePackages(source);
-  if (packages.missing === undefined) cpSync(source, packages.command, { recursive: true });
-  return packages;
-}
 
 /**
  * Runs a Node.js script in the directory where its packages are installed. Returns undefined on
@@ -171,8 +159,8 @@ async function rebuilds(
 }
 
 // Installing blocks the event loop, so it must be over before the first test starts.
-const drizzle = installed('migrations');
-const payload = installed('payload');
+const drizzle = nodeProject(join(import.meta.dirname, 'migrations'));
+const payload = nodeProject(join(import.meta.dirname, 'payload'));
 
 t.test("Drizzle's migrate() loses no row", { skip: drizzle.missing ?? false }, (t) =>
   rebuilds(t, 'migrate', drizzleSchema, (url) => run(drizzle, ['migrate.mjs', url])),

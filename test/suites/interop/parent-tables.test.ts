@@ -6,7 +6,7 @@
  * child table for each kind of foreign key action, and the second makes the tool rebuild `users`.
  */
 import { execFile } from 'node:child_process';
-import { cpSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
@@ -15,23 +15,16 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
 import { outside } from '../../support/outside.ts';
-import { goProgramWithC, nodePackages, pythonProgram, shippedNode } from './tools.ts';
+import { goProgramWithC, nodeProject, pythonProgram, shippedNode } from './tools.ts';
 
 // The first run installs the tools.
 t.setTimeout(1_200_000);
 
 const at = (path) => join(import.meta.dirname, path);
 
-/** Installs a directory's npm packages, and copies its scripts to them. */
-function installed(name) {
-  const packages = nodePackages(at(name));
-  if (packages.missing === undefined) cpSync(at(name), packages.command, { recursive: true });
-  return packages;
-}
-
 const go = goProgramWithC(at('go/migrators'), ['libsqlite3', 'nosqlite3']);
 const [alembic, node] = [pythonProgram('alembic'), shippedNode()];
-const [knex, drizzle] = [installed('knex'), installed('migrations')];
+const [knex, drizzle] = [nodeProject(at('knex')), nodeProject(at('migrations'))];
 const { address } = await daemonFor(t);
 const directory = await temporaryDirectory(t);
 

@@ -40,15 +40,9 @@ function installAlone(name: string, install: () => Tool): Tool {
   }
 }
 
-/**
- * Builds the Go program in `source` without cgo. Go downloads the modules.
- * @param directory the directory in which to put the executable
- */
-export function goProgram(source: string, directory = toolCache): Tool {
-  const output = join(directory, basename(source));
-  const args = ['build', '-tags', 'nosqlite3', '-o', output, '.'];
-  const failure = run('go', args, { cwd: source, environment: { CGO_ENABLED: '0' } });
-  return failure === undefined ? { command: output, args: [] } : { missing: failure };
+/** Builds the Go program in `source` without cgo. Go downloads the modules. */
+export function goProgram(source: string): Tool {
+  return buildGo(source, ['nosqlite3'], { CGO_ENABLED: '0' });
 }
 
 /**
@@ -76,11 +70,22 @@ export function publishedGoProgram(module: string): Tool {
  * libraft-dev.
  */
 export function goProgramWithC(source: string, tags: readonly string[] = []): Tool {
+  return buildGo(source, tags, { CGO_LDFLAGS_ALLOW: '-Wl,-z,now' });
+}
+
+function buildGo(
+  source: string,
+  tags: readonly string[],
+  environment: Record<string, string>,
+): Tool {
   const output = join(toolCache, basename(source));
-  const environment = { CGO_LDFLAGS_ALLOW: '-Wl,-z,now' };
-  const args = ['build', '-tags', tags.join(), '-o', output, '.'];
-  const failure = run('go', args, { cwd: source, environment });
-  return failure === undefined ? { command: output, args: [] } : { missing: failure };
+  // Go leaves an executable alone if it is up to date, so another test can be running it. Without
+  // `-buildvcs=false`, any change to the checkout would make it out of date.
+  const args = ['build', '-buildvcs=false', '-tags', tags.join(), '-o', output, '.'];
+  return installAlone(basename(source), () => {
+    const failure = run('go', args, { cwd: source, environment });
+    return failure === undefined ? { command: output, args: [] } : { missing: failure };
+  });
 }
 
 /**
@@ -210,6 +215,32 @@ function installPackages(source: string): Tool {
 }
 
 /**
+ * Like `nodePackages`, but also copies the files in `source` next to the packages, and then calls
+ * `prepare`, which returns an error message if it fails. Both happen only when those files have
+ * changed, because another test may be using the directory.
+ */
+export function nodeProject(
+  source: string,
+  prepare?: (directory: string) => string | undefined,
+): Tool {
+  return installAlone(basename(source), () => {
+    const packages = installPackages(source);
+    if (packages.missing !== undefined) return packages;
+    const names = readdirSync(source).sort();
+    const wanted = JSON.stringify(
+      names.map((name) => [name, readFileSync(join(source, name), 'utf8')]),
+    );
+    const stamp = join(packages.command, 'prepared.txt');
+    if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return packages;
+    for (const name of names) copyFileSync(join(source, name), join(packages.command, name));
+    const failure = prepare?.(packages.command);
+    if (failure !== undefined) return { missing: failure };
+    writeFileSync(stamp, wanted);
+    return packages;
+  });
+}
+
+/**
  * Returns `java` with the dependencies of `source`'s `pom.xml` on its class path. Maven downloads
  * them.
  */
@@ -235,16 +266,12 @@ export function javaWithLibraries(source: string): Tool {
  * `command` is not an executable but the directory in which Prisma is installed.
  */
 export function prismaPackages(): Tool {
-  const source = join(import.meta.dirname, 'prisma');
-  const packages = nodePackages(source);
-  if (packages.missing !== undefined) return packages;
-  const { command: directory } = packages;
-  copyFileSync(join(source, 'schema.prisma'), join(directory, 'schema.prisma'));
-  const failure = run(join(directory, 'node_modules/.bin/prisma'), ['generate'], {
-    cwd: directory,
-    environment: { NODE_OPTIONS: '' },
-  });
-  return failure === undefined ? packages : { missing: failure };
+  return nodeProject(join(import.meta.dirname, 'prisma'), (directory) =>
+    run(join(directory, 'node_modules/.bin/prisma'), ['generate'], {
+      cwd: directory,
+      environment: { NODE_OPTIONS: '' },
+    }),
+  );
 }
 
 function pythonInterpreters(): string[] {
@@ -281,7 +308,7 @@ function run(
     });
     return undefined;
   } catch (error) {
-    const reason = error instanceof Error ? error.message.split('\n').slice(0, 3).join(' ') : '';
+    const reason = error instanceof Error ? error.message.split(/\n+/, 6).join(' ') : '';
     return `${command} ${args.join(' ')}: ${reason}`;
   }
 }
