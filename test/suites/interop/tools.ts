@@ -40,6 +40,23 @@ function installAlone(name: string, install: () => Tool): Tool {
   }
 }
 
+/**
+ * Calls `install` unless the file `stamp` records that `wanted` is already installed. Returns
+ * undefined on success, or the error message from `install`.
+ */
+function installIfChanged(
+  stamp: string,
+  wanted: string,
+  install: () => string | undefined,
+): string | undefined {
+  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return undefined;
+  // A failed installation leaves files that the old stamp no longer describes.
+  rmSync(stamp, { force: true });
+  const failure = install();
+  if (failure === undefined) writeFileSync(stamp, wanted);
+  return failure;
+}
+
 /** Builds the Go program in `source` without cgo. Go downloads the modules. */
 export function goProgram(source: string): Tool {
   return buildGo(source, ['nosqlite3'], { CGO_ENABLED: '0' });
@@ -104,15 +121,15 @@ function installPython(name: string): Tool {
   const stamp = join(environment, 'installed.txt');
   const tool = { command, args: [join(directory, 'workload.py')] };
   const wanted = readFileSync(requirements, 'utf8');
-  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return tool;
-  const interpreter = pythonInterpreters().find(isNewEnough);
-  if (interpreter === undefined) return { missing: 'no Python 3.13 or newer (python3 --version)' };
-  const failure =
-    run(interpreter, ['-m', 'venv', '--clear', environment]) ??
-    run(command, ['-m', 'pip', 'install', '--quiet', '--requirement', requirements]);
-  if (failure !== undefined) return { missing: failure };
-  writeFileSync(stamp, wanted);
-  return tool;
+  const failure = installIfChanged(stamp, wanted, () => {
+    const interpreter = pythonInterpreters().find(isNewEnough);
+    if (interpreter === undefined) return 'no Python 3.13 or newer (python3 --version)';
+    return (
+      run(interpreter, ['-m', 'venv', '--clear', environment]) ??
+      run(command, ['-m', 'pip', 'install', '--quiet', '--requirement', requirements])
+    );
+  });
+  return failure === undefined ? tool : { missing: failure };
 }
 
 /** Returns Debian's `dqlite` shell. */
@@ -200,18 +217,16 @@ function installPackages(source: string): Tool {
   const directory = join(toolCache, basename(source));
   const wanted = readFileSync(join(source, 'package.json'), 'utf8');
   const stamp = join(directory, 'installed.txt');
-  const tool = { command: directory, args: [] };
-  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return tool;
-  mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, 'package.json'), wanted);
-  if (existsSync(join(source, '.npmrc')))
-    copyFileSync(join(source, '.npmrc'), join(directory, '.npmrc'));
-  const failure = run('npm', ['install', '--prefix', directory, '--no-audit', '--no-fund'], {
-    environment: { NODE_OPTIONS: '' },
+  const failure = installIfChanged(stamp, wanted, () => {
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, 'package.json'), wanted);
+    if (existsSync(join(source, '.npmrc')))
+      copyFileSync(join(source, '.npmrc'), join(directory, '.npmrc'));
+    return run('npm', ['install', '--prefix', directory, '--no-audit', '--no-fund'], {
+      environment: { NODE_OPTIONS: '' },
+    });
   });
-  if (failure !== undefined) return { missing: failure };
-  writeFileSync(stamp, wanted);
-  return tool;
+  return failure === undefined ? { command: directory, args: [] } : { missing: failure };
 }
 
 /**
@@ -230,13 +245,11 @@ export function nodeProject(
     const wanted = JSON.stringify(
       names.map((name) => [name, readFileSync(join(source, name), 'utf8')]),
     );
-    const stamp = join(packages.command, 'prepared.txt');
-    if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return packages;
-    for (const name of names) copyFileSync(join(source, name), join(packages.command, name));
-    const failure = prepare?.(packages.command);
-    if (failure !== undefined) return { missing: failure };
-    writeFileSync(stamp, wanted);
-    return packages;
+    const failure = installIfChanged(join(packages.command, 'prepared.txt'), wanted, () => {
+      for (const name of names) copyFileSync(join(source, name), join(packages.command, name));
+      return prepare?.(packages.command);
+    });
+    return failure === undefined ? packages : { missing: failure };
   });
 }
 
@@ -251,13 +264,12 @@ export function javaWithLibraries(source: string): Tool {
     const stamp = join(directory, 'installed.txt');
     const tool = { command: 'java', args: ['-cp', join(directory, '*')] };
     const wanted = readFileSync(project, 'utf8');
-    if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return tool;
-    rmSync(directory, { recursive: true, force: true });
-    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${directory}`];
-    const failure = run('mvn', ['--quiet', '--batch-mode', '--file', project, ...goal]);
-    if (failure !== undefined) return { missing: failure };
-    writeFileSync(stamp, wanted);
-    return tool;
+    const failure = installIfChanged(stamp, wanted, () => {
+      rmSync(directory, { recursive: true, force: true });
+      const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${directory}`];
+      return run('mvn', ['--quiet', '--batch-mode', '--file', project, ...goal]);
+    });
+    return failure === undefined ? tool : { missing: failure };
   });
 }
 
