@@ -1,7 +1,7 @@
 // Plan: nightly "installs Mastra and its many packages", downloads
 
 import { execFile, spawn } from 'node:child_process';
-import { cpSync, symlinkSync, writeFileSync } from 'node:fs';
+import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
@@ -10,14 +10,14 @@ import { temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import { ask } from '../../support/web-client.ts';
 import { publicCluster } from './public-cluster.ts';
-import { nodePackages, shippedNode } from './tools.ts';
+import { nodePackages, nodeProject, shippedNode } from './tools.ts';
 
 // The first run installs the packages.
 t.setTimeout(900_000);
 
 const tools = {
   drizzle: nodePackages(join(import.meta.dirname, 'migrations')),
-  mastra: nodePackages(join(import.meta.dirname, 'mastra')),
+  mastra: nodeProject(join(import.meta.dirname, 'mastra')),
   // Mastra needs Node.js 22 or later, so run it with this pinned release rather than the Node.js
   // that runs the tests.
   node: shippedNode(),
@@ -71,7 +71,6 @@ t.test(
     await migrate('text()');
     await sql("INSERT INTO users (name) VALUES ('kept')");
     const script = join(tools.mastra.command, 'vectors.mjs');
-    cpSync(join(import.meta.dirname, 'mastra/vectors.mjs'), script);
     const line = [...environment, tools.node.command, script, `${base}/vectors/`, token];
     const mastra = spawn(...outside('env', line), { stdio: ['pipe', 'pipe', 'inherit'] });
     t.teardown(() => void mastra.kill('SIGKILL'));
