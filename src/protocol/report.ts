@@ -126,6 +126,8 @@ export interface MemberReport {
   readonly isOutdated?: boolean | undefined;
   /** The member's current health problems. Releases before 0.3.0 omit this. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
+  /** Whether the member holds the lease of the archive that it sees. Releases before 0.7.0 omit this. */
+  readonly holdsArchiveLease?: boolean | undefined;
   /** Whether the member is certain that it is the only writer of the archive that it sees. */
   readonly writesArchive?: boolean | undefined;
   /**
@@ -247,6 +249,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(silent !== undefined && { silent: arrayOf(silent).map(textOf) }),
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
+    ...(objectOf(value).holdsArchiveLease === true && { holdsArchiveLease: true }),
     ...(writesArchive === true && { writesArchive }),
     ...(archiving !== undefined && { archiving: archivingOf(archiving) }),
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),

@@ -1,10 +1,10 @@
 import type { Dial } from '../../packages/client/src/internal.ts';
 import { pollSnapshot } from '../admin/backup.ts';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
-import { keyConditions, lossConditions } from '../observe/archive-conditions.ts';
-import type { Condition } from '../observe/condition-table.ts';
+import { differingArchives, keyConditions, lossConditions } from '../observe/archive-conditions.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import type { Server } from '../protocol/log.ts';
+import type { Report } from '../protocol/report.ts';
 
 const forwardTimeoutMs = 2000;
 
@@ -17,8 +17,8 @@ interface SnapshotDependencies {
   readonly directory: string;
   readonly members: readonly Server[];
   readonly dial: Dial;
-  /** Asks all members for the conditions of the cluster. */
-  readonly conditions: () => Promise<readonly Condition[]>;
+  /** Asks all members for their reports. */
+  readonly reports: () => Promise<ReadonlyMap<bigint, Report | null>>;
 }
 
 /** Requests a snapshot and, once it is done, checks that the members share one archive. */
@@ -28,8 +28,19 @@ export async function requestSnapshot(
 ): Promise<SnapshotProgress> {
   const progress = await askWriter(request, deps);
   if (progress.state !== 'done' || request.isForwarded) return progress;
-  const differs = (await deps.conditions()).find(({ name }) => name === 'archive_differs');
-  if (differs === undefined) return progress;
+  const reports = await deps.reports();
+  const holders = deps.members.flatMap(({ address, id }) => {
+    const { holdsArchiveLease, writesArchive } = reports.get(id)?.member ?? {};
+    return holdsArchiveLease || writesArchive ? { address, isCertain: writesArchive } : [];
+  });
+  if (holders.length < 2) return progress;
+  const certain = holders.filter(({ isCertain }) => isCertain);
+  const [differs] = differingArchives(certain.map(({ address }) => address));
+  if (differs === undefined) {
+    // The next renewals show whether this is a takeover, or whether each has a lease of its own.
+    const names = holders.map(({ address }) => address).join(' and ');
+    return { state: 'waiting', problem: `${names} each claim to be the archive's writer` };
+  }
   return { ...progress, isMisplaced: true, problem: `${differs.cause}: ${differs.next}` };
 }
 

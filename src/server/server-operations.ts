@@ -140,7 +140,8 @@ export class ServerOperations implements Operations {
     if (report.leader && failure) failures[report.leader.address] = failure;
     const links = { failures, unreachable: Object.keys(failures) };
     const member = { ...report.member, ...links, conditions, settings, writesArchive, contended };
-    return { ...report, member: { ...member, archiving } };
+    const holdsArchiveLease = this.#modules.archive()?.holdsLease;
+    return { ...report, member: { ...member, archiving, holdsArchiveLease } };
   }
 
   #ownConditions(hasSetAside: boolean): Condition[] {
@@ -378,15 +379,19 @@ export class ServerOperations implements Operations {
   }
 
   backupSnapshot(request: SnapshotRequest): Promise<SnapshotProgress> {
-    const { archive, replication, resources } = this.#modules;
+    const { archive, entry, replication, resources } = this.#modules;
+    const members = replication.raft.consensus.latest.configuration.servers;
     return requestSnapshot(request, {
       isEnabled: this.#deps.config.backupTo !== undefined,
       archive: archive(),
       address: resources.identity.address,
       directory: resources.directory.path,
-      members: replication.raft.consensus.latest.configuration.servers,
+      members,
       dial: resources.memberDial,
-      conditions: async () => (await this.overview()).conditions ?? [],
+      reports: async () => {
+        const self = this.addTo(await entry.report(undefined));
+        return (await reportsOfMembers(members, self, resources.dial)).reports;
+      },
     });
   }
 

@@ -193,6 +193,28 @@ t.test('a member does not believe a writer whose storage it does not share', asy
   t.equal(site.servers.filter(({ writer }) => writer.progress.isSoleWriter).length, 2);
 });
 
+t.test(
+  'a writer claims its lease while the storage is slow, but not once it is gone',
+  async (t) => {
+    const site = await idleCluster({ count: 1 });
+    const { writer } = site.servers[0];
+    site.bucket.weather.slowMs = 3000;
+    const samples = [];
+    for (let count = 0; count < 200; count++) {
+      await Promise.all([site.log.grow(), site.run(250)]);
+      samples.push(writer.progress);
+    }
+    t.ok(
+      samples.some(({ isSoleWriter }) => !isSoleWriter),
+      'some renewals are overdue',
+    );
+    t.ok(samples.every(({ holdsLease }) => holdsLease));
+    site.bucket.weather.failures = 100;
+    await Promise.all([site.log.grow(), site.run(15_000)]);
+    t.equal(writer.progress.holdsLease, false);
+  },
+);
+
 t.test('an idle cluster notices an outage, and a vanished archive, after one rest', async (t) => {
   const site = await idleCluster();
   await age(site, hour);

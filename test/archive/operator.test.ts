@@ -3,6 +3,7 @@
 import {
   closeSync,
   cpSync,
+  existsSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -38,6 +39,10 @@ async function site(t, count, flags = []) {
   const database = await connect({ servers: cluster.addresses, database: 'app' });
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE t (v)');
+  await until(
+    () => existsSync(to),
+    () => 'the archive is created',
+  );
   return {
     to,
     cluster,
@@ -109,11 +114,28 @@ t.test('a cluster of three', async (t) => {
       );
     },
   );
+  const writerSeenBy = async (one) => (await cluster.status(one)).archive?.writer;
+  const writes = async (one) => (await writerSeenBy(one)) === one.address;
+  await t.test('a takeover is not mistaken for a second archive', async (t) => {
+    // A writer that becomes the leader yields to a follower.
+    const transfer = ['cluster', 'transfer', await writerSeenBy(await cluster.leader())];
+    t.match(await dqlited([...transfer, '--servers', node.address]), { code: 0 });
+    do t.match(await snapshot(), { code: 0 });
+    while (await writes(await cluster.leader()));
+  });
   await t.test('a member with storage of its own is reported', async (t) => {
     await node.process.stop();
     await cluster.start(node, ['--backup-to', `${to}-local`]);
-    await t.resolves(untilConditions(cluster.nodes[1], ['archive_differs']));
+    await until(
+      async () => {
+        const [own, ...others] = await Promise.all(cluster.nodes.map(writes));
+        return own && others.includes(true);
+      },
+      () => 'both archives have a writer',
+    );
+    // The command must notice this sooner than the condition, which waits for two renewals.
     t.match(await snapshot(), { code: 1, err: /each write a separate archive/ });
+    await t.resolves(untilConditions(cluster.nodes[1], ['archive_differs']));
   });
 });
 

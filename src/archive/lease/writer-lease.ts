@@ -211,6 +211,14 @@ export class WriterLease {
   }
 
   /**
+   * Whether this server holds the lease and has not let it expire. During a takeover, two servers
+   * briefly claim this for the same lease object.
+   */
+  get isUnexpired(): boolean {
+    return this.held && this.#deps.clock.now() - this.#refreshedAt < expiryMs;
+  }
+
+  /**
    * Whether this server has held the lease for so long that any previous holder has noticed. If two
    * servers claim this, they are not looking at the same lease object.
    */

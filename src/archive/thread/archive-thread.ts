@@ -55,6 +55,7 @@ export class ArchiveThread {
     problem: undefined,
     health: {},
     hasVanished: false,
+    holdsLease: false,
     isSoleWriter: false,
     key: undefined,
     obstacleToKey: undefined,
@@ -92,7 +93,9 @@ export class ArchiveThread {
     });
     this.#worker.on('error', (error) => {
       logger.error({ err: error }, 'archiving has stopped: restart the server');
-      this.#progress = { ...this.#progress, problem: error.message };
+      // Another member will take over, and must not be mistaken for a second writer.
+      const claims = { holdsLease: false, isSoleWriter: false };
+      this.#progress = { ...this.#progress, ...claims, problem: error.message };
     });
     this.#worker.on('exit', () => this.#channel.close(new Error('the archive thread has ended')));
     this.#watch();
@@ -150,6 +153,11 @@ export class ArchiveThread {
   /** See `ArchiveProgress.archivedIndex`. */
   get archivedIndex(): number | undefined {
     return this.#progress.archivedIndex;
+  }
+
+  /** See `ArchiveProgress.holdsLease`. */
+  get holdsLease(): boolean {
+    return this.#progress.holdsLease;
   }
 
   /** Passes on the writer's heartbeat. Returns true if this server accepts it. */
