@@ -126,8 +126,8 @@ export interface MemberReport {
   readonly isOutdated?: boolean | undefined;
   /** The member's current health problems. Releases before 0.3.0 omit this. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
-  /** Whether the member holds the lease of the archive that it sees. Releases before 0.7.0 omit this. */
-  readonly holdsArchiveLease?: boolean | undefined;
+  /** Identifies the process that writes the archive that the member sees. Releases before 0.7.0 omit this. */
+  readonly archiveWriter?: string | undefined;
   /** Whether the member is certain that it is the only writer of the archive that it sees. */
   readonly writesArchive?: boolean | undefined;
   /**
@@ -242,6 +242,7 @@ function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
   const { appendMs, archiving, contended, deltas, failures, refusedMove, silent } = objectOf(value);
+  const { archiveWriter } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
@@ -249,7 +250,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(silent !== undefined && { silent: arrayOf(silent).map(textOf) }),
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
-    ...(objectOf(value).holdsArchiveLease === true && { holdsArchiveLease: true }),
+    ...(archiveWriter !== undefined && { archiveWriter: textOf(archiveWriter) }),
     ...(writesArchive === true && { writesArchive }),
     ...(archiving !== undefined && { archiving: archivingOf(archiving) }),
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),

@@ -7,6 +7,8 @@ import type { Server } from '../protocol/log.ts';
 import type { Report } from '../protocol/report.ts';
 
 const forwardTimeoutMs = 2000;
+const disagreement =
+  "the members disagree on the archive's writer: either it has just changed, or --backup-to does not lead to the same storage on all servers";
 
 interface SnapshotDependencies {
   readonly isEnabled: boolean;
@@ -29,19 +31,15 @@ export async function requestSnapshot(
   const progress = await askWriter(request, deps);
   if (progress.state !== 'done' || request.isForwarded) return progress;
   const reports = await deps.reports();
-  const holders = deps.members.flatMap(({ address, id }) => {
-    const { holdsArchiveLease, writesArchive } = reports.get(id)?.member ?? {};
-    return holdsArchiveLease || writesArchive ? { address, isCertain: writesArchive } : [];
-  });
-  if (holders.length < 2) return progress;
-  const certain = holders.filter(({ isCertain }) => isCertain);
-  const [differs] = differingArchives(certain.map(({ address }) => address));
-  if (differs === undefined) {
-    // The next renewals show whether this is a takeover, or whether each has a lease of its own.
-    const names = holders.map(({ address }) => address).join(' and ');
-    return { state: 'waiting', problem: `${names} each claim to be the archive's writer` };
+  const members = deps.members.map(({ address, id }) => ({ ...reports.get(id)?.member, address }));
+  const writers = members.filter(({ writesArchive }) => writesArchive);
+  const [differs] = differingArchives(writers.map(({ address }) => address));
+  if (differs !== undefined) {
+    return { ...progress, isMisplaced: true, problem: `${differs.cause}: ${differs.next}` };
   }
-  return { ...progress, isMisplaced: true, problem: `${differs.cause}: ${differs.next}` };
+  // It takes a few renewals of the lease to tell a takeover from a second archive.
+  const seen = new Set(members.flatMap(({ archiveWriter }) => archiveWriter ?? []));
+  return seen.size > 1 ? { state: 'waiting', problem: disagreement } : progress;
 }
 
 /** Passes a request for a snapshot to the archive's writer, on this server or another member. */

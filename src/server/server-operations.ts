@@ -140,8 +140,8 @@ export class ServerOperations implements Operations {
     if (report.leader && failure) failures[report.leader.address] = failure;
     const links = { failures, unreachable: Object.keys(failures) };
     const member = { ...report.member, ...links, conditions, settings, writesArchive, contended };
-    const holdsArchiveLease = this.#modules.archive()?.holdsLease;
-    return { ...report, member: { ...member, archiving, holdsArchiveLease } };
+    const archiveWriter = this.#modules.archive()?.writerRun;
+    return { ...report, member: { ...member, archiving, archiveWriter } };
   }
 
   #ownConditions(hasSetAside: boolean): Condition[] {

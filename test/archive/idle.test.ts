@@ -194,24 +194,24 @@ t.test('a member does not believe a writer whose storage it does not share', asy
 });
 
 t.test(
-  'a writer claims its lease while the storage is slow, but not once it is gone',
+  'members name their writer while the storage is slow, but not once it is gone',
   async (t) => {
-    const site = await idleCluster({ count: 1 });
-    const { writer } = site.servers[0];
-    site.bucket.weather.slowMs = 3000;
-    const samples = [];
+    const site = await idleCluster();
+    const runsSeen = () => site.servers.map(({ writer }) => writer.progress.writerRun);
+    const { run } = leaseOf(site);
+    site.bucket.weather.slowMs = 2000;
+    const seen = new Set();
+    let wasOverdue = false;
     for (let count = 0; count < 200; count++) {
       await Promise.all([site.log.grow(), site.run(250)]);
-      samples.push(writer.progress);
+      for (const one of runsSeen()) seen.add(one);
+      wasOverdue ||= !writerOf(site).writer.progress.isSoleWriter;
     }
-    t.ok(
-      samples.some(({ isSoleWriter }) => !isSoleWriter),
-      'some renewals are overdue',
-    );
-    t.ok(samples.every(({ holdsLease }) => holdsLease));
+    t.ok(wasOverdue, 'some renewals are overdue');
+    t.same([...seen], [run]);
     site.bucket.weather.failures = 100;
-    await Promise.all([site.log.grow(), site.run(15_000)]);
-    t.equal(writer.progress.holdsLease, false);
+    await Promise.all([site.log.grow(), site.run(30_000)]);
+    t.strictSame(runsSeen(), [undefined, undefined, undefined]);
   },
 );
 

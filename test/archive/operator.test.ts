@@ -136,7 +136,17 @@ t.test('a cluster of three', async (t) => {
     // The command must notice this sooner than the condition, which waits for two renewals.
     t.match(await snapshot(), { code: 1, err: /each write a separate archive/ });
     await t.resolves(untilConditions(cluster.nodes[1], ['archive_differs']));
+    t.match(await snapshot('--acknowledge'), { code: 0, err: /warning: .* separate archive/ });
   });
+  await t.test(
+    'even if it leads, and the writer of the shared storage has just died',
+    async (t) => {
+      const transfer = ['cluster', 'transfer', node.address, '--servers', node.address];
+      t.match(await dqlited(transfer), { code: 0 });
+      await cluster.kill([cluster.at(await writerSeenBy(cluster.nodes[1]))]);
+      t.match(await snapshot(), { code: 1, err: /each write a separate archive/ });
+    },
+  );
 });
 
 t.test('damage, an unmounted share and lost data directories', async (t) => {

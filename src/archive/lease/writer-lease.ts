@@ -133,6 +133,8 @@ export class WriterLease {
   #confirmedOffsetMs = 0;
   /** When this server last renewed the lease, or found that it could rest instead. */
   #refreshedAt = Number.NEGATIVE_INFINITY as Instant;
+  /** When `renew` last completed for a server that can write. */
+  #competedAt = Number.NEGATIVE_INFINITY as Instant;
   /** Rules out resting until a renewal has succeeded. */
   #mustRenew = false;
   readonly #rest: LeaseRest;
@@ -211,11 +213,13 @@ export class WriterLease {
   }
 
   /**
-   * Whether this server holds the lease and has not let it expire. During a takeover, two servers
-   * briefly claim this for the same lease object.
+   * The run that holds the lease in this server's store. Undefined unless this server is in a
+   * position to take over, so a disagreement between two servers always resolves itself: they come
+   * to see the same holder, or each lease gets an undisputed one.
    */
-  get isUnexpired(): boolean {
-    return this.held && this.#deps.clock.now() - this.#refreshedAt < expiryMs;
+  get holdingRun(): string | undefined {
+    const competes = this.#deps.clock.now() - this.#competedAt < expiryMs;
+    return competes && this.#holder?.released === false ? this.#holder.run : undefined;
   }
 
   /**
@@ -296,6 +300,7 @@ export class WriterLease {
     if (isKept || (!this.#follows(candidate) && (await this.#poll(candidate)))) {
       void this.#sendHeartbeat(this.#describe(candidate, false));
     }
+    if (candidate.canWrite) this.#competedAt = this.#deps.clock.now();
   }
 
   /**

@@ -55,7 +55,7 @@ export class ArchiveThread {
     problem: undefined,
     health: {},
     hasVanished: false,
-    holdsLease: false,
+    writerRun: undefined,
     isSoleWriter: false,
     key: undefined,
     obstacleToKey: undefined,
@@ -94,7 +94,7 @@ export class ArchiveThread {
     this.#worker.on('error', (error) => {
       logger.error({ err: error }, 'archiving has stopped: restart the server');
       // Another member will take over, and must not be mistaken for a second writer.
-      const claims = { holdsLease: false, isSoleWriter: false };
+      const claims = { writerRun: undefined, isSoleWriter: false };
       this.#progress = { ...this.#progress, ...claims, problem: error.message };
     });
     this.#worker.on('exit', () => this.#channel.close(new Error('the archive thread has ended')));
@@ -155,9 +155,9 @@ export class ArchiveThread {
     return this.#progress.archivedIndex;
   }
 
-  /** See `ArchiveProgress.holdsLease`. */
-  get holdsLease(): boolean {
-    return this.#progress.holdsLease;
+  /** See `ArchiveProgress.writerRun`. */
+  get writerRun(): string | undefined {
+    return this.#progress.writerRun;
   }
 
   /** Passes on the writer's heartbeat. Returns true if this server accepts it. */

@@ -40,8 +40,8 @@ export interface ArchiveProgress {
   readonly health: Readonly<ArchiveHealth>;
   /** Whether the archive that this server has seen at this location before is gone. */
   readonly hasVanished: boolean;
-  /** See `WriterLease.isUnexpired`. */
-  readonly holdsLease: boolean;
+  /** See `WriterLease.holdingRun`. */
+  readonly writerRun: string | undefined;
   /** Whether this server is certain that it is the only writer of the archive that it sees. */
   readonly isSoleWriter: boolean;
   /** See `Timeline.keyInUse`, which this is for the newest timeline. */
@@ -224,7 +224,7 @@ export class ArchiveWriter {
           this.#maintenance()?.problem),
       health: isCopy ? {} : { ...health },
       hasVanished: this.#hasVanished(),
-      holdsLease: this.#lease.isUnexpired,
+      writerRun: this.#lease.holdingRun,
       isSoleWriter: this.#lease.isUndisputed,
       key,
       obstacleToKey: this.#rotation?.obstacle,
