@@ -37,7 +37,7 @@ export async function requestSnapshot(
   if (differs !== undefined) {
     return { ...progress, isMisplaced: true, problem: `${differs.cause}: ${differs.next}` };
   }
-  // It takes a few renewals of the lease to tell a takeover from a second archive.
+  // A takeover and a second archive look alike until the lease has been renewed a few times.
   const seen = new Set(members.flatMap(({ archiveWriter }) => archiveWriter ?? []));
   return seen.size > 1 ? { state: 'waiting', problem: disagreement } : progress;
 }

@@ -139,7 +139,7 @@ t.test('a cluster of three', async (t) => {
     t.match(await snapshot('--acknowledge'), { code: 0, err: /warning: .* separate archive/ });
   });
   await t.test(
-    'even if it leads, and the writer of the shared storage has just died',
+    'a leader with its own storage is reported after the other writer dies',
     async (t) => {
       const transfer = ['cluster', 'transfer', node.address, '--servers', node.address];
       t.match(await dqlited(transfer), { code: 0 });

@@ -213,9 +213,9 @@ export class WriterLease {
   }
 
   /**
-   * The run that holds the lease in this server's store. Undefined unless this server is in a
-   * position to take over, so a disagreement between two servers always resolves itself: they come
-   * to see the same holder, or each lease gets an undisputed one.
+   * The `Holder.run` of the lease in this server's store. Undefined unless this server can write the
+   * archive and its store is responding, because a stale view would contradict the other members
+   * indefinitely.
    */
   get holdingRun(): string | undefined {
     const competes = this.#deps.clock.now() - this.#competedAt < expiryMs;

@@ -93,7 +93,7 @@ export class ArchiveThread {
     });
     this.#worker.on('error', (error) => {
       logger.error({ err: error }, 'archiving has stopped: restart the server');
-      // Another member will take over, and must not be mistaken for a second writer.
+      // Withdraw this server's claim to the lease, so that its successor is not seen as a second writer.
       const claims = { writerRun: undefined, isSoleWriter: false };
       this.#progress = { ...this.#progress, ...claims, problem: error.message };
     });
