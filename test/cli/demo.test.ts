@@ -9,7 +9,8 @@ import { DemoLoad, demoDatabase } from '../../src/cli/demo/load.ts';
 import { daemonFor, program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 
-const deadlineMs = 60_000;
+/** Outlasts the minute after which a demo gives up on its start, so that a failure shows its reason. */
+const deadlineMs = 70_000;
 
 /** Runs `dqlited demo` in a separate process, and captures its output. */
 class Demo {
