@@ -48,7 +48,9 @@ const credit = 'UPDATE accounts SET n = n + 10 WHERE id = 2';
 const takesLock = 'INSERT INTO log VALUES (1)';
 const tooLarge = 'INSERT INTO accounts VALUES (3, zeroblob(12000000))';
 
-const daemon = await daemonFor(t, ['--busy-timeout', '0', '--max-transaction-pages', '100']);
+// With `--sql-threads 0`, a delayed debit does not move to an SQL thread and take the write lock.
+const flags = ['--busy-timeout', '0', '--max-transaction-pages', '100', '--sql-threads', '0'];
+const daemon = await daemonFor(t, flags);
 
 const conflict = (other) => other.exec('UPDATE rates SET n = n + 1');
 const holdLock = (other) => other.exec('BEGIN EXCLUSIVE');

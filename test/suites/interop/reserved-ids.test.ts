@@ -53,8 +53,8 @@ for (const [name, { command, install }] of Object.entries(orms)) {
   const skip = tool.missing ?? false;
   t.test(`${name} creates parents with children without the lock`, { skip }, async (t) => {
     if (tool.missing !== undefined) return;
-    // Any statement that has to wait for the lock fails immediately. There are no SQL threads,
-    // because a write that a busy machine delays would move to one, and take the lock to do so.
+    // Any statement that has to wait for the lock fails immediately. With `--sql-threads 0`, a write
+    // that a busy machine delays does not move to an SQL thread, for which it would take the lock.
     const daemon = await daemonFor(t, ['--busy-timeout', '0', '--sql-threads', '0']);
     const connection = await SqlConnection.open(daemon.port, 'app');
     t.teardown(() => connection.close());
