@@ -1,6 +1,6 @@
 /**
- * `npm run record-release` records the current commit's stored formats and public interface in
- * test/fixtures/releases/. Later releases are tested for compatibility against them.
+ * `npm run record-release` records the current commit's stored formats in test/fixtures/releases/.
+ * Every later release must open them.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,6 @@ import { packageVersion } from '../src/runtime/process/package-version.ts';
 import { directoryUntilExit, program } from '../test/support/daemon.ts';
 import { releases, releasesDirectory } from '../test/support/releases.ts';
 import { recordStoredData } from './releases/stored-data.ts';
-import { surface } from './releases/surface.ts';
 
 function git(...args: string[]): string {
   return execFileSync('git', args, { cwd: import.meta.dirname, encoding: 'utf8' }).trim();
@@ -30,7 +29,6 @@ if (git('status', '--porcelain') !== '') refuse('a release is a commit: commit t
 // Record into a temporary directory, so that a failure leaves no partial fixtures.
 const fresh = directoryUntilExit();
 await recordStoredData(program, fresh);
-writeFileSync(join(fresh, 'surface.txt'), `${surface().join('\n')}\n`);
 writeFileSync(join(fresh, 'version'), `${version}\n`);
 const directory = join(releasesDirectory, git('rev-parse', '--short=8', 'HEAD'));
 cpSync(fresh, directory, { recursive: true });

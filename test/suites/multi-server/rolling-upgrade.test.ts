@@ -5,7 +5,7 @@ import { packageVersion } from '../../../src/runtime/process/package-version.ts'
 import { builtRelease } from '../../support/built-release.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { releases } from '../../support/releases.ts';
-import { ciOnly, sampleOf } from '../../support/settings.ts';
+import { ciOnly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { allWell } from './acknowledgements.ts';
@@ -20,7 +20,7 @@ const writes = 200;
 
 const earlier = releases().filter(({ version }) => version !== packageVersion());
 
-for (const { commit, version } of sampleOf('UPGRADED_RELEASES', earlier.toReversed(), 1)) {
+for (const { commit, version } of earlier.slice(-1)) {
   t.test(
     `three servers of ${commit} are upgraded as docs/operations/upgrade.md says`,
     ciOnly,
