@@ -13,7 +13,7 @@ export async function importFile(
   database = 'imported',
 ): Promise<void> {
   const tls = certificates === undefined ? [] : tlsFlags(certificates);
-  const args = ['import', '--servers', addresses.join(), ...tls, database, file];
+  const args = ['import', '--servers', addresses.join(), ...tls, database, file, '--yes'];
   await promisify(execFile)(command, args);
 }
 

@@ -9,7 +9,7 @@ import type { ListedDatabase } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
 import { asStandaloneFile } from './dump.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
-import { type LoadedFile, loadFile } from './load.ts';
+import { type LoadedFile, loadFile, type Replaces } from './load.ts';
 import { integerOf, LockedDatabase } from './locked-database.ts';
 import { askForSqlFeatures, type SqlFeatures } from './sql-features.ts';
 
@@ -76,11 +76,10 @@ export class Databases {
     try {
       await this.#drop(name);
     } catch (error) {
-      const code = error instanceof ClientError ? (error.wire ?? 0) : 0;
-      if (!isCorruptionCode(code) && code !== resultCode.ioErrorRead) throw error;
+      if (!isUnreadable(error)) throw error;
       // SQLite cannot even lock a database whose header is corrupt or lost, but a load does not
       // involve it.
-      await this.load(name, { pageCount: 1, pages: () => [emptyDatabasePage()] }, false);
+      await this.load(name, { pageCount: 1, pages: () => [emptyDatabasePage()] }, 'anything');
       await this.#drop(name);
     }
   }
@@ -149,10 +148,10 @@ export class Databases {
 
   /**
    * Replaces a database's contents with a file.
-   * @param onlyNew fail if the database already exists
+   * @throws DatabaseExists if `replaces` does not allow that
    */
-  async load(name: string, file: LoadedFile, onlyNew: boolean): Promise<void> {
-    const target = { leader: this.#leader, database: name, onlyNew, onProgress: () => {} };
+  async load(name: string, file: LoadedFile, replaces: Replaces): Promise<void> {
+    const target = { leader: this.#leader, database: name, replaces, onProgress: () => {} };
     try {
       await this.#leader.withRetries(() => loadFile(file, target));
     } catch (error) {
@@ -237,6 +236,16 @@ export class Databases {
     }
   }
 
+  /** Reports whether a database has tables. One that is too damaged to tell counts as having some. */
+  async hasTables(name: string): Promise<boolean> {
+    try {
+      return (await this.#leader.withRetries(() => this.#tablesOf(name))) > 0;
+    } catch (error) {
+      if (isUnreadable(error)) return true;
+      throw error;
+    }
+  }
+
   async #checkExists(name: string): Promise<void> {
     if (!(await this.exists(name))) throw doesNotExist(name);
   }
@@ -268,7 +277,7 @@ export class Databases {
         {
           leader,
           database: to,
-          onlyNew: true,
+          replaces: 'nothing',
           onProgress: (pages) => onProgress(pages * pageBytes, sizeBytes),
         },
       );
@@ -349,7 +358,15 @@ async function* wholePages(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer
 }
 
 function translateExistsError(name: string, error: unknown): unknown {
-  const exists =
-    error instanceof ClientError && error.message === errorTable.databaseExists.message;
-  return exists ? existsAlready(name) : error;
+  return isExistsError(error) ? existsAlready(name) : error;
+}
+
+/** Returns whether the server refused a load because of what it would have replaced. */
+export function isExistsError(error: unknown): boolean {
+  return error instanceof ClientError && error.message === errorTable.databaseExists.message;
+}
+
+function isUnreadable(error: unknown): boolean {
+  const code = error instanceof ClientError ? (error.wire ?? 0) : 0;
+  return isCorruptionCode(code) || code === resultCode.ioErrorRead;
 }

@@ -5,6 +5,7 @@ import {
 } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
+import { loadCondition } from '../protocol/load-condition.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { LockedDatabase, schemaCookieOf } from './locked-database.ts';
@@ -19,15 +20,15 @@ export interface LoadedFile {
   readonly pages: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
+/** What a load may replace. An empty database is one without tables. */
+export type Replaces = keyof typeof loadCondition;
+
 /** The destination of a load, and its progress callback. */
 export interface LoadTarget {
   readonly leader: LeaderAccess;
   readonly database: string;
-  /**
-   * Asks the server to fail if the database already exists. Older releases ignore this and replace
-   * the database.
-   */
-  readonly onlyNew?: boolean;
+  /** The server checks this under the write lock, at the moment of the replacement. */
+  readonly replaces: Replaces;
   /** Called with the number of pages that the leader has acknowledged. */
   readonly onProgress: (pageCount: number) => void;
 }
@@ -152,7 +153,7 @@ class Upload {
     // Report any rejection that arrived before the connection closed.
     if (this.#connection.closed) await this.#receiveUntil(0);
     const { pageCount, value: digest } = this.#digest;
-    const check = { digest, onlyNew: this.#to.onlyNew === true ? 1 : 0 };
+    const check = { digest, onlyNew: loadCondition[this.#to.replaces] };
     this.#connection.send({
       kind: 'load',
       database: 0n,

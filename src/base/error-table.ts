@@ -182,7 +182,7 @@ const ownErrors = {
   databaseExists: {
     wire: 19,
     message: 'the database exists already',
-    doc: 'A LOAD request with `onlyNew` named a database that has already been written to.',
+    doc: 'A LOAD request with `onlyNew` named a database that it may not replace.',
   },
   noPageAccess: {
     wire: 1,

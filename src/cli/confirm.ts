@@ -6,6 +6,7 @@ import { Option } from 'commander';
 import { signalOf } from '../../packages/client/src/internal.ts';
 import { Databases } from '../admin/databases.ts';
 import { LeaderAccess } from '../admin/leader-access.ts';
+import type { Replaces } from '../admin/load.ts';
 import { UsageError } from '../base/errors.ts';
 import { escaped } from '../base/terminal-text.ts';
 import type { Terminal } from './output/terminal.ts';
@@ -52,19 +53,31 @@ export async function confirm(
   if (!agrees) throw new UsageError(declined);
 }
 
-/** Calls `confirm` if the cluster has this database. */
+/**
+ * Returns what a load may replace. If the database has tables, the user must agree or pass --yes.
+ * @throws UsageError if the user does neither
+ */
 export async function confirmReplacingDatabase(
   terminal: Terminal,
   options: ConfirmOptions & ServersOptions,
   database: string,
   declined: string,
-): Promise<void> {
-  if (!wouldAsk(terminal, options)) return;
+): Promise<Replaces> {
+  if (options.yes === true) return 'anything';
   const { dial, servers, timeout } = options;
   const leader = new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
-  if (!(await new Databases(leader).exists(database))) return;
+  if (!(await new Databases(leader).hasTables(database))) return 'empty';
+  if (!wouldAsk(terminal, options)) throw notReplaced(database);
   const warning = `This replaces everything in the live database ${database}.`;
   await confirm(terminal, options, { warning, database, declined });
+  return 'anything';
+}
+
+/** Returns the refusal to replace a database without the user's consent. */
+export function notReplaced(database: string): UsageError {
+  return new UsageError(
+    `the database "${database}" has tables, so nothing was changed: add --yes to replace everything in it, or choose another name`,
+  );
 }
 
 /** Calls `confirm` once if any of these files exists. */

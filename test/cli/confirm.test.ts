@@ -5,7 +5,10 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
+import { importFile } from '../../src/cli/commands/import.ts';
+import { confirmReplacingDatabase } from '../../src/cli/confirm.ts';
 import { run } from '../../src/cli/main.ts';
+import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { bufferedText } from '../support/buffered-text.ts';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
@@ -75,8 +78,11 @@ for (const [name, args, { answer = 'y', create, exists }] of [
 ]) {
   t.test(name, async (t) => {
     const ways = [() => atTerminal(args, `${answer}\n`), () => atTerminal([...args, '--yes'], '')];
-    // Only `database drop` requires --yes of a script.
-    if (name !== 'database drop') ways.push(() => script(...args));
+    if (answer === 'app') {
+      await create();
+      t.match(await script(...args), { code: 2, err: /add --yes/ }, 'a script needs --yes');
+      t.ok(await exists());
+    } else ways.push(() => script(...args));
     for (const [i, agree] of ways.entries()) {
       await create();
       t.match(await atTerminal(args, ['\n', '', 'no\n'][i]), { code: 2, err: /^This / });
@@ -87,8 +93,8 @@ for (const [name, args, { answer = 'y', create, exists }] of [
   });
 }
 
-t.test('a script, which is not asked, is told that it has replaced a database', async (t) => {
-  const load = async () => (await script('import', 'twice', other, '--skip-check')).err;
+t.test('a script is told that it has replaced a database', async (t) => {
+  const load = async () => (await script('import', 'twice', other, '--skip-check', '--yes')).err;
   t.equal(await load(), 'loaded 8192 bytes into twice\n');
   t.equal(await load(), 'loaded 8192 bytes into twice, replacing its previous contents\n');
   await script('database', 'drop', 'twice', '--yes');
@@ -103,6 +109,22 @@ t.test('there is no question if nothing would be lost', async (t) => {
   ]) {
     t.match(await atTerminal(args, ''), { code: 0 });
   }
+});
+
+t.test('a database without tables is replaced without a question', async (t) => {
+  await script('sql', 'emptied', 'CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT)');
+  await script('sql', 'emptied', 'DROP TABLE t');
+  t.match(await script('import', 'emptied', other, '--skip-check'), { code: 0 });
+  t.match(await script('sql', 'emptied', 'SELECT * FROM countries'), { code: 0 });
+});
+
+t.test('a database that gains a table after the check is not replaced', async (t) => {
+  const terminal = { in: Readable.from([]), out: new PassThrough(), err: new PassThrough() };
+  const options = { servers: [daemon.address], dial: connectTo, timeout: 60_000, skipCheck: true };
+  const replaces = await confirmReplacingDatabase(terminal, options, 'late', 'declined');
+  await script('sql', 'late', 'CREATE TABLE orders AS SELECT 42 AS id');
+  await t.rejects(importFile(terminal, 'late', other, replaces, options), { message: /add --yes/ });
+  t.match(await script('sql', 'late', 'SELECT * FROM orders'), { code: 0, out: /42/ });
 });
 
 t.test('recover and convert', async (t) => {

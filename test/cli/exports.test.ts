@@ -113,7 +113,7 @@ t.test('a file of libSQL imports with its vector index', async (t) => {
       UPDATE sqlite_master SET sql = sql || ' RANDOM ROWID' WHERE name = 'r'`,
     );
     const before = readFileSync(path);
-    t.match(await builtDqlited(['import', '-s', address, 'movies', path]), {
+    t.match(await builtDqlited(['import', '-s', address, 'movies', path, '--yes']), {
       code: 0,
       err: /RANDOM ROWID.*vector index near was rebuilt.*far_shadow, were dropped/s,
     });
@@ -131,7 +131,10 @@ t.test('a file of libSQL imports with its vector index', async (t) => {
 t.test('an FTS4 table imports with a warning, unless something depends on it', async (t) => {
   const path = join(directory, 'fts4');
   const put = () =>
-    fetch(`http://${address}/v1/namespaces/old/file`, { method: 'PUT', body: readFileSync(path) });
+    fetch(`http://${address}/v1/namespaces/old/file?replace=true`, {
+      method: 'PUT',
+      body: readFileSync(path),
+    });
   sqlite(
     path,
     'CREATE TABLE keep AS SELECT 42 AS x; CREATE VIRTUAL TABLE f USING fts4(a); CREATE VIRTUAL TABLE g USING fts4(a)',

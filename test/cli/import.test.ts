@@ -48,12 +48,13 @@ function make(name: string, ...first: string[]): string {
 
 const daemon = await daemonFor(t);
 const load = (database: string, path: string, ...flags: string[]) =>
-  dqlited(['import', '-s', daemon.address, database, path, ...flags]);
+  dqlited(['import', '-s', daemon.address, database, path, '--yes', ...flags]);
 const sql = (database: string, text: string) =>
   dqlited(['sql', '-s', daemon.address, database, text, '--format', 'csv']);
 const targetOf = (database: string, signal?: AbortSignal) => ({
   leader: new LeaderAccess([daemon.address], connectTo, signal),
   database,
+  replaces: 'anything' as const,
   onProgress: () => {},
 });
 
@@ -163,7 +164,14 @@ t.test('a file that is cut off or damaged replaces nothing', async (t) => {
 t.test('pages that change on their way replace nothing', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });
-  const response = await dqlited(['import', '-s', proxy.addresses.join(), 'good', make('sent')]);
+  const response = await dqlited([
+    'import',
+    '-s',
+    proxy.addresses.join(),
+    'good',
+    make('sent'),
+    '--yes',
+  ]);
   t.match(response, { code: 1, err: /differ from those that were sent/ });
   t.equal(await contentOf('good'), contentOfFile(file('good')));
 });

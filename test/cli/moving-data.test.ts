@@ -167,7 +167,7 @@ const moves: Record<string, (round: number) => Promise<Move>> = {
     const note = random.int(0, 2) === 0 ? damage(pick(victims.sort())) : undefined;
     const observe = () => contentOf('target');
     return {
-      args: ['import', 'target', path],
+      args: ['import', 'target', path, '--yes'],
       note,
       mayFail: note !== undefined,
       observe,
@@ -226,7 +226,7 @@ const moves: Record<string, (round: number) => Promise<Move>> = {
     const { note, path } = archiveCopy();
     const observe = () => contentOf('target');
     return {
-      args: ['restore', '--from', path, '--database', 'archived', '--as', 'target'],
+      args: ['restore', '--from', path, '--database', 'archived', '--as', 'target', '--yes'],
       note,
       mayFail: note !== 'whole',
       observe,

@@ -83,7 +83,7 @@ t.test("a table whose check calls an application's function can be dumped", asyn
 
 t.test("a dumped file that needs an application's function loads by default", async (t) => {
   const path = join(directory, 'own.db');
-  const load = (...more) => dqlited(['import', '-s', address, 'own', path, ...more]);
+  const load = (...more) => dqlited(['import', '-s', address, 'own', path, '--yes', ...more]);
   const named = /needs the function sha3/;
   sqlite(path, 'CREATE TABLE t (v); CREATE INDEX i ON t (sha3(v)); INSERT INTO t VALUES (1)');
   await load('--force');

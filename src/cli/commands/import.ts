@@ -1,13 +1,19 @@
 import { type Command, Option } from 'commander';
 import { DatabaseConnection, signalOf } from '../../../packages/client/src/internal.ts';
+import { isExistsError } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
-import { type LoadedFile, loadFile } from '../../admin/load.ts';
+import { type LoadedFile, loadFile, type Replaces } from '../../admin/load.ts';
 import { askForSqlFeatures } from '../../admin/sql-features.ts';
 import { UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import { uncheckedFile } from '../../sqlite-file/unchecked-file.ts';
-import { type ConfirmOptions, confirmReplacingDatabase, yesOption } from '../confirm.ts';
+import {
+  type ConfirmOptions,
+  confirmReplacingDatabase,
+  notReplaced,
+  yesOption,
+} from '../confirm.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
@@ -55,7 +61,7 @@ export function addImportCommand(program: Command, terminal: Terminal): void {
         'load the pages as they are, even if they are corrupt or dqlited cannot parse the schema',
       ).conflicts('table'),
     )
-    .addOption(yesOption('replacing a database'))
+    .addOption(yesOption('replacing a database that has tables'))
     .addHelpText(
       'after',
       `
@@ -78,8 +84,9 @@ Examples:
         (option) => command.getOptionValueSource(option.attributeName()) === 'cli',
       );
       if (given !== undefined) throw new UsageError(`${given.long} needs --table NAME`);
-      await confirmReplacingDatabase(terminal, options, database, 'nothing was imported');
-      return importFile(terminal, database, path, options);
+      const declined = 'nothing was imported';
+      const replaces = await confirmReplacingDatabase(terminal, options, database, declined);
+      return importFile(terminal, database, path, replaces, options);
     },
   );
 }
@@ -132,6 +139,7 @@ export async function importFile(
   terminal: Terminal,
   database: string,
   path: string,
+  replaces: Replaces,
   { dial, force = false, quickCheck = false, servers, skipCheck, timeout }: ImportOptions,
 ): Promise<void> {
   const signal = signalOf({ timeoutMs: timeout });
@@ -140,11 +148,15 @@ export async function importFile(
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
-    const { hasReplaced, isCompared } = await leader.withRetries(
-      announcingRetries(terminal, () =>
-        loadFile(file, { leader, database, onProgress }).finally(() => bar.end()),
-      ),
-    );
+    const { hasReplaced, isCompared } = await leader
+      .withRetries(
+        announcingRetries(terminal, () =>
+          loadFile(file, { leader, database, replaces, onProgress }).finally(() => bar.end()),
+        ),
+      )
+      .catch((error: unknown) => {
+        throw isExistsError(error) ? notReplaced(database) : error;
+      });
     const replacing = hasReplaced ? ', replacing its previous contents' : '';
     say(terminal, `loaded ${bytes} bytes into ${database}${replacing}`);
     if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');

@@ -154,12 +154,12 @@ async function restoreAs(
   options: RestoreOptions,
 ): Promise<void> {
   const declined = 'nothing was restored: choose another name with --as';
-  await confirmReplacingDatabase(terminal, options, name, declined);
+  const replaces = await confirmReplacingDatabase(terminal, options, name, declined);
   const { withRestoredFile } = await import('../../admin/offline/restoration.ts');
   const restored = await endingOnInterrupt(() =>
     withRestoredFile(requestOf(options, terminal), database, async (path) => {
       // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.
-      await importFile(terminal, name, path, { ...options, skipCheck: true });
+      await importFile(terminal, name, path, replaces, { ...options, skipCheck: true });
       await warnOfDamage(terminal, name, path);
     }),
   );

@@ -3,6 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { DatabaseExists } from '../../admin/databases.ts';
+import type { Replaces } from '../../admin/load.ts';
 import { DqliteError, Failure } from '../../base/errors.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
@@ -79,20 +81,42 @@ async function download(exchange: Exchange, deps: FileRoutesDependencies): Promi
 async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Promise<string[]> {
   const { names, request } = exchange;
   const database = checkedName(names.name ?? '');
-  const onlyNew = request.headers['if-none-match'] === '*';
+  const replaces = replacesOf(exchange);
   if (request.headers['content-range'] !== undefined)
     throw malformed('send the whole file, without Content-Range');
   let warnings: string[] = [];
   await withUpload(exchange, deps.maxFileBytes, (path) =>
     withDatabases(exchange, deps, (databases, signal) =>
-      withSoundFile(path, { signal, askServer: () => databases.sqlFeatures(database) }, (file) => {
-        warnings = file.warnings(database);
-        return databases.load(database, file, onlyNew);
-      }),
+      withSoundFile(
+        path,
+        { signal, askServer: () => databases.sqlFeatures(database) },
+        async (file) => {
+          warnings = file.warnings(database);
+          // The leader checks too, but not in 0.7.0, and not if the schema is unreadable.
+          if (replaces === 'empty' && (await databases.hasTables(database)))
+            throw notReplaced(database);
+          await databases.load(database, file, replaces).catch((error: unknown) => {
+            throw replaces === 'empty' && error instanceof DatabaseExists
+              ? notReplaced(database)
+              : error;
+          });
+        },
+      ),
     ),
   );
   recordChange(exchange, deps, { kind: 'import', database });
   return warnings;
+}
+
+function replacesOf({ query, request }: Exchange): Replaces {
+  if (request.headers['if-none-match'] === '*') return 'nothing';
+  return query.get('replace') === 'true' ? 'anything' : 'empty';
+}
+
+function notReplaced(database: string): DatabaseExists {
+  return new DatabaseExists(
+    `the database "${database}" has tables: add ?replace=true to replace everything in it`,
+  );
 }
 
 /**

@@ -1,9 +1,12 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError, WireError } from '../../base/errors.ts';
+import { loadCondition } from '../../protocol/load-condition.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
+import { peekAt } from '../../replica/freed-pages.ts';
 import type { Replica } from '../../replica/replica.ts';
+import { countTables } from '../../vfs/count-tables.ts';
 import { refusalOfChange, refusalOfGrowth } from '../../vfs/page-store.ts';
 import { publishContent } from '../../vfs/versions/publish-steps.ts';
 import { NewContent } from '../sessions/new-content.ts';
@@ -44,7 +47,7 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
       yield* session.task.pause((task) => waitForPromise(written, task, 'the disk'), 'notLeader');
     }
     continues = !arriving.isComplete;
-    if (arriving.isComplete) yield* replace(session, open, arriving, check?.onlyNew === 1);
+    if (arriving.isComplete) yield* replace(session, open, arriving, check?.onlyNew);
   } finally {
     if (!continues) arriving.release();
     if (!continues) session.arriving = undefined;
@@ -77,12 +80,17 @@ function* replace(
   session: Session,
   open: OpenDatabase,
   content: NewContent,
-  onlyNew: boolean,
+  condition: number | undefined,
 ): Steps {
   const replica = replicaOf(session, open);
+  const { database } = replica;
   yield* open.executor.replaceContent(() => {
-    if (onlyNew && replica.written) throw DqliteError.of('databaseExists');
-    return publishContent(replica.database, content.complete());
+    const isInTheWay =
+      condition === loadCondition.empty
+        ? countTables((page) => peekAt(database, page, database.head)) > 0
+        : condition === loadCondition.nothing && replica.written;
+    if (isInTheWay) throw DqliteError.of('databaseExists');
+    return publishContent(database, content.complete());
   });
   content.published();
 }

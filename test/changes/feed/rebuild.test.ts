@@ -60,7 +60,7 @@ function runOnce(addresses, database, statements) {
 /** Imports a file created by native SQLite. */
 async function load(address, database, statements, file) {
   spawnSync('sqlite3', [file], { input: statements.map((one) => `${one};\n`).join('') });
-  await command(address, 'import', database, file);
+  await command(address, 'import', database, file, '--yes');
 }
 
 /** Writes a final row, waits for it to arrive, and compares the copy with native SQLite. */

@@ -66,6 +66,17 @@ t.test('a file that is refused changes nothing, and leaves nothing behind', asyn
   t.strictSame(readdirSync(uploads), []);
 });
 
+t.test('a database with tables is replaced only on request', async (t) => {
+  const path = join(directory, 'countries.db');
+  sqlite(path, 'CREATE TABLE countries (name)');
+  const body = readFileSync(path);
+  t.match(await put('twice', bytes), /^200/);
+  t.match(await put('twice', body), /^400 .*add \?replace=true/);
+  t.ok((await contentOf('twice')) === contentOfFile(original));
+  t.equal((await fetch(`${urlOf('twice')}?replace=true`, { method: 'PUT', body })).status, 200);
+  t.equal(await contentOf('twice'), contentOfFile(path));
+});
+
 t.test('an upload that breaks off makes way for the next one', async (t) => {
   const broken = request(urlOf('other'), {
     method: 'PUT',

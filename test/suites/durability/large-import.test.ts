@@ -40,7 +40,7 @@ t.test('a file larger than the memory becomes a database, or nothing changes', a
   let server = await startDaemon({ directory, port, flags });
   t.teardown(() => server.kill());
   const load = (name: string, ...more: string[]) =>
-    dqlited(['import', '-s', server.address, ...more, name, file]);
+    dqlited(['import', '-s', server.address, ...more, name, file, '--yes']);
   const contentOf = async (name: string): Promise<string> => {
     const connection = await SqlConnection.open(port, name);
     const [values = []] = await connection.query(summary);

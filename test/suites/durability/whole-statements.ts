@@ -121,7 +121,7 @@ export class WholeTable {
   }
 
   async #load(file: string): Promise<void> {
-    await execute(program, ['import', '-s', this.#servers.join(), databaseName, file]);
+    await execute(program, ['import', '-s', this.#servers.join(), databaseName, file, '--yes']);
   }
 
   async #number(query: string): Promise<number> {

@@ -106,7 +106,7 @@ t.test('an index on a replaced function does not count as corruption', async (t)
     "CREATE TABLE t (w); CREATE INDEX i ON t (lower(w)); INSERT INTO t VALUES ('Ä')",
   );
   const file = await site.dump('app');
-  t.match(await dqlited(['import', 'copy', file, ...site.servers]), { code: 0 });
+  t.match(await dqlited(['import', 'copy', file, '--yes', ...site.servers]), { code: 0 });
   t.match(await dqlited(['backup', 'verify', '--quick-check', ...site.from]), { code: 0 });
   const plain = await daemonFor(t);
   t.match(await dqlited(['import', 'copy', file, '-s', plain.address]), {

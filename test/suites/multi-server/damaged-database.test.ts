@@ -87,7 +87,7 @@ for (const [name, bytes] of Object.entries(damaged)) {
     await run('import', name, good, '--skip-check');
     await run('database', 'set', name, 'changes', 'on');
     writeFileSync(scratch, bytes);
-    t.match(await run('import', name, scratch, '--skip-check'), { code: 0 });
+    t.match(await run('import', name, scratch, '--skip-check', '--yes'), { code: 0 });
 
     const named = new RegExp(`corruption in database \\\\?"${name}`);
     const sql = 'SELECT length(a) FROM t';
@@ -112,7 +112,7 @@ for (const [name, bytes] of Object.entries(damaged)) {
     t.ok(isSame(await download(name)), 'download');
     t.match(await run('dump', name, scratch), { code: 0 });
     t.ok(isSame(readFileSync(scratch)), 'dump');
-    t.match(await run('import', 'healthy', scratch), { err: /damaged/ });
+    t.match(await run('import', 'healthy', scratch, '--yes'), { err: /damaged/ });
     const servers = new ServerList(cluster.addresses, connectTo);
     const pages = new PageClient({
       maxTransactionMs: Infinity,
@@ -131,7 +131,9 @@ for (const [name, bytes] of Object.entries(damaged)) {
     );
     t.match(await run(...restore, '--as', `${name}2`), { code: 0, err: /warning: .*integrity/ });
     t.ok(isSame(await download(`${name}2`)), 'restore');
-    t.match(await run('import', `${name}2`, good, '--skip-check'), { code: 0 });
+    const replace = ['import', `${name}2`, good, '--skip-check'];
+    t.match(await run(...replace), { code: 2, err: /add --yes/ });
+    t.match(await run(...replace, '--yes'), { code: 0 });
     t.match(await rowsOf(`${name}2`), allRows, 'replace');
     t.match(await run('database', 'drop', name, '--yes'), { code: 0 });
     t.equal((await http(`v1/namespaces/${name}/file`)).status, 404, 'drop');

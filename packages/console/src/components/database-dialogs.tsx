@@ -33,7 +33,8 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
   const load = async (form: FormData): Promise<void> => {
     const name = database ?? nameIn(form);
     const headers = database === undefined ? { 'if-none-match': '*' } : {};
-    const warnings = await upload(`${managedPath(name)}/file`, form.get('file') as File, headers);
+    const path = `${managedPath(name)}/file${database === undefined ? '' : '?replace=true'}`;
+    const warnings = await upload(path, form.get('file') as File, headers);
     loaded.current = { name, warnings };
     if (warnings.length === 0) leave();
   };
