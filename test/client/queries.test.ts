@@ -21,6 +21,14 @@ await database.exec('CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT UNIQU
 
 t.beforeEach(() => database.exec('DELETE FROM notes').then(() => {}));
 
+t.test('sql.values refuses rows whose keys differ', async (t) => {
+  const [short, long] = [{ id: 1 }, { id: 2, text: 'b' }];
+  const refusal = { code: 'misuse', message: /rows 0 and 1 has the key "text"/ };
+  t.throws(() => sql.values([short, long]), refusal);
+  t.throws(() => sql.values([long, short]), refusal);
+  t.throws(() => sql.values([{ id: 1, n: 1 }, long]), refusal);
+});
+
 t.test('values in a template are parameters, whatever they contain', async (t) => {
   const text = "'); DROP TABLE notes; --";
   await database.exec(

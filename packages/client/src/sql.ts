@@ -45,13 +45,22 @@ sql.id = (...names: readonly string[]): Sql => {
 };
 
 /**
- * Builds the column list and VALUES clause of an INSERT. The first row determines the columns.
+ * Builds the column list and VALUES clause of an INSERT. All rows must have the same keys.
  *
  *     sql`INSERT INTO notes ${sql.values([{ text: 'a' }, { text: 'b' }])}`
  */
 sql.values = (rows: readonly { readonly [column: string]: Parameter }[]): Sql => {
   const columns = Object.keys(rows[0] ?? {});
   if (columns.length === 0) throw new ClientError('misuse', 'sql.values needs a row with a column');
+  const known = new Set(columns);
+  for (const [index, row] of rows.entries()) {
+    const odd =
+      Object.keys(row).find((name) => !known.has(name)) ??
+      columns.find((name) => !Object.hasOwn(row, name));
+    if (odd === undefined) continue;
+    const message = `only one of the rows 0 and ${index} has the key "${odd}": give all rows of sql.values the same keys, with null for a missing value`;
+    throw new ClientError('misuse', message);
+  }
   const placeholders = `(${columns.map(() => '?').join(', ')})`;
   const names = columns.map((name) => sql.id(name).text).join(', ');
   const text = `(${names}) VALUES ${rows.map(() => placeholders).join(', ')}`;

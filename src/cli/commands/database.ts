@@ -26,9 +26,16 @@ const changeTimeoutMs = 3_600_000;
 export function addDatabaseCommands(program: Command, terminal: Terminal): void {
   const group = program
     .command('database')
-    .description('list, copy, rename and drop databases, and change their settings');
+    .description('list, create, copy, rename and drop databases, and change their settings');
   addList(group, terminal);
   addSettings(group, terminal);
+  withServers(group.command('create'), setTimeoutMs)
+    .description('create an empty database')
+    .argument('<name>', 'the database')
+    .action(async (name: string, options: ServersOptions) => {
+      await databases(options).create(name);
+      say(terminal, `created ${name}`);
+    });
   withServers(group.command('drop'), changeTimeoutMs)
     .description('delete a database and all its contents')
     .argument('<name>', 'the database')

@@ -38,3 +38,9 @@ export function takesLock(sql: string): boolean {
   const [, mode] = leadingTokens(sql, 2);
   return mode === 'IMMEDIATE' || mode === 'EXCLUSIVE';
 }
+
+/** Returns true for a statement that begins a transaction if none is open. */
+export function mayBegin(sql: string): boolean {
+  const keyword = firstKeyword(sql);
+  return keyword === 'BEGIN' || keyword === 'SAVEPOINT';
+}

@@ -5,7 +5,7 @@ import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
 import { parseAddress } from '../../base/address.ts';
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
-import { anybody } from '../../gateway/ports/access.ts';
+import { anybody, type Identity } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../observe/audit.ts';
 import type { Links } from '../forwarding/links.ts';
 import { localSocket } from '../forwarding/local-socket.ts';
@@ -126,7 +126,7 @@ export async function withDatabases<T>(
   const timer = setTimeout(() => ended.abort(), timeoutMs).unref();
   exchange.response.once('close', () => ended.abort());
   try {
-    return await work(databasesFor(exchange, ended.signal, deps), ended.signal);
+    return await work(databasesFor(exchange.identity, ended.signal, deps), ended.signal);
   } catch (error) {
     throw toHttpError(error);
   } finally {
@@ -154,8 +154,8 @@ async function refuseOptions(exchange: Exchange): Promise<void> {
 }
 
 /** Returns a `Databases` object that acts on the current leader with the client's permissions. */
-function databasesFor(
-  { identity }: Exchange,
+export function databasesFor(
+  identity: Identity,
   signal: AbortSignal,
   deps: DatabaseRoutesDependencies,
 ): Databases {
@@ -170,7 +170,8 @@ function databasesFor(
   return new Databases(new LeaderAccess([...new Set([address, ...members])], dial, signal));
 }
 
-function toHttpError(error: unknown): unknown {
+/** Converts an error of `Databases`. Unexpected errors are returned unchanged. */
+export function toHttpError(error: unknown): unknown {
   if (error instanceof NoSuchDatabase) return new HttpError(404, 'NOT_FOUND', error.message);
   if (error instanceof DatabaseExists) return new HttpError(400, 'DATABASE_EXISTS', error.message);
   if (error instanceof UsageError) return malformed(error.message);

@@ -31,7 +31,7 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
   const { memory, query } = exchange;
   const response = exchange.responseBody('text/plain; charset=utf-8');
   const preserve = query.get('preserve_row_ids') ?? 'false';
-  const opening = openingOf(exchange, deps);
+  const opening = await openingOf(exchange, deps);
   const session = new ClientSession(deps.sessions, opening);
   const size = new ResponseSize(deps.maxResponseBytes, memory);
   const source: DumpSource = {

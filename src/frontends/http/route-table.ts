@@ -6,7 +6,6 @@ import { maxResultBytes } from '../../changes/live/live-query.ts';
 import type { Subscriptions } from '../../changes/live/subscriptions.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import type { Operations } from '../../observe/operations.ts';
-import { rateLimited } from '../../observe/warnings.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { Invitations } from '../../security/certificates/invitations.ts';
 import { type Config, maxResponseBytes } from '../../settings/config.ts';
@@ -16,12 +15,13 @@ import { createSessions } from '../forwarding/sessions.ts';
 import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
+import { type DefaultOpening, openingOfDefault } from './default-database.ts';
 import { dumpRoutes } from './dump-routes.ts';
 import { explainRoute } from './explain-route.ts';
 import { fileRoutes } from './file-routes.ts';
 import { HttpError } from './http-error.ts';
 import type { HttpServerDependencies } from './http-server.ts';
-import { defaultDatabase, type LibsqlDependencies, libsqlRoutes } from './libsql/libsql-routes.ts';
+import { type LibsqlDependencies, libsqlRoutes } from './libsql/libsql-routes.ts';
 import { serverRoutes } from './libsql/server-routes.ts';
 import { webSocketRoutes } from './libsql/websocket/websocket-routes.ts';
 import { memberRoutes } from './member-routes.ts';
@@ -66,21 +66,14 @@ export function routeTable(
   const { config, credentials, dial, gateway, subscriptions } = server;
   const links = new Links({ gateway, dial, credentials, frontEnd: 'HTTP' });
   const sessions = createSessions(links, config.maxStatementSize);
-  const onNameless = rateLimited(() =>
-    server.logger.warn(
-      { database: defaultDatabase },
-      'a libSQL client did not name a database: its URL must end with a slash, like http://HOST:PORT/NAME/',
-    ),
-  );
+  const forDatabases = { address, audit: server.access.audit, dial: server.dial, gateway, links };
+  const defaultOpening: DefaultOpening = (identity) => openingOfDefault(identity, forDatabases);
   const libsql: LibsqlDependencies = {
     gateway,
     dial,
     sessions,
-    databaseOf: ({ names, request }) => {
-      const named = namedDatabase(request, names, config.databaseByHost);
-      if (named === undefined) onNameless();
-      return named ?? defaultDatabase;
-    },
+    databaseOf: ({ names, request }) => namedDatabase(request, names, config.databaseByHost),
+    defaultOpening,
     extendedCodes: config.extendedErrorCodes,
     maxResponseBytes: maxResponseBytes(config),
     maxMessageBytes: config.maxMessageSize,
@@ -96,11 +89,11 @@ export function routeTable(
     sessions,
     shared: gateway.shared,
   });
-  const forDatabases = { address, audit: server.access.audit, dial: server.dial, gateway, links };
   const forSql = [
     ...fast(
       plainRoutes({
         sessions,
+        defaultOpening,
         byHost: config.databaseByHost,
         maxResponseBytes: maxResponseBytes(config),
       }),

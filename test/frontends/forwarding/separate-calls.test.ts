@@ -7,7 +7,7 @@ import {
   requestLifetimeMs,
 } from '../../../src/frontends/forwarding/foreign-key-requests.ts';
 import { daemonFor } from '../../support/daemon.ts';
-import { ask, execute, post, statement } from '../../support/libsql.ts';
+import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { HranaSocket } from '../../support/web-client.ts';
 
 const { address } = await daemonFor(t);
@@ -107,8 +107,35 @@ t.test('a rebuild in separate script requests keeps the child rows', async (t) =
   t.strictSame(await plain('script', 'DROP TABLE p q'), misspelled, 'errors keep their position');
 });
 
-t.test('a lone BEGIN warns that nothing stays open', async (t) => {
-  t.match(await plain('script', 'BEGIN'), { warning: /no transaction stays open/ });
+t.test('a request that only begins a transaction and ends its stream fails', async (t) => {
+  const url = `http://${address}/lone`;
+  const close = { type: 'close' };
+  const refusal = { code: 'MISSING_COMMIT', message: /transaction\(\) or batch\(\)/ };
+  for (const sql of ['BEGIN', '/* write */ begin immediate;', 'SAVEPOINT a']) {
+    for (const request of [execute(sql), batch(sql), sequence(sql)])
+      t.match(await new LibsqlStream(url).send(request, close), [refusal, close], sql);
+    const { body, status } = await post(`${url}/v1/execute`, { stmt: statement(sql) });
+    t.match([status, JSON.parse(body)], [400, refusal]);
+    t.match(await post(url, { statements: [sql] }), { status: 400, body: /MISSING_COMMIT/ });
+    t.match(await plain('lone', sql), { code: 'MISSING_COMMIT' });
+  }
+  const whole = [execute('BEGIN'), execute('CREATE TABLE t (a)'), execute('COMMIT'), close];
+  t.strictSame((await new LibsqlStream(url).send(...whole)).map(outcomeOf), Array(4).fill('ok'));
+
+  // The lock holds the BEGIN back until the server has read the message that closes its stream.
+  const holder = new LibsqlStream(url);
+  t.equal(outcomeOf(await holder.execute('BEGIN IMMEDIATE')), 'ok');
+  const client = await HranaSocket.open(`ws://${address}/lone`);
+  await client.hello();
+  const [, begun] = [
+    { type: 'open_stream' },
+    execute('BEGIN IMMEDIATE'),
+    { type: 'close_stream' },
+  ].map((one) => client.request({ ...one, stream_id: 1 }));
+  await client.request({ type: 'open_stream', stream_id: 2 });
+  await holder.send(close);
+  t.match(await begun, refusal);
+  client.socket.close();
 });
 
 t.test('a lone pragma covers one login and database, for a limited time', async (t) => {

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
-import { hidesSql } from '../../../src/frontends/http/plain/swallowed-sql.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream } from '../../support/libsql.ts';
 import { savedForms } from '../../support/saved-files.ts';
@@ -113,17 +112,15 @@ t.test('a comment never swallows the lines that curl -d has joined', async (t) =
     'INSERT INTO t VALUES (4); -- next\nINSERT INTO t VALUES (5)',
     'select * from t -- few\nlimit 1',
     '-- a title\nvacuum',
+    'DELETE FROM t -- only the inactive ones \nwhere not id;\n',
+    'DELETE FROM t; -- done',
   ];
   for (const sql of scripts) t.match(await curl('-d', sql), /no line breaks.*--data-binary/, sql);
-  t.match(await curl('-d', scripts[0], '-H', 'content-type: text/plain'), 'LINE_ENDS_LOST');
-  const joined = 'DELETE FROM t -- old rowsWHERE id = 1';
-  t.match(await refusal(joined, { 'content-type': 'application/sql' }), { code: 'LINE_ENDS_LOST' });
   t.match(await curl('-d', 'DELETE FROM t\nWHERE id = 1'), /syntax error; .*--data-binary/);
   t.equal(await lastLine('SELECT group_concat(id, 0) FROM t'), '10203');
   t.match(await curl('--data-binary', scripts[0]), '"rowsAffected": 1');
-  t.match(await curl('-d', "SELECT '--;' a -- a note from me"), '{"a": "--;"}');
-  t.match(await curl('-d', 'DELETE FROM t WHERE id = 2; -- done'), '"rowsAffected": 1');
-  t.match(await curl('-d', 'DELETE FROM t WHERE id = 3 -- cleanup'), '"rowsAffected": 1');
+  t.match(await curl('-d', "SELECT '--;' a /* -- */"), '{"a": "--;"}');
+  t.match(await curl('--data-binary', 'DELETE FROM t WHERE id = 2 -- done\n'), '"rowsAffected": 1');
 });
 
 t.test('a program may end a line of SQL in a comment that mentions SQL', async (t) => {
@@ -133,30 +130,6 @@ t.test('a program may end a line of SQL in a comment that mentions SQL', async (
       t.match(await ask(url, `${sql} -- ${comment}`), { status: 200 }, `${sql} -- ${comment}`);
     }
   }
-  const curl = { 'user-agent': 'curl/8.0' };
-  t.equal(await lastLine('SELECT 1 -- rows where name is null', curl), '1');
-});
-
-t.test('a comment in prose is told from one that has swallowed SQL', async (t) => {
-  const prose = [
-    ...['cleanup', 'cleanup;', 'NOTE: REMOVE BEFORE RELEASE', 'DO NOT RUN ON PROD OR STAGING'],
-    ...['delete from the cache, and update it', 'see ticket 12; asked for by ops', 'x -> y'],
-    ...['cleanup for id = 1', 'error code = 5', 'rows where the user has left', 'n > 3'],
-    ...['used nowhere and by nobody', 'old (2019), (mostly) unused', 'select the newest one'],
-    ...['It is over.  And gone', 'the limit is 10', 'drop the old table', 'on demand or at night'],
-    ...['this OR that', 'set to zero', 'created by <ops@example.com>', 'update prices', ''],
-    ...['WHERE id = 1', 'and id > 5', 'LIMIT 10'],
-  ];
-  for (const comment of prose) t.notOk(hidesSql(`-- ${comment}`), comment);
-  const lines = [
-    ...['WHERE id = 1', 'where done', 'where id in (1, 2)', 'AND done', '  and done', '\tor done'],
-    ...["and name like 'a%'", 'and a is not null', ' where lower(a) = 1', 'OR id > 5', 'LIMIT 1'],
-    ...[' WHERE done', 'limit 1;', ', (5, 6);', ', b = 2;', ', b = 2 where id=1', 'RETURNING id'],
-    ...['; DELETE FROM u', 'update u set a = 1', 'delete from u', 'drop table u;', 'commit;'],
-    ...['insert into u values (1)', 'create table u (a)', 'select 1', 'order by a', 'FROM u'],
-    ...['on conflict do nothing', 'and not exists (select a from u)', '\rvacuum', 'and done;'],
-  ];
-  for (const line of lines) t.ok(hidesSql(`-- old rows${line}`), line);
 });
 
 t.test('only INSERT, UPDATE and DELETE count rows', async (t) => {

@@ -1,9 +1,11 @@
 // Plan: both-nodes
 
 import t from 'tap';
+import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { until } from '../../support/until.ts';
+import { HranaSocket } from '../../support/web-client.ts';
 
 const daemon = await daemonFor(t);
 const base = `http://${daemon.address}`;
@@ -184,7 +186,7 @@ t.test('settings and transactions of one stream are not seen by the next', async
   await first.send(execute('CREATE TEMP TABLE mine (a)'), execute('PRAGMA foreign_keys = OFF'), {
     type: 'close',
   });
-  await first.send(execute('BEGIN'), { type: 'close' });
+  await first.send(execute('BEGIN'), execute('SELECT 1'), { type: 'close' });
   const second = stream('clean');
   t.match(await second.execute('SELECT * FROM mine'), { message: 'no such table: mine' });
   t.match(await second.send({ type: 'get_autocommit' }), [{ is_autocommit: true }]);
@@ -202,11 +204,25 @@ t.test('a request that is too large, and a response that would be', async (t) =>
   t.match(await app.execute('SELECT 1'), { rows: [[{ value: '1' }]] });
 });
 
-t.test('a URL without a name means the database `default`, and the log says so', async (t) => {
-  const nameless = new LibsqlStream(base);
-  await nameless.execute('CREATE TABLE t (a)');
+t.test('a request that names no database is refused until `default` exists', async (t) => {
+  const refusal = /names no database.*NAME\/.*dqlited database create default/;
+  const stmt = statement('CREATE TABLE t (a)');
+  const bodies = {
+    '/v2/pipeline': { requests: [{ type: 'execute', stmt }] },
+    '/v3/cursor': { batch: { steps: [{ stmt }] } },
+    '/v1/execute': { stmt },
+    '/': { statements: [stmt.sql] },
+  };
+  for (const [path, body] of Object.entries(bodies))
+    t.match(await post(base + path, body), { status: 404, body: refusal }, path);
+  const client = await HranaSocket.open(`ws://${daemon.address}`);
+  t.match(await client.hello(), { message: refusal });
+
+  const create = () => dqlited(['database', 'create', '--servers', daemon.address, 'default']);
+  t.match(await create(), { code: 0, err: /created default/ });
+  await new LibsqlStream(base).execute(stmt.sql);
+  t.match(await create(), { code: 2, err: /"default" already/ });
   t.match(await stream('default').execute('SELECT * FROM t'), { rows: [] });
-  t.match(daemon.log(), 'did not name a database: its URL must end with a slash');
 });
 
 t.test('malformed requests are refused', async (t) => {

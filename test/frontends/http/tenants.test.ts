@@ -30,6 +30,7 @@ t.test('the path names the database, else the header, else the host', async (t) 
     ['two', '', { host: 'TWO.db.example.com:8080' }],
     ['default', '', {}],
   ];
+  await ask(`${base}/v1/namespaces/default/create`, { body: {} });
   for (const [name, path, headers] of cases) {
     const body = {
       requests: [execute(`CREATE TABLE t AS SELECT '${name}' AS v`), { type: 'close' }],

@@ -6,6 +6,7 @@ import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import type { SessionTarget } from '../../forwarding/idle-sessions.ts';
 import type { Sessions } from '../../forwarding/sessions.ts';
 import { parseJson } from '../body/json.ts';
+import type { DefaultOpening } from '../default-database.ts';
 import type { Exchange } from '../exchange.ts';
 import { evicted } from '../held-memory.ts';
 import { aborted, HttpError } from '../http-error.ts';
@@ -20,15 +21,16 @@ import { whileConnected } from '../sql/while-connected.ts';
 import { stepsFrom } from './batch.ts';
 import { CursorLines } from './cursor.ts';
 import { type Fields, fieldsOf, listOf } from './input.ts';
-import { actionOf, driverHeader, hidesClose, runPipeline, type Stream } from './pipeline.ts';
+import {
+  actionOf,
+  closesAfterOne,
+  driverHeader,
+  hidesClose,
+  runPipeline,
+  type Stream,
+} from './pipeline.ts';
 import { forwardRequest, ownerOf } from './stream-owner.ts';
 import { Streams } from './streams.ts';
-
-/**
- * The database used when a URL names none. The user may have named one nevertheless, because some
- * libSQL clients drop the last path segment of a URL that has no trailing slash.
- */
-export const defaultDatabase = 'default';
 
 export interface LibsqlDependencies {
   readonly gateway: Gateway;
@@ -41,10 +43,11 @@ export interface LibsqlDependencies {
    */
   readonly extendedCodes: boolean;
   /**
-   * Returns the database that a request addresses.
+   * Returns the database that a request names, if any.
    * @throws HttpError
    */
-  readonly databaseOf: (request: Pick<Exchange, 'names' | 'request'>) => string;
+  readonly databaseOf: (request: Pick<Exchange, 'names' | 'request'>) => string | undefined;
+  readonly defaultOpening: DefaultOpening;
   /** The maximum size of a response. */
   readonly maxResponseBytes: number;
   /** The value of --max-message-size. */
@@ -123,7 +126,7 @@ async function serveOnce(
   deps: LibsqlDependencies,
 ): Promise<void> {
   const { memory } = exchange;
-  const opening = openingOf(exchange, deps);
+  const opening = await openingOf(exchange, deps);
   const body = fieldsOf(await parseJson(await exchange.body(), memory), 'the body');
   const stream = streams.take(opening, null);
   const { session } = stream;
@@ -131,7 +134,7 @@ async function serveOnce(
   try {
     session.beginRequest(freshnessOf(exchange));
     const size = new ResponseSize(deps.maxResponseBytes, memory);
-    const options = { size, memory, extendedCodes: deps.extendedCodes };
+    const options = { size, memory, extendedCodes: deps.extendedCodes, closesNext: () => true };
     const action = await inSlices(actionOf({ ...body, type }, stream, options));
     const text = await whileConnected(exchange, session, async () => action());
     addSeenHeader(exchange, session);
@@ -153,7 +156,7 @@ async function servePipeline(
   deps: LibsqlDependencies,
 ): Promise<void> {
   const { extendedCodes, maxResponseBytes } = deps;
-  const opening = openingOf(exchange, deps);
+  const opening = await openingOf(exchange, deps);
   const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
   const requests = listOf(body.requests, 'requests');
@@ -170,6 +173,7 @@ async function servePipeline(
       size,
       memory,
       extendedCodes,
+      closesNext: () => closesAfterOne(requests),
       hidesClose: hidesClose(exchange.request.headers[driverHeader], requests),
     }),
   ).catch(closing(streams, stream));
@@ -187,7 +191,7 @@ async function serveCursor(
 ): Promise<void> {
   const { extendedCodes, maxResponseBytes } = deps;
   const { memory, trip } = exchange;
-  const opening = openingOf(exchange, deps);
+  const opening = await openingOf(exchange, deps);
   const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
   const { baton: given, batch } = body;
@@ -257,6 +261,11 @@ function closing(streams: Streams, stream: Stream): (error: unknown) => never {
 }
 
 /** @throws HttpError */
-export function openingOf(exchange: Exchange, { databaseOf }: LibsqlDependencies): SessionTarget {
-  return openingFor(exchange.identity, databaseOf(exchange));
+export function openingOf(
+  exchange: Exchange,
+  { databaseOf, defaultOpening }: LibsqlDependencies,
+): SessionTarget | Promise<SessionTarget> {
+  const { identity } = exchange;
+  const database = databaseOf(exchange);
+  return database === undefined ? defaultOpening(identity) : openingFor(identity, database);
 }

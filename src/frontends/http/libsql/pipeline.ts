@@ -1,3 +1,4 @@
+import { isSingle } from '../../../base/sql-statements.ts';
 import { enclosed, joined, type Text } from '../../../formats/long-text.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
 import { syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
@@ -5,10 +6,11 @@ import { memoryOf } from '../../forwarding/bound-statement.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
 import { TransactionLost } from '../../forwarding/outcomes.ts';
 import { runSteps } from '../../forwarding/run-steps.ts';
+import { mayBegin } from '../../forwarding/statement-effects.ts';
 import { noReader } from '../../forwarding/wire-session.ts';
 import { shown, sqlText } from '../body/values.ts';
 import type { HeldMemory } from '../held-memory.ts';
-import { malformed } from '../http-error.ts';
+import { HttpError, malformed } from '../http-error.ts';
 import { toClientError } from '../sql/client-error.ts';
 import type { ResponseSize } from '../sql/response-size.ts';
 import { runScript } from '../sql/run-script.ts';
@@ -41,6 +43,8 @@ export interface PipelineOptions {
    * not happened. A transaction must then not appear to remain open.
    */
   readonly hidesClose?: boolean;
+  /** Returns true if the client closes the stream without running other SQL on it. */
+  readonly closesNext: () => boolean;
 }
 
 /** The memory overhead of one result, excluding its rows. */
@@ -67,6 +71,15 @@ export function hidesClose(driver: unknown, requests: readonly unknown[]): boole
     types[1] === 'get_autocommit' &&
     types[2] === 'close'
   );
+}
+
+/** Returns true if a pipeline has only one request that runs SQL, and closes its stream. */
+export function closesAfterOne(requests: readonly unknown[]): boolean {
+  const types = requests.map((request) => (request as Fields | null)?.type);
+  const running = types.filter(
+    (type) => type === 'execute' || type === 'batch' || type === 'sequence',
+  );
+  return running.length === 1 && types.includes('close');
 }
 
 /**
@@ -131,33 +144,41 @@ export function* actionOf(input: unknown, stream: Stream, options: PipelineOptio
 function* validActionOf(request: Fields, stream: Stream, options: PipelineOptions): Work<Action> {
   const { session, texts } = stream;
   const { memory, size } = options;
+  const unlessLoneBegin = (statements: readonly { sql: string }[], action: Action): Action =>
+    statements.every(({ sql }) => mayBegin(sql) && isSingle(sql))
+      ? beginAction(session, action, options)
+      : action;
   switch (request.type) {
     case 'execute': {
       const statement = yield* statementFrom(request.stmt, texts);
       size.keep(memoryOf(statement));
-      return async () =>
-        enclosed('{"type":"execute","result":', await resultOf(session, statement, options), '}');
+      return unlessLoneBegin([statement], async () =>
+        enclosed('{"type":"execute","result":', await resultOf(session, statement, options), '}'),
+      );
     }
     case 'batch': {
       const steps = yield* stepsFrom(request.batch, texts, memory);
-      return async () => {
-        const runner = new BatchResult(session, options, steps.length);
-        await runBatch(session, steps, runner);
-        session.abortIfRollbackUnnoticed();
-        if (options.hidesClose && session.inTransaction) {
-          await session.run('ROLLBACK', noParameters, noReader);
-          if (!runner.hasFailed) throw malformed(closedByDriver);
-        }
-        return enclosed('{"type":"batch","result":', runner.text(), '}');
-      };
+      return unlessLoneBegin(
+        steps.map(({ statement }) => statement),
+        async () => {
+          const runner = new BatchResult(session, options, steps.length);
+          await runBatch(session, steps, runner);
+          session.abortIfRollbackUnnoticed();
+          if (options.hidesClose && session.inTransaction) {
+            await session.run('ROLLBACK', noParameters, noReader);
+            if (!runner.hasFailed) throw malformed(closedByDriver);
+          }
+          return enclosed('{"type":"batch","result":', runner.text(), '}');
+        },
+      );
     }
     case 'sequence': {
       const sql = sqlFrom(request, texts);
-      return async () => {
+      return unlessLoneBegin([{ sql }], async () => {
         size.begin('');
         await runScript(session, sql, memory).finally(() => session.abortIfRollbackUnnoticed());
         return '{"type":"sequence"}';
-      };
+      });
     }
     case 'describe': {
       const sql = sqlFrom(request, texts);
@@ -183,6 +204,21 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
     default:
       throw malformed(`unknown request type ${shown(request.type)}`);
   }
+}
+
+/**
+ * Makes a request that only begins a transaction fail if its stream closes next. The client means
+ * the transaction for its later statements, which would commit one by one on other streams.
+ */
+function beginAction(session: ClientSession, begin: Action, options: PipelineOptions): Action {
+  return async () => {
+    const wasOpen = session.inTransaction;
+    const response = await begin();
+    if (wasOpen || !session.inTransaction || !options.closesNext()) return response;
+    const message =
+      "the transaction would end with this request, which closes its connection: use the driver's transaction() or batch() instead of executing BEGIN";
+    throw new HttpError(400, 'MISSING_COMMIT', message);
+  };
 }
 
 async function resultOf(

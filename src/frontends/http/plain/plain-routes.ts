@@ -1,8 +1,8 @@
 import { ClientSession } from '../../forwarding/client-session.ts';
 import type { Sessions } from '../../forwarding/sessions.ts';
+import type { DefaultOpening } from '../default-database.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed, withErrorField } from '../http-error.ts';
-import { defaultDatabase } from '../libsql/libsql-routes.ts';
 import { namedDatabase, openingFor } from '../named-database.ts';
 import type { Route } from '../route.ts';
 import { addSeenHeader, freshnessOf } from '../sql/freshness.ts';
@@ -17,6 +17,7 @@ import { statementsFrom } from './statements.ts';
 
 export interface PlainDependencies {
   readonly sessions: Sessions;
+  readonly defaultOpening: DefaultOpening;
   /** The value of --database-by-host. */
   readonly byHost: boolean;
   /** The maximum size of a response to several statements. */
@@ -44,7 +45,7 @@ async function serveSql(exchange: Exchange, deps: PlainDependencies): Promise<vo
   if (named === undefined && !statements.isLibsql) {
     throw malformed('name a database: in the path, like /app, or in the header x-namespace');
   }
-  const opening = named ?? openingFor(identity, defaultDatabase);
+  const opening = named ?? (await deps.defaultOpening(identity));
   const format: ResultFormat = statements.isLibsql ? 'libsql' : rowFormat;
   const type = contentTypes[statements.isLibsql ? 'json' : rowFormat];
   const accepted = freshnessOf(exchange);

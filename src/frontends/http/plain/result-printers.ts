@@ -20,8 +20,7 @@ export type ResultFormat = RowFormat | 'libsql';
 
 /** Prints the result of one statement, which is either its rows or its change counts. */
 export interface ResultPrinter extends Pick<RowPrinter, 'begin' | 'row'> {
-  /** @param warning added to the change counts if they are a JSON object */
-  end(ran: Ran, warning?: string): Promise<void>;
+  end(ran: Ran): Promise<void>;
 }
 
 /**
@@ -58,12 +57,12 @@ class RowsOrCounts implements ResultPrinter {
     return this.#rows.row(values);
   }
 
-  end(ran: Ran, warning?: string): Promise<void> {
+  end(ran: Ran): Promise<void> {
     const ended = this.#rows.end();
-    return this.#hasNoColumns ? ended.then(() => this.#writeCounts(ran, warning)) : ended;
+    return this.#hasNoColumns ? ended.then(() => this.#writeCounts(ran)) : ended;
   }
 
-  async #writeCounts({ lastInsertId, rowsAffected }: Ran, warning?: string): Promise<void> {
+  async #writeCounts({ lastInsertId, rowsAffected }: Ran): Promise<void> {
     const counts: readonly (readonly [string, Value])[] = [
       ['rowsAffected', { type: 'integer', value: rowsAffected }],
       [
@@ -75,7 +74,6 @@ class RowsOrCounts implements ResultPrinter {
       const members = counts.map(
         ([name, value]) => `${jsonText(name)}: ${'value' in value ? value.value : null}`,
       );
-      if (warning !== undefined) members.push(`"warning": ${jsonText(warning)}`);
       await this.#target.write(`{${members.join(', ')}}\n`);
       return;
     }

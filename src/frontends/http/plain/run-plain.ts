@@ -15,10 +15,6 @@ import { isJson, type ResultFormat, resultPrinter } from './result-printers.ts';
 import { planScript, type ScriptStep } from './script-plan.ts';
 import type { Statements } from './statements.ts';
 
-/** This is not an error, because programs rely on the request succeeding. */
-const loneBeginWarning =
-  'no transaction stays open after this request: send its statements and COMMIT in the same request';
-
 /** A request to the plain SQL API, with the format of its response. */
 export interface PlainRequest {
   readonly session: ClientSession;
@@ -61,8 +57,9 @@ async function runStatement(
   try {
     size.begin(statement.sql);
     const ran = await runBound(session, statement, reader);
-    const isLoneBegin = statements.count === 1 && session.inTransaction;
-    await printer.end(ran, isLoneBegin ? loneBeginWarning : undefined);
+    // The client means a lone BEGIN for its next requests, which would commit one by one.
+    if (statements.count === 1 && session.inTransaction) throw missingCommit();
+    await printer.end(ran);
   } catch (error) {
     throw await failureOfStatement(error, statements, index);
   }

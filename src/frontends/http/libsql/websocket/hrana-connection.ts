@@ -33,7 +33,8 @@ const streamBytes = 1024;
 
 /** The parameters taken from the request that opened the WebSocket. */
 export interface HranaTarget {
-  readonly database: string;
+  /** Undefined if the request names none. */
+  readonly database: string | undefined;
   readonly accepted: Freshness;
   readonly logIn: Upgrade['logIn'];
   /** The negotiated subprotocol. Empty means version 1. */
@@ -72,6 +73,8 @@ export class HranaConnection implements MessageUser {
    * the same object when the token is renewed.
    */
   #identity: Identity | undefined;
+  /** Known once the client has logged in. */
+  #database = '';
   #isClosed = false;
 
   constructor(socket: MessageSocket, target: HranaTarget, deps: LibsqlDependencies) {
@@ -138,7 +141,13 @@ export class HranaConnection implements MessageUser {
   async #hello({ jwt }: Fields): Promise<Text> {
     try {
       const identity = await this.#target.logIn(textOf(jwt ?? '', 'jwt') || undefined);
-      this.#login = openingFor(identity, this.#target.database).identity;
+      const { database = this.#database } = this.#target;
+      const opening =
+        database === ''
+          ? await this.#deps.defaultOpening(identity)
+          : openingFor(identity, database);
+      this.#database = opening.database;
+      this.#login = identity;
       this.#identity = renewable(identity);
       return '{"type":"hello_ok"}';
     } catch (error) {
@@ -196,7 +205,8 @@ export class HranaConnection implements MessageUser {
   async #run(request: Fields, identity: Identity, memory: HeldMemory): Promise<Reply> {
     const { extendedCodes, maxResponseBytes } = this.#deps;
     const stream = this.#freeStream(request);
-    const options = { size: new ResponseSize(maxResponseBytes, memory), memory, extendedCodes };
+    const size = new ResponseSize(maxResponseBytes, memory);
+    const options = { size, memory, extendedCodes, closesNext: () => stream.closesNext };
     const target = { session: stream.session, texts: this.#texts, closed: false };
     const action = await inSlices(actionOf(request, target, options));
     return { response: stream.run(identity, action) };
@@ -208,8 +218,8 @@ export class HranaConnection implements MessageUser {
       throw new HttpError(400, 'TOO_MANY_STREAMS', `a WebSocket can have ${maxStreams} streams`);
     }
     this.#memory.take(streamBytes);
-    const { accepted, database } = this.#target;
-    const session = new ClientSession(this.#deps.sessions, { database, identity });
+    const { accepted } = this.#target;
+    const session = new ClientSession(this.#deps.sessions, { database: this.#database, identity });
     session.isEarlyHrana = this.#target.protocol !== 'hrana3';
     this.#streams.set(id, new QueuedStream(session, accepted, () => this.#closeIfAccessLost()));
   }

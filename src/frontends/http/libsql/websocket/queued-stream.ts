@@ -14,6 +14,7 @@ export class QueuedStream {
   readonly #cursors = new Set<FetchedCursor>();
   #last: Promise<unknown> = Promise.resolve();
   #queued = 0;
+  #isClosing = false;
 
   /**
    * @param checkLogin called before each request. It aborts the stream if the login is no longer
@@ -27,6 +28,11 @@ export class QueuedStream {
 
   get cursor(): FetchedCursor | undefined {
     return this.#cursor;
+  }
+
+  /** Whether the running request is the last one before the stream closes. */
+  get closesNext(): boolean {
+    return this.#isClosing && this.#queued === 2;
   }
 
   /**
@@ -74,6 +80,7 @@ export class QueuedStream {
 
   /** Closes the stream after all earlier requests. An open transaction is rolled back. */
   close(): Promise<void> {
+    this.#isClosing = true;
     void this.closeCursor();
     return this.#enqueue(() => this.session.finish());
   }
