@@ -400,6 +400,18 @@ const ownErrors = {
     message: 'the transaction was rolled back after an error, end it with ROLLBACK',
     doc: 'An earlier statement hit a limit or was interrupted, which rolled back the transaction. The message repeats that error. The current statement was not executed.',
   },
+  // go-dqlite discards a connection on code 12, and `database/sql` retries on another.
+  transactionAbandoned: {
+    wire: 12,
+    message:
+      'the transaction was rolled back when its COMMIT or script failed, end it with ROLLBACK',
+    doc: 'Sent [only to go-dqlite](transactions.md#what-drivers-need), whose pool then runs the statement on another connection. The message repeats the earlier error. The current statement was not executed.',
+  },
+  outcomeUnknown: {
+    wire: 10,
+    message: 'the statement may have been executed, check the data before you retry it',
+    doc: 'Replaces `leadershipLost` [for go-dqlite](transactions.md#what-drivers-need), which would send the statement again.',
+  },
   queryStalled: {
     wire: 9,
     message:

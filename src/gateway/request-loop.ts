@@ -239,6 +239,8 @@ export class RequestLoop {
       }
     }
     if (this.#open?.commits.hasProposed === true) failure = afterProposal(failure);
+    if (failure.code === 'leadershipLost' && this.#open?.wouldRepeatWrite === true)
+      failure = DqliteError.of('outcomeUnknown', failure.message);
     // A client that receives `notLeader` will next ask who the leader is, so delay the error until
     // a leader is known.
     if (failure.code === 'notLeader') yield* session.untilLeaderKnown();

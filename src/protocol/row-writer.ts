@@ -59,7 +59,8 @@ export const storageClass = { integer: 1, float: 2, text: 3, blob: 4, null: 5 } 
 /**
  * How rows are encoded:
  * - `declared`: a column's declared type affects the wire type of its values, as in C dqlite.
- * - `nullable`: like `declared`, but NULL keeps its own type.
+ * - `nullable`: like `declared`, but in a date column, NULL and the empty string keep their own
+ *   types. Drivers read an empty date as NULL.
  * - `plain`: the wire type depends only on the storage class.
  * - `described`: like `plain`, but the message also lists the declared types.
  */
@@ -82,6 +83,8 @@ export class RowShape {
   readonly schema: number;
   /** The wire type for a string with an embedded NUL. */
   readonly textWithNul: number;
+  /** The wire type for an empty string in a date column. */
+  readonly emptyDate: number;
   readonly #columns: readonly Column[];
   readonly #others: Partial<Record<RowFormat, RowShape>>;
 
@@ -106,6 +109,7 @@ export class RowShape {
     this.columnCount = columns.length;
     this.schema = isDescribed ? extensionSchema : 0;
     this.textWithNul = isDescribed ? valueCode.textWithNul : valueCode.blob;
+    this.emptyDate = format === 'nullable' ? valueCode.text : valueCode.iso8601;
     const preamble = new Writer((isDescribed ? 32 : 16) * columns.length + wordBytes);
     count64.write(preamble, columns.length, 0);
     this.codes = new Uint8Array(8 * columns.length);
@@ -262,8 +266,11 @@ export class RowWriter {
   #codeOf(column: number): number {
     const source = this.#source;
     const storage = source.columnType(column);
-    const isWhole = storage !== storageClass.text || firstZero(source.columnBytes(column)) < 0;
-    return isWhole ? (this.#shape.codes[8 * column + storage] ?? 0) : this.#shape.textWithNul;
+    const code = this.#shape.codes[8 * column + storage] ?? 0;
+    if (storage !== storageClass.text) return code;
+    const bytes = source.columnBytes(column);
+    if (bytes.length === 0 && code === valueCode.iso8601) return this.#shape.emptyDate;
+    return firstZero(bytes) < 0 ? code : this.#shape.textWithNul;
   }
 
   #value(column: number): void {
@@ -273,8 +280,6 @@ export class RowWriter {
       case valueCode.integer:
       case valueCode.unixTime:
       case valueCode.boolean: {
-        // A NULL in a BOOLEAN column is sent as 0. SQLite returns 0 when it converts NULL to an
-        // integer.
         const at = to.take(wordBytes);
         to.bytes.writeBigInt64LE(source.columnInteger(column), at);
         break;
@@ -328,7 +333,6 @@ function codeOf(storage: number, declared: Declared): number {
     case storageClass.blob:
       return valueCode.blob;
     default:
-      if (declared === 'date') return valueCode.iso8601;
-      return declared === 'boolean' ? valueCode.boolean : valueCode.null;
+      return declared === 'date' ? valueCode.iso8601 : valueCode.null;
   }
 }

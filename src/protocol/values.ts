@@ -31,7 +31,7 @@ export const valueTable = {
     code: 5,
     payload: nullWord,
     parameter: 'NULL',
-    row: 'NULL, if neither 10 nor 11 applies',
+    row: 'NULL, if 10 does not apply',
   },
   unixTime: {
     code: 9,
@@ -49,7 +49,7 @@ export const valueTable = {
     code: 11,
     payload: int64,
     parameter: 'integer: 0 for 0, 1 for all other values',
-    row: 'INTEGER in a column declared BOOLEAN, with its value unchanged; also NULL, as 0',
+    row: 'INTEGER in a column declared BOOLEAN, with its value unchanged',
   },
   textWithNul: {
     code: 12,

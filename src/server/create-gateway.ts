@@ -90,11 +90,6 @@ export function createGateway(
         'DROP TABLE deleted or changed rows of other tables',
       );
     },
-    onWritesLost: (database, client, commitError) =>
-      logger.warn(
-        { database, client, commitError },
-        'writes that followed a failed COMMIT were rolled back with its transaction: the client must send ROLLBACK before it reuses the connection',
-      ),
     onSessionBug: (err, database) =>
       logger.error({ err, database }, 'closed a session after an internal error: please report it'),
     onClientMemoryFull: rateLimited((heldBytes) =>

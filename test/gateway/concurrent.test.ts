@@ -1,4 +1,5 @@
 import t from 'tap';
+import { openFlag } from '../../src/protocol/open-flags.ts';
 import { request } from '../support/wire.ts';
 import { type Client, Harness, type HarnessOptions, show } from './harness.ts';
 
@@ -161,7 +162,8 @@ for (const moving of ['none', 'long'] as const) {
       ['SELECT 1 FROM accounts WHERE id = 3000', 'DELETE FROM accounts WHERE id = 3000'],
     ];
     for (const [mine, theirs] of pairs) {
-      await a.exec(`BEGIN CONCURRENT; UPDATE other SET n = 1; ${mine}`);
+      await a.exec('BEGIN CONCURRENT; UPDATE other SET n = 1');
+      await a.exec(mine);
       t.match(await b.exec(theirs), ok);
       t.equal(await a.exec('COMMIT'), locked, theirs);
     }
@@ -186,9 +188,11 @@ for (const moving of ['none', 'long'] as const) {
     await b.exec('DELETE FROM accounts WHERE id = 5');
     t.equal(await a.exec('COMMIT'), locked);
     t.notOk(holdsLock(a));
-    await a.exec('BEGIN CONCURRENT; INSERT INTO children VALUES (1, 5)');
-    t.equal(await a.exec('COMMIT'), 'failure 787 FOREIGN KEY constraint failed');
-    t.match(await a.exec('INSERT INTO accounts VALUES (5, 0); COMMIT'), ok);
+    const own = await a.harness.open('test.db', openFlag.plainValues);
+    await own.exec('BEGIN CONCURRENT; INSERT INTO children VALUES (1, 5)');
+    t.equal(await own.exec('COMMIT'), 'failure 787 FOREIGN KEY constraint failed');
+    t.match(await own.exec('INSERT INTO accounts VALUES (5, 0); COMMIT'), ok);
+    own.session.close();
     t.equal(await b.query('PRAGMA foreign_key_check'), '');
   });
 

@@ -143,29 +143,6 @@ t.test(
   },
 );
 
-t.test('writes that follow a failed COMMIT are reported if they are rolled back', async (t) => {
-  for (const moving of ['none', 'all']) {
-    const { a, harness } = await open({ moving });
-    await a.exec('CREATE TABLE child (id REFERENCES accounts DEFERRABLE INITIALLY DEFERRED)');
-    for (const [sql, end, isLost] of [
-      [credit, () => a.exec('ROLLBACK'), true],
-      [balances, () => a.exec('ROLLBACK'), false],
-      ['DELETE FROM child', () => a.exec('COMMIT'), false],
-      [credit, () => harness.advance(1000), true],
-      [credit, () => a.session.close(), true],
-    ]) {
-      t.match(await a.exec('BEGIN; INSERT INTO child VALUES (9); COMMIT'), /^failure 787/);
-      await a.query(sql);
-      await end();
-      t.same(
-        harness.lostWrites.splice(0),
-        isLost ? ['FOREIGN KEY constraint failed'] : [],
-        `${end}`,
-      );
-    }
-  }
-});
-
 t.test('a transaction that SAVEPOINT began ends with the RELEASE of that savepoint', async (t) => {
   const { a, harness } = await open();
   await a.exec(`SAVEPOINT s; ${debit}; SAVEPOINT s`);
@@ -328,7 +305,7 @@ t.test("an assertion about a session's state ends that session only", async (t) 
 
   const c = await harness.open();
   failsAt = 0;
-  t.match(await c.exec(debit), /^failure 10506/, 'a write that was proposed is in doubt');
+  t.match(await c.exec(debit), /^failure 10 /, 'a write that was proposed is in doubt');
   t.equal(await b.query(balances), '90 110');
 
   t.same(bugs, ['planted in test.db', 'planted in test.db']);

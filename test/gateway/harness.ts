@@ -111,8 +111,6 @@ export class Harness {
   readonly pool: ThreadPool | undefined;
   readonly stopped: string[] = [];
   readonly engineFailures: unknown[] = [];
-  /** The errors of the failed COMMITs after which writes were rolled back. */
-  readonly lostWrites: string[] = [];
   readonly dropReports: DropReport[] = [];
   readonly slowStatements: SlowStatement[] = [];
   /**
@@ -207,7 +205,6 @@ export class Harness {
         isConnected: async () => false,
       },
       onSlowStatement: (statement) => this.slowStatements.push(statement),
-      onWritesLost: (_database, _client, commitError) => this.lostWrites.push(commitError),
       onDropped: (_database, report) => this.dropReports.push(report),
       clientPacingBytes: options.clientPacingBytes,
       onClientMemoryFull: (heldBytes) => this.memoryFull.push(heldBytes),

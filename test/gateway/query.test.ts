@@ -43,7 +43,7 @@ t.test(
     const values = "(NULL, NULL), (1, 1700000000123), (2, '2026-01-02'), (0, '')";
     await plain.exec('CREATE TABLE t (b BOOLEAN, d DATETIME)');
     const storageClasses = 'null null, integer integer, integer text, integer text';
-    const declaredTypes = 'boolean iso8601, boolean unixTime, boolean iso8601, boolean iso8601';
+    const declaredTypes = 'null iso8601, boolean unixTime, boolean iso8601, boolean iso8601';
 
     for (const sql of [
       `INSERT INTO t VALUES ${values} RETURNING b, d`,
@@ -87,7 +87,7 @@ t.test('rows of RETURNING are not sent when the write is not committed', async (
   client.send(request.querySql('INSERT INTO t VALUES (1) RETURNING a'));
   await harness.settle();
   harness.consensus.loseLeadership();
-  t.equal(await client.rows(), 'failure 10506 leadership lost');
+  t.match(await client.rows(), /^failure 10 .*leadership lost$/);
 });
 
 t.test('a write with too many rows of RETURNING is undone', async (t) => {

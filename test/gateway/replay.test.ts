@@ -197,5 +197,5 @@ t.test('a text of which a part is committed never ends with "not leader"', async
   t.equal(client.messages.length, 0, 'the text is still running');
   harness.consensus.loseLeadership();
   await harness.advance(20_000);
-  t.equal(show(await client.next()), 'failure 10506 leadership lost');
+  t.match(show(await client.next()), /^failure 10 .*leadership lost$/);
 });

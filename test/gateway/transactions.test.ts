@@ -253,7 +253,7 @@ t.test('when leadership is lost, each client gets the error that fits its reques
 
   harness.consensus.loseLeadership();
 
-  t.equal(show(await inFlight.next()), 'failure 10506 leadership lost');
+  t.match(show(await inFlight.next()), /^failure 10 .*leadership lost$/);
   t.match(show(await blocked.next()), /^result/, 'its transaction had begun');
   t.equal(show(await waiting.next()), 'failure 10250 not leader');
   t.equal(await reader?.rows(), 'failure 10250 not leader');
@@ -284,7 +284,7 @@ t.test('when leadership is lost, requests behind a write are answered too', asyn
   client.send(insert(1), insert(2), request.client());
   await harness.settle();
   harness.consensus.loseLeadership();
-  t.equal(show(await client.next()), 'failure 10506 leadership lost');
+  t.match(show(await client.next()), /^failure 10 .*leadership lost$/);
   t.match(show(await client.next()), /^failure (10250|12)/);
   t.equal(show(await client.next()), 'welcome');
 });
@@ -387,7 +387,7 @@ t.test('a server that cannot apply its log answers SQL with an error', async (t)
   t.match(await all[0].exec('SELECT 1'), /^failure 10 this server no longer serves databases/);
 });
 
-t.test('a text that was executed in part fails with 10506, not with "not leader"', async (t) => {
+t.test('a text that was executed in part has an unknown outcome, not "not leader"', async (t) => {
   // Disable SQL threads, because this test needs the first INSERT of `texts` to hold the write
   // lock, which it would not do on a thread.
   const { all, harness } = await clients(3, { moving: 'none' });
@@ -399,5 +399,5 @@ t.test('a text that was executed in part fails with 10506, not with "not leader"
   await behind.expect('result');
   t.equal(texts.messages.length, 0, 'its second statement waits for the write lock');
   harness.consensus.loseLeadership();
-  t.match(show(await texts.next()), /^failure 10506/);
+  t.match(show(await texts.next()), /^failure 10 .*leadership lost$/);
 });

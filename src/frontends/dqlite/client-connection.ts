@@ -218,12 +218,15 @@ export class ClientConnection implements Accepted, GroupMember, Output {
 
   /**
    * Answers the client's next request in advance, after `stopReading`. That request may already be
-   * on its way, and a connection that just closed would leave its outcome unknown.
+   * on its way, and a connection that just closed would leave its outcome unknown. A write that is
+   * still in flight gets an error if the client would otherwise send it again.
    */
   rejectUnread(): void {
     const session = this.#requests?.session;
     if (this.#relay !== undefined) this.#relay.rejectUnread();
     else if (session !== undefined && !session.task.busy) session.end(DqliteError.of('notLeader'));
+    else if (session?.open?.wouldRepeatWrite === true)
+      session.end(DqliteError.of('outcomeUnknown', 'the server is stopping'));
   }
 
   close(): void {

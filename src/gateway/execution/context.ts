@@ -48,11 +48,13 @@ export interface Requester {
   untilRoomForRows(): Steps;
 }
 
-/** Counters for the current request, used in metrics and logs. */
+/** Counters for the current request, mostly for metrics and logs. */
 export interface Tally {
   rowsSent: number;
   /** True if the request contains a statement that may write. */
   writes: boolean;
+  /** True if the request has started a statement other than COMMIT. */
+  runsMoreThanCommit: boolean;
 }
 
 /**

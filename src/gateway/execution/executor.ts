@@ -232,6 +232,7 @@ export class Executor {
 
   /** Runs the steps of one statement and reports the outcome to the transaction. */
   *#statement<Result>(control: Control, steps: Steps<Result>): Steps<Result> {
+    if (control?.action !== 'commit') this.#context.tally.runsMoreThanCommit = true;
     let result: Result;
     try {
       result = yield* steps;

@@ -11,7 +11,6 @@ import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
 import type { StatementResult } from './attempt.ts';
 import type { ReservedIds } from './concurrent/reserved-ids.ts';
-import type { LostWritesMonitor } from './lost-writes-monitor.ts';
 import { ReplayBuffer } from './replay-buffer.ts';
 
 /*
@@ -104,12 +103,14 @@ export class Transaction {
   readonly #writeAccess: WriteAccess;
   readonly #ids: ReservedIds;
   readonly #isUsable: () => boolean;
-  readonly #watch: LostWritesMonitor;
+  readonly #servesGo: boolean;
   #state = none;
+  #beganInRequest = false;
   #movesEarly = false;
   #rollback: Statement | undefined;
 
   /**
+   * @param servesGo see `OpenDatabase.servesGo`
    * @param isUsable returns false once the session is about to drop the connection, or has dropped
    * it
    */
@@ -117,10 +118,10 @@ export class Transaction {
     connection: Connection,
     writeAccess: WriteAccess,
     ids: ReservedIds,
-    watch: LostWritesMonitor,
+    servesGo: boolean,
     isUsable: () => boolean,
   ) {
-    this.#watch = watch;
+    this.#servesGo = servesGo;
     this.#connection = connection;
     this.#writeAccess = writeAccess;
     this.#ids = ids;
@@ -201,15 +202,14 @@ export class Transaction {
     if (!this.isOpen) {
       if (action === 'begin' || action === 'savepoint') {
         this.#state = { kind: 'local', savepoints: savepointsAfter([], control), keepsLock: false };
+        this.#beganInRequest = true;
       }
     } else if (!this.#survives()) {
-      if (action === 'commit' || action === 'release') this.#watch.committed();
       // From the client's point of view an interrupted query has not failed, but the interrupt may
       // still have rolled back the transaction.
       if (action === 'commit' || action === 'rollback' || action === 'release') this.#end(none);
       else this.abort(DqliteError.of('notRepeated', 'a query did not stop in time'));
-    } else if (control === undefined) this.#watch.statementSucceeded();
-    else if ('savepoints' in state) {
+    } else if (control !== undefined && 'savepoints' in state) {
       this.#state = { ...state, savepoints: savepointsAfter(state.savepoints, control) };
     }
     this.#settle();
@@ -227,10 +227,19 @@ export class Transaction {
     // Some drivers do not send ROLLBACK after a failed COMMIT, so a failed COMMIT has to end the
     // transaction.
     if (this.needsEnd && commits(savepointsOf(this.#state), control)) {
-      if (this.isOpen && isMistake(error)) this.#watch.commitFailed(error);
+      if (this.isOpen && isMistake(error)) this.#abandon(error);
       else this.#end({ kind: 'commitFailed', error });
     }
     this.#settle();
+  }
+
+  startRequest(): void {
+    this.#beganInRequest = false;
+  }
+
+  /** Call this after a request of several statements has failed. */
+  scriptFailed(error: DqliteError): void {
+    if (this.#beganInRequest && this.#isUsable()) this.#abandon(error);
   }
 
   /** Makes the next BEGIN start a concurrent transaction. */
@@ -238,6 +247,7 @@ export class Transaction {
     assertSession(!this.isOpen, 'no transaction is open');
     this.#connection.beginConcurrent();
     this.#state = { kind: 'concurrent', validation: 'replay' };
+    this.#beganInRequest = true;
   }
 
   /**
@@ -310,11 +320,21 @@ export class Transaction {
     this.#writeAccess.release();
   }
 
+  /**
+   * Aborts a transaction that go-dqlite does not know to be open. Its pool would hand the connection
+   * to unrelated writes, which would never commit. Merely ending the transaction would let a
+   * statement that was meant to repair it commit alone.
+   */
+  #abandon(cause: DqliteError): void {
+    if (!this.#servesGo || !this.needsEnd) return;
+    const error = DqliteError.of('transactionAbandoned', cause.message);
+    this.#end({ kind: 'aborted', savepoints: savepointsOf(this.#state), error });
+  }
+
   /** Releases a transaction's thread, snapshot, replay buffer, reserved ids and lock. */
   #end(next: TransactionState): void {
     const state = this.#state;
     this.#state = next;
-    this.#watch.ended();
     if (state.kind === 'onThread') state.thread.release();
     if (this.#isUsable()) this.#rollBackHere();
     this.replay.clear();

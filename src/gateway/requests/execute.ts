@@ -1,3 +1,4 @@
+import { DqliteError } from '../../base/errors.ts';
 import { isBlankFrom } from '../../base/sql-statements.ts';
 import { ParameterCursor } from '../../protocol/parameters.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -47,7 +48,7 @@ export function* execSql(
 
 function* runAll(
   session: Session,
-  { executor, statements }: OpenDatabase,
+  { executor, statements, transaction }: OpenDatabase,
   sql: Uint8Array,
   text: string | undefined,
   cursor: ParameterCursor,
@@ -56,12 +57,17 @@ function* runAll(
   const keep = (statement: Statement, isWholeText: boolean): void =>
     statements.texts.giveBack(isWholeText ? text : undefined, statement);
   let pauseAt = clock.now() + sliceMs;
-  for (let offset = 0; !isBlankFrom(sql, offset); ) {
-    if (clock.now() >= pauseAt) {
-      yield* session.yieldToOthers('leadershipLost');
-      pauseAt = clock.now() + sliceMs;
+  try {
+    for (let offset = 0; !isBlankFrom(sql, offset); ) {
+      if (clock.now() >= pauseAt) {
+        yield* session.yieldToOthers('leadershipLost');
+        pauseAt = clock.now() + sliceMs;
+      }
+      offset = yield* executor.runNext(sql, offset, cursor, keep);
     }
-    offset = yield* executor.runNext(sql, offset, cursor, keep);
+  } catch (error) {
+    if (error instanceof DqliteError) transaction.scriptFailed(error);
+    throw error;
   }
 }
 

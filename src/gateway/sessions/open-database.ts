@@ -9,7 +9,6 @@ import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import { ReservedIds } from '../execution/concurrent/reserved-ids.ts';
 import type { ExecutionContext, Tally } from '../execution/context.ts';
 import { Executor } from '../execution/executor.ts';
-import { LostWritesMonitor } from '../execution/lost-writes-monitor.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
@@ -47,9 +46,15 @@ export class OpenDatabase {
   readonly conditions: ResponseConditions;
   readonly running: RunningTime;
   readonly commits: Commits;
-  readonly tally: Tally = { rowsSent: 0, writes: false };
+  readonly tally: Tally = { rowsSent: 0, writes: false, runsMoreThanCommit: false };
   readonly observer: StatementObserver | undefined;
   readonly format: RowFormat;
+  /**
+   * True if the client may be go-dqlite. The protocol does not name the driver, but the Python
+   * drivers register an id, and our client and forwarding servers open with flags, so all of those
+   * get another row format.
+   */
+  readonly servesGo: boolean;
   readonly use: DatabaseUse;
   /** True for a read-only session on a follower. */
   readonly follows: boolean;
@@ -87,6 +92,7 @@ export class OpenDatabase {
     const { client, follows, format, requester, trace } = options;
     const { task } = requester;
     const { database } = replica;
+    this.servesGo = format === 'declared';
     const common = shared.databaseOf(replica);
     const isLost = (): boolean => this.lost || this.#isClosed || engine.broken;
     const running = new RunningTime(clock, limits, shared.budget, options.cancelled);
@@ -134,10 +140,13 @@ export class OpenDatabase {
       kept: repeated,
       isEnabled: () => machine.settings.of(database.name).ids === 'reserved',
     });
-    const watch = new LostWritesMonitor(this.tally, (commitError) =>
-      shared.onWritesLost?.(textOfName(database.name), client, commitError),
+    const transaction = new Transaction(
+      connection,
+      writeAccess,
+      ids,
+      this.servesGo,
+      () => !isLost(),
     );
-    const transaction = new Transaction(connection, writeAccess, ids, watch, () => !isLost());
     const record = new TransactionRecord(connection, transaction, sqlThreads !== undefined);
     const context: ExecutionContext = {
       requester,
@@ -195,6 +204,15 @@ export class OpenDatabase {
     return this.transaction.isOpen || this.external?.isOpen === true;
   }
 
+  /**
+   * True if the client would repeat the current request's write after `leadershipLost` or a closed
+   * connection. go-dqlite reports both as `ErrBadConn`, on which `database/sql` resends the request.
+   * A COMMIT cannot take effect twice, and programs such as LXD rely on that error to retry it.
+   */
+  get wouldRepeatWrite(): boolean {
+    return this.servesGo && this.commits.hasProposed && this.tally.runsMoreThanCommit;
+  }
+
   /** Rolls back the open transaction. The client receives `cause` when it tries to continue. */
   abort(cause: DqliteError): void {
     this.external?.abort(cause);
@@ -236,6 +254,8 @@ export class OpenDatabase {
     this.running.reset();
     this.tally.rowsSent = 0;
     this.tally.writes = false;
+    this.tally.runsMoreThanCommit = false;
+    this.transaction.startRequest();
     this.observer?.startRequest();
     this.commits.hasProposed = false;
     this.#beganWithLock = this.holdsLock;

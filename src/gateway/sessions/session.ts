@@ -362,12 +362,13 @@ export class Session implements MemoryHolder, Requester {
       this.task.busy &&
       (open.commits.hasProposed ||
         ((this.replies.ranBytes ?? 0) > 0 && !open.conditions.committed));
+    const inDoubt = open?.wouldRepeatWrite === true ? 'outcomeUnknown' : 'leadershipLost';
     open?.close();
     const failure = DqliteError.of('sessionFailed');
     // Send no error if there is no request in flight, because the client would mistake it for the
     // response to its next request.
     if (!this.task.busy) this.end();
-    else this.end(isInDoubt ? DqliteError.of('leadershipLost', failure.message) : failure);
+    else this.end(isInDoubt ? DqliteError.of(inDoubt, failure.message) : failure);
   }
 
   /** Hands the connection over to Raft, because the client is another server. */

@@ -47,8 +47,6 @@ export interface SharedDependencies {
   readonly onSlowStatement: (statement: SlowStatement) => void;
   /** Called when a DROP TABLE commits that has skipped its foreign key actions, or affected rows. */
   readonly onDropped?: (database: string, report: DropReport) => void;
-  /** Called when writes that followed a failed COMMIT are rolled back. See `LostWritesMonitor`. */
-  readonly onWritesLost?: (database: string, client: string, commitError: string) => void;
   /**
    * Called before a session is discarded because of a bug. If this callback is omitted, the bug
    * terminates the process, so that no test can miss it.
@@ -105,7 +103,6 @@ export class Shared {
   readonly observe: SharedDependencies['observe'];
   readonly onSlowStatement: (statement: SlowStatement) => void;
   readonly onDropped: SharedDependencies['onDropped'];
-  readonly onWritesLost: SharedDependencies['onWritesLost'];
   readonly onSessionBug: NonNullable<SharedDependencies['onSessionBug']>;
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
   readonly identify: (user: string) => Identity;
@@ -144,7 +141,6 @@ export class Shared {
     this.observe = deps.observe;
     this.onSlowStatement = deps.onSlowStatement;
     this.onDropped = deps.onDropped;
-    this.onWritesLost = deps.onWritesLost;
     this.onSessionBug = deps.onSessionBug ?? rethrow;
     this.onAudit = deps.onAudit;
     this.logIn = deps.logIn;

@@ -49,7 +49,7 @@
     (param $value i32) (param $columnCount i32) (param $area i32) (param $at i32)
     (result i32)
     (local $codes i32) (local $last i32) (local $headerAt i32) (local $header i64)
-    (local $column i32) (local $flags i32) (local $length i32)
+    (local $column i32) (local $flags i32) (local $type i32) (local $length i32)
     (local.set $codes (i32.add (local.get $area) (i32.const 8)))
     ;; A blob needs up to 16 extra bytes for its length and padding.
     (local.set $last (i32.add (local.get $area) (i32.const 48760)))
@@ -79,11 +79,12 @@
       ;; modulo 64.
       (if (i32.eqz (i32.and (local.get $column) (i32.const 15)))
         (then (local.set $header (i64.const 0))))
+      (local.set $type (i32.load8_u (i32.add (local.get $codes) (i32.ctz (local.get $flags)))))
       (local.set $header
         (i64.or
           (local.get $header)
           (i64.shl
-            (i64.load8_u (i32.add (local.get $codes) (i32.ctz (local.get $flags))))
+            (i64.extend_i32_u (local.get $type))
             (i64.extend_i32_u (i32.shl (local.get $column) (i32.const 2))))))
       (i64.store
         (i32.add
@@ -100,7 +101,7 @@
             (local.set $at (i32.add (local.get $at) (i32.const 8)))
             (br $packed)))
 
-        ;; NULL, or its substitute (an empty string or false), is a word of zeros.
+        ;; NULL, or its substitute (an empty date), is a word of zeros.
         (if (i32.and (local.get $flags) (i32.const {flags.MEM_Null}))
           (then
             (i64.store (local.get $at) (i64.const 0))
@@ -117,6 +118,11 @@
           (then
             (if (i32.ne (i32.load8_u offset={offsets.Mem.enc} (local.get $value)) (i32.const 1))
               (then (return (i32.const 0))))
+            ;; The caller chooses the type of an empty string in a date column (type 10).
+            (if (i32.eqz (local.get $length))
+              (then
+                (if (i32.eq (local.get $type) (i32.const 10))
+                  (then (return (i32.const 0))))))
             (if (call $copy (i32.load offset={offsets.Mem.z} (local.get $value)) (local.get $at) (local.get $length))
               (then (return (i32.const 0))))
             (local.set $at

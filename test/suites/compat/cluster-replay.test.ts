@@ -222,7 +222,7 @@ function hasGivenUpTransfer({ case: name, equal }: Comparison): boolean {
  * abandons the transfer, the write starts, and then fails when the leader steps down.
  */
 function isWriteThatWaited({ case: name, actual }: Comparison): boolean {
-  return name === 'write during transfer' && actual === 'FAILURE 10506 "leadership lost"';
+  return name === 'write during transfer' && /^FAILURE 10 ".*leadership lost"$/.test(actual);
 }
 
 /**

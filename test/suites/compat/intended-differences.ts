@@ -46,6 +46,7 @@ const reasons = {
   freedStatement: 'The id of a finalized statement is treated as an unknown id.',
   nativeType:
     'If the protocol cannot represent a value in the declared type of its column, the value is sent with the type of its storage class.',
+  nullBoolean: 'NULL in a BOOLEAN column is sent as NULL, not as false.',
   wholeText:
     'A string that contains a NUL character is sent as a blob, so that no part of it is lost.',
   wrongParameters:
@@ -298,6 +299,10 @@ const severalServers: readonly IntendedDifference[] = [
   })),
 ];
 
+function goRows(nullBoolean: string): string {
+  return `ROWS ["id","a","b","d","e","f"] (1:1, 3:hello, 4:x'010203', 10:2024-02-03 04:05:06.789+01:00, 11:1, 2:2.5) (1:2, 5:null, 5:null, 10:, ${nullBoolean}, 5:null) done`;
+}
+
 export const intendedDifferences: readonly IntendedDifference[] = [
   ...cleanFailures,
   ...sessions,
@@ -306,6 +311,19 @@ export const intendedDifferences: readonly IntendedDifference[] = [
     case: 'values: text with NUL is cut',
     ours: `ROWS ["'ab'||char(0)||'cd'"] (4:x'6162006364') done`,
     why: 'wholeText',
+  },
+  {
+    file: '03-types',
+    case: 'boolean columns',
+    ours: 'ROWS ["a","b","c"] (11:1, 1:1, 11:0) (11:0, 1:0, 11:2) (5:null, 5:null, 11:-1) done',
+    why: 'nullBoolean',
+  },
+  {
+    file: '20-go-dqlite-v3',
+    case: 'QUERY_SQL',
+    recorded: goRows('11:0'),
+    ours: goRows('5:null'),
+    why: 'nullBoolean',
   },
   ...parameters,
   ...pragmas,

@@ -141,8 +141,8 @@ function isPassing(error: unknown): boolean {
   return error instanceof NoResponse || isNetworkError(error);
 }
 
-/** SQLITE_BUSY, "not leader" (not executed) and "leadership lost" (outcome unknown). */
-const passingCodes = [5, 10250, 10506];
+/** SQLITE_BUSY, "not leader" (not executed) and the two codes of an unknown outcome. */
+const passingCodes = [5, 10250, 10, 10506];
 
 type UnitState = 'sent' | 'acknowledged' | 'unanswered';
 

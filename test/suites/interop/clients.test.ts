@@ -46,7 +46,7 @@ const programs: readonly Program[] = [
     name: 'dqlite-client, dqlite-dbapi and sqlalchemy-dqlite 0.8.0',
     tool: pythonProgram(),
     report: pythonReport,
-    onCNode: { booleans: ['False', 'False'] },
+    onCNode: { booleans: ['False', 'False'], emptyDates: ['None', 'None'] },
   },
 ];
 

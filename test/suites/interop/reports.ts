@@ -46,6 +46,7 @@ export function goReport(database: string, parameters: number): Record<string, u
 export function pythonReport(database: string): Record<string, unknown> {
   return {
     booleans: ['None', 'False'],
+    emptyDates: ["''", 'None'],
     client: {
       insert: [1, 1],
       types: [...values, null, true, false],

@@ -17,7 +17,7 @@ export async function shellSession(
   const commands = [
     'CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT, b BLOB, yes BOOLEAN, at DATETIME)',
     "INSERT INTO t VALUES (1, 'one', x'0102', 1, '2026-01-02 03:04:05')",
-    "INSERT INTO t VALUES (2, NULL, NULL, NULL, NULL), (3, '', 1.5, 0, 1700000000)",
+    "INSERT INTO t VALUES (2, NULL, NULL, 0, NULL), (3, '', 1.5, 0, 1700000000)",
     'SELECT * FROM t',
     'SELECT count(*) AS n, max(v) FROM t',
     "UPDATE t SET v = 'two' WHERE id = 2",

@@ -18,6 +18,8 @@ class World {
    */
   readonly #chances: Map<string, Value>;
   readonly inTransaction: Set<string>;
+  /** Whether the last statements left a transaction that they began or failed to commit. */
+  hasLeftover = false;
 
   constructor(native: NativeSqlite, id: number, original?: World) {
     this.#native = native;
@@ -67,10 +69,17 @@ class World {
    */
   async difference(session: string, told: Told): Promise<string | undefined> {
     let error: string | undefined;
+    let wasOutside = false;
+    this.hasLeftover = false;
     for (const [at, statement] of told.statements.entries()) {
+      wasOutside ||= !this.inTransaction.has(session);
       const native = await this.run(session, statement);
       error = native.error;
-      if (error !== undefined) break;
+      if (error !== undefined) {
+        const isFailedCommit = mayEnd(statement) && error.includes('FOREIGN KEY');
+        this.hasLeftover = this.inTransaction.has(session) && (wasOutside || isFailedCommit);
+        break;
+      }
       const difference = this.#differenceOf(statement, told.seen?.[at] ?? {}, native);
       if (difference !== undefined) return `${statement.sql}: ${difference}`;
     }
@@ -163,7 +172,12 @@ export class Judge {
     if (isBroken(told) && told.statements.some(mayEnd)) this.#aborted.delete(session);
     if (told.outcome === 'unknown') await this.#branch(session, told);
     else if (told.outcome !== 'lost') await this.#compare(session, told);
-    if (!isBroken(told) && told.rollsBack !== true) return;
+    const isAbandoned =
+      told.outcome === 'failed' &&
+      told.abandons === true &&
+      this.#worlds.some((world) => world.hasLeftover);
+    if (isAbandoned) this.#aborted.add(session);
+    if (!isBroken(told) && told.rollsBack !== true && !isAbandoned) return;
     for (const world of this.#worlds) await world.rollBack(session);
   }
 

@@ -427,7 +427,7 @@ export class Race {
 
 function isPassing(error: unknown): boolean {
   if (error instanceof NoResponse) return true;
-  return error instanceof WireFailure && [5, 9, 12, 10250, 10506].includes(error.code);
+  return error instanceof WireFailure && [5, 9, 10, 12, 10250, 10506].includes(error.code);
 }
 
 function countsOf(counts: { rowsAffected: bigint; lastInsertId: bigint }): Seen {

@@ -31,6 +31,11 @@ export interface Told {
   readonly goesOn?: boolean;
   /** Whether the front end rolled back the open transaction after the failure. */
   readonly rollsBack?: boolean;
+  /**
+   * Whether the server aborts a transaction that these statements began or failed to commit, as it
+   * does for go-dqlite.
+   */
+  readonly abandons?: boolean;
   /** If true, the front end reports an error when these statements leave a transaction open. */
   readonly mustCommit?: boolean;
 }
@@ -60,7 +65,8 @@ export interface FrontEnd {
 /** Classifies a dqlite protocol error according to docs/reference/errors.md. */
 export function failureOfWire(code: number, message: string): Failure {
   const error = `${code} ${message}`;
-  if (code === 10506) return { outcome: 'unknown', error };
+  if (code === 10506 || message.startsWith('the statement may have been executed'))
+    return { outcome: 'unknown', error };
   const isLost = [10250, 12, 9].includes(code) || message.includes('run it again');
   return { outcome: isLost ? 'lost' : 'failed', error };
 }

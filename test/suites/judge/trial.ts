@@ -158,7 +158,8 @@ export class Trial {
       return disturbance;
     });
     await disturbance;
-    if (told.some(isBroken)) await this.#recover(client);
+    const isWhole = !told.some(isBroken) && !this.#judge.isAborted(client.label);
+    if (!isWhole) await this.#recover(client);
     const isInDoubt = told.some(({ outcome }) => outcome === 'unknown');
     // A session that survives an unknown outcome must keep its settings.
     if (isInDoubt && client.frontEnd.hasSession) await this.#ask(client, settingProbes);
@@ -166,7 +167,7 @@ export class Trial {
       await client.frontEnd.endSession();
       await this.#noteEnd(client);
     }
-    if (!told.some(isBroken)) return true;
+    if (isWhole) return true;
     if (isBeside !== true && !this.#judge.inTransaction(client.label)) await this.#checkContent();
     return false;
   }
@@ -279,7 +280,7 @@ export class Trial {
       if (!isBroken(one)) continue;
       client.knowsCounters = false;
       const isExcused =
-        /run it again|RESPONSE_TOO_LARGE|too large/.test(one.error ?? '') ||
+        /run it again|COMMIT or script failed|RESPONSE_TOO_LARGE|too large/.test(one.error ?? '') ||
         performance.now() - silentSince > longSilenceMs ||
         (await this.#court.servers.wasDisturbedSince(client.sessionBeganAt));
       if (!isExcused) throw new Mismatch(`told ${one.error}, but the leader has not changed`);

@@ -136,8 +136,11 @@ def with_dbapi(address, database):
         failure = "none"
     except dqlitedbapi.IntegrityError as error:
         failure = f"{error.sqlite_errorcode} {told(error, address)}"
+    cursor.execute("INSERT INTO events (id, at) VALUES (20, '')")
+    cursor.execute("SELECT at, day FROM events WHERE id = 20")
+    empty_dates = [repr(value) for value in cursor.fetchone()]
     connection.close()
-    return {
+    return empty_dates, {
         "rowid": rowid,
         "names": names,
         "types": [row[0], row[1] == at, str(row[2]), str(row[3])],
@@ -212,12 +215,14 @@ async def with_booleans(address, database):
 
 def main():
     address, database = sys.argv[1:3]
+    empty_dates, dbapi = with_dbapi(address, database + "-dbapi")
     print(json.dumps({
         "client": asyncio.run(with_client(address, database)),
         "writers": asyncio.run(with_pool(address, database)),
         "cluster": asyncio.run(with_cluster(address, database)),
         "booleans": asyncio.run(with_booleans(address, database)),
-        "dbapi": with_dbapi(address, database + "-dbapi"),
+        "emptyDates": empty_dates,
+        "dbapi": dbapi,
         "sqlalchemy": with_sqlalchemy(address, database + "-orm"),
     }))
 

@@ -63,7 +63,7 @@ export class WireFrontEnd implements FrontEnd {
     void underWay();
     const told = await runOnConnection(statements, (one) => this.#run(connection, one), failureOf);
     if (told.some(endsConnection)) await this.endSession();
-    return told;
+    return told.map((one) => ({ ...one, abandons: true }));
   }
 
   async endSession(): Promise<void> {
