@@ -65,9 +65,12 @@ t.test(
   'the built program loads a gzipped file from stdin, and says what it has found',
   async (t) => {
     const input = gzipSync(inWindows(`Prices\r\n\r\n${german}`));
-    const response = await builtDqlited(['import', 'piped', '-', '--table', 'my "t"', ...servers], {
-      input,
-    });
+    const response = await builtDqlited(
+      ['import', 'piped', '-', '--table', 'my "t"', '--encoding', 'latin1', ...servers],
+      {
+        input,
+      },
+    );
     t.strictSame(response, {
       code: 0,
       out: '',
@@ -101,7 +104,6 @@ t.test('files as spreadsheets and editors save them give the rows of the clean f
   const forms = {
     ...savedForms(clean),
     'semicolons and decimal commas': german,
-    'Windows-1252': inWindows(german),
     tabs: german.replaceAll(';', '\t'),
     'line ends of old Macs': clean.replaceAll('\n', '\r'),
     'mixed line ends': clean.replace('\n', '\r\n'),
@@ -149,7 +151,10 @@ t.test('a column gets a type only when that changes none of its values', async (
 
 t.test('rows far behind the beginning decide, too', async (t) => {
   const start = `a;b;c;d\n${numbered(20_000, (i) => `${i};${i};;x`)}`;
-  const { database, err } = await load(inWindows(`${start}007;0,5;3;é\n`));
+  const { database, err } = await load(inWindows(`${start}007;0,5;3;é\n`), [
+    '--encoding',
+    'cp1252',
+  ]);
   t.match(err, /windows-1252.*decimal commas.*\(a TEXT, b REAL, c INTEGER, d TEXT\)/s);
   t.equal(
     await judged(database, 'SELECT count(*) FROM t', 'SELECT * FROM t LIMIT 1 OFFSET 20000'),
@@ -199,6 +204,12 @@ t.test('an ambiguous file asks for a flag, and flags overrule what is detected',
       /line 2.*--encoding/,
       ['--encoding', 'windows-1251'],
       "'Привет'",
+    ],
+    [
+      Buffer.from('a\nx\n\xa3\xf3d\x9f\n', 'latin1'),
+      /line 3.*--encoding/,
+      ['--encoding', 'windows-1250'],
+      "'x'\n'Łódź'",
     ],
     ['{"data":[{"a":1}]}', /rows may be in "data"/, ['--format', 'JSONL'], `'[{"a":1}]'`],
     ['a,b\nc,d\ne,f,g\nh,i,j\nk,l,m\n', /line 3/, ['--skip', '2'], "'h','i','j'\n'k','l','m'"],
@@ -267,7 +278,7 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
     [`${start}40000,never\n${end}`, 'not this one'],
     [
       Buffer.concat([Buffer.from(start.replace('two', 'é')), inWindows('40000,é\n')]),
-      'the text is not in UTF-8',
+      'the text is not in utf-8',
     ],
     [`${json}{"id":}\n`, 'invalid JSON'],
     [`${json}{"id":1\n`, 'an object is never closed'],

@@ -98,7 +98,6 @@ function randomFile(random) {
     '--skip': { skip: above.length },
     '--skip-footer': { skipFooter: below.length },
     '--header': { header: true },
-    '--encoding': { encoding },
   };
   const rows = cells.map((row) => row.map(([value]) => value));
   // As documented, the importer reads the dot in 12.500 as a decimal point unless another cell
@@ -106,7 +105,10 @@ function randomFile(random) {
   // the separator explicitly.
   const written = cells.flatMap((row) => row.filter(([value]) => typeof value !== 'string'));
   const lacksEvidence = thousands === '.' && !written.some(([, cell]) => /,|\..*\./.test(cell));
-  const given = lacksEvidence ? { thousands } : {};
+  const given = {
+    ...(lacksEvidence && { thousands }),
+    ...(encoding === 'windows-1252' && { encoding }),
+  };
   return { bytes, flags, given, hasWideFooter, names, rows, text };
 }
 

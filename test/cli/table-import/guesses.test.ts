@@ -446,6 +446,16 @@ t.test('East Asian encodings and DOS code pages load exactly', async (t) => {
   t.match(await rowsOf('a\nb\n', { encoding: 'base64' }), /--encoding base64 is unknown/);
 });
 
+t.test('a byte order mark overrules --encoding, and invalid bytes are named by line', async (t) => {
+  t.equal(await rowsOf('\ufeffname\nŁódź\n', { encoding: 'windows-1252' }), 'Łódź');
+  // These characters span the chunks in which the file is read, and one of them is U+FFFD.
+  const valid = Buffer.from(`name\n${numbered(30_000, () => '€\ufffd')}`);
+  for (const end of ['\xe9\nx\n', '\xe2\x82']) {
+    const damaged = Buffer.concat([valid, Buffer.from(end, 'latin1')]);
+    t.match(await rowsOf(damaged), /line 30002: the text is not in utf-8.*--encoding/);
+  }
+});
+
 t.test('a point that may separate thousands gets a warning beside whole numbers', async (t) => {
   const text = 'sku\tcount\nA\t10\nB\t2.500\n';
   t.match((await load(text)).said, /"2.500" was read with a decimal point.*--thousands \./);
