@@ -47,9 +47,10 @@ const problems = {
 };
 
 /**
- * Splits CSV text into records. We don't use a CSV library because we need two things that they
- * lack: knowing which cells were quoted, to tell NULL from an empty string, and resuming after a
- * line with broken quotes, which may be just a title.
+ * Splits CSV text into records, and resumes after a line with broken quotes, which may be just a
+ * title. We don't use csv-parse 7.0.3 because it is too slow: with it, importing 400 000 rows like
+ * those of bench/loading.ts takes 3.3 s of CPU time instead of 2.2 s, and 14 s if it also reports
+ * which cells were quoted, which is what tells NULL from an empty string.
  */
 export class CsvParser {
   /** The number of the next line. */
