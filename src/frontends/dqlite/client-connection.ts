@@ -225,8 +225,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     const session = this.#requests?.session;
     if (this.#relay !== undefined) this.#relay.rejectUnread();
     else if (session !== undefined && !session.task.busy) session.end(DqliteError.of('notLeader'));
-    else if (session?.open?.wouldRepeatWrite === true)
-      session.end(DqliteError.of('outcomeUnknown', 'the server is stopping'));
+    else if (session?.open?.wouldRepeatWrite === true) session.end();
   }
 
   close(): void {

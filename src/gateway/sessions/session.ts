@@ -333,13 +333,16 @@ export class Session implements MemoryHolder, Requester {
 
   /**
    * Ends the session and closes the connection. `reason` is first sent to the client as an error,
-   * unless it is a malformed message, in which case nothing is sent.
+   * unless it is a malformed message, in which case nothing is sent. Without a reason, a client
+   * that would repeat its write in flight is told that the outcome is unknown.
    */
   end(reason?: WireError | DqliteError): void {
     if (this.#ended) return;
     if (reason instanceof WireError) this.trace?.malformed(reason);
     const reported = reason instanceof MessageTooLarge ? this.input.refusalOf(reason) : reason;
     if (reported instanceof DqliteError) this.replies.fail(reported, this.#database);
+    else if (this.task.busy && this.#database?.wouldRepeatWrite === true)
+      this.replies.fail(DqliteError.of('outcomeUnknown', 'the session was closed'), this.#database);
     this.responses.flush();
     this.close();
     this.output.close();
