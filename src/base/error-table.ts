@@ -164,6 +164,11 @@ const ownErrors = {
     message: 'the memory for changed pages is full: see --memory',
     doc: 'Too many pages have changed since the last checkpoint. None of the transaction was stored. Retry after a few seconds, split the transaction, or raise the limit.',
   },
+  dropAffectsRows: {
+    wire: 1,
+    message: 'DROP TABLE would delete or change rows of other tables',
+    doc: 'Under `foreign-keys auto`, a drop outside a transaction may be a step of a [rebuild](compatibility.md#tables-that-are-being-rebuilt), so nothing was dropped. On the same connection, first run `PRAGMA foreign_keys=OFF` to keep the rows, or `PRAGMA foreign_keys=ON` to go ahead.',
+  },
   notADatabase: {
     wire: 26,
     message: 'the file is not an SQLite database with 4096-byte pages and text in UTF-8',

@@ -550,7 +550,7 @@ export interface ServerSettings {
   readonly trace?: string | readonly string[];
   /**
    * Log a warning for statements that take longer than this; 0 disables the warning.
-   * The time includes waiting. The log shows the beginning of the SQL, including literals, but no bound parameters.
+   * The time includes waiting. The log shows the beginning of the SQL without its values, or no SQL if --max-statistics-memory is 0.
    * Default: `1000`
    */
   readonly slowStatement?: number | string;

@@ -70,9 +70,9 @@ export function createGateway(
     identify: access.identifyUser,
     logIn: access.logIn,
     identifyGrant: access.identifyGrant,
-    onSlowStatement: (statement) => {
+    onSlowStatement: (statement, normalizedSql) => {
       slowStatements.add(statement);
-      logger.warn({ ...statement }, 'slow statement');
+      logger.warn({ ...statement, sql: normalizedSql }, 'slow statement');
     },
     onDropped: (database, { children, table }) => {
       if (children === undefined) {

@@ -481,7 +481,7 @@ export const settings = {
     group: 'operation',
     shares: 'nothing',
     doc: 'Log a warning for statements that take longer than this; 0 disables the warning',
-    note: 'The time includes waiting. The log shows the beginning of the SQL, including literals, but no bound parameters.',
+    note: 'The time includes waiting. The log shows the beginning of the SQL without its values, or no SQL if --max-statistics-memory is 0.',
     live: true,
   }),
   config: optional({

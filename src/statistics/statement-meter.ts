@@ -28,6 +28,8 @@ export class StatementMeter implements Call, StatementObserver {
   sorts = 0;
   autoIndexRows = 0;
   vmSteps = 0;
+  slowestSql: string | undefined;
+  #slowestMs = 0;
   readonly #deps: StatementMeterDependencies;
   #fingerprint: Fingerprint | undefined;
   /** When the current statement began, if the request may have several. Otherwise NaN. */
@@ -38,6 +40,8 @@ export class StatementMeter implements Call, StatementObserver {
   }
 
   startRequest(): void {
+    this.slowestSql = undefined;
+    this.#slowestMs = 0;
     this.lockWaitMs = 0;
   }
 
@@ -105,6 +109,10 @@ export class StatementMeter implements Call, StatementObserver {
     this.failed = failed;
     if (fingerprint.id !== uncounted.id) {
       this.#deps.statistics.record(this.#deps.table, fingerprint, this);
+      if (durationMs >= this.#slowestMs) {
+        this.slowestSql = fingerprint.sql;
+        this.#slowestMs = durationMs;
+      }
     }
     this.#clear();
   }

@@ -339,7 +339,7 @@ for (const moving of ['none', 'all']) {
       { table: 'likes', deleted: 0, changed: 1 },
     ];
     for (const [sql, reports] of Object.entries({
-      'DROP TABLE users': [{ table: 'users', children }],
+      'PRAGMA foreign_keys=ON; DROP TABLE users': [{ table: 'users', children }],
       'BEGIN; DROP TABLE users; SELECT 1 WHERE 0; COMMIT': [{ table: 'users', children }],
       [`BEGIN; ${copy('x')}; DROP TABLE users; COMMIT`]: [
         { table: 'users' },
@@ -361,24 +361,44 @@ for (const moving of ['none', 'all']) {
     t.match(await client.exec('BEGIN; DROP TABLE users; DROP TABLE posts; COMMIT'), /^result/);
   });
 
-  t.test(`outside a transaction, other drops work as in SQLite: ${moving}`, async (t) => {
+  t.test(`a drop outside a transaction spares the rows of other tables: ${moving}`, async (t) => {
     const harness = new Harness({ moving });
-    for (const name of [
-      'children that are saved and restored',
-      'a drop after archiving',
-      'a table that is archived and emptied',
-      'a drop beside a table with a similar name',
-      'a drop beside an unrelated table',
-      'a drop with the hint',
-      'a table that is replaced without a copy',
-      'a reset of all tables',
-    ]) {
-      const [sql, posts] = migrations[name];
-      const client = await harness.open(name);
-      t.match(await client.exec(`${blog}; ${sql}`), /^result/, name);
-      t.equal(await client.query('SELECT count(*) FROM posts'), String(posts), name);
+    for (const action of ['CASCADE', 'SET NULL', 'SET DEFAULT']) {
+      const client = await harness.open(action);
+      await client.exec(`CREATE TABLE teams (id INTEGER PRIMARY KEY, up REFERENCES teams ON DELETE CASCADE);
+        CREATE TABLE members (team REFERENCES teams ON DELETE ${action});
+        INSERT INTO teams VALUES (1, NULL), (2, 1); INSERT INTO members VALUES (1), (2), (NULL);
+        CREATE TABLE saved AS SELECT * FROM teams`);
+      const refusal = /rows of members depend on teams.*foreign_keys=OFF.*foreign_keys=ON/;
+      t.match(await client.exec('DROP TABLE teams'), refusal, action);
+      t.equal(await client.query('SELECT count(*) FROM members JOIN teams ON id = team'), '2');
+      await client.exec('DELETE FROM members WHERE team NOT NULL');
+      t.match(await client.exec('DROP TABLE teams'), /^result/, 'no row depends on the table');
     }
+    t.strictSame(harness.dropReports, []);
   });
+
+  t.test(
+    `outside a transaction, drops work as in SQLite after the pragma: ${moving}`,
+    async (t) => {
+      const harness = new Harness({ moving });
+      for (const name of [
+        'children that are saved and restored',
+        'a drop after archiving',
+        'a table that is archived and emptied',
+        'a drop beside a table with a similar name',
+        'a drop beside an unrelated table',
+        'a drop with the hint',
+        'a table that is replaced without a copy',
+        'a reset of all tables',
+      ]) {
+        const [sql, posts] = migrations[name];
+        const client = await harness.open(name);
+        t.match(await client.exec(`PRAGMA foreign_keys=ON; ${blog}; ${sql}`), /^result/, name);
+        t.equal(await client.query('SELECT count(*) FROM posts'), String(posts), name);
+      }
+    },
+  );
 }
 
 t.test('a DROP TABLE that was prepared before the table existed spares its children', async (t) => {

@@ -40,7 +40,7 @@ t.test(
   },
 );
 
-t.test('the log has one line for a slow statement, without its parameters', async (t) => {
+t.test('the log has one line for a slow statement, without its values', async (t) => {
   const daemon = await daemonFor(t, ['--slow-statement', '1']);
   const database = await connect({ servers: [daemon.address], database: 'app', connections: 1 });
   t.teardown(() => database.close());
@@ -48,23 +48,33 @@ t.test('the log has one line for a slow statement, without its parameters', asyn
   await database.query('SELECT 1').all();
   // No fixed amount of work is slow on every machine, so run longer statements until one is.
   const sent: string[] = [];
-  const firstLogged = () => sent.find((text) => daemon.log().includes(text));
+  const lines = () =>
+    daemon
+      .log()
+      .split('\n')
+      .filter((line) => line.includes('RECURSIVE'));
   await until(
     async () => {
-      const text = `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${100_000 * (sent.length + 1)}) SELECT count(*), ? FROM n`;
+      const text = `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${100_000 * (sent.length + 1)}) SELECT count(*), 'secret', ? AS run${sent.length} /* secret */ FROM n`;
       sent.push(text);
       await database.query(text, ['secret']).all();
-      return firstLogged() !== undefined;
+      return lines().length > 0;
     },
     () => 'a statement is logged as slow',
   );
-  const sql = firstLogged() ?? '';
-  const lines = daemon.log().split('\n');
-  const found = lines.filter((line) => line.includes(sql));
-  t.equal(found.length, 1);
-  const line = JSON.parse(found[0] ?? '');
+  const line = JSON.parse(lines()[0] ?? '');
+  t.equal(lines().filter((one) => JSON.parse(one).sql === line.sql).length, 1);
+  const sql = /LIMIT \?\) SELECT count\(\*\), \?, \? AS run\d+ FROM n$/;
   t.match(line, { msg: 'slow statement', database: 'app', rows: 1, waitingMs: 0, sql });
   t.ok(line.durationMs >= 1);
+  // The last statement fails with a message that quotes the value.
+  const script = `CREATE TABLE t (v DEFAULT secret); INSERT INTO t SELECT 'secret' FROM (${sent.at(-1)?.replace('?', '1')});
+    SELECT json_extract(v, 'secret') FROM (SELECT '1' v FROM t)`;
+  await t.rejects(database.exec(script), /secret/);
+  await until(
+    () => daemon.log().includes('"sql":"INSERT INTO t SELECT ?'),
+    () => 'the script is logged',
+  );
   t.notMatch(daemon.log(), 'secret');
 });
 

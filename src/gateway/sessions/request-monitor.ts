@@ -161,7 +161,7 @@ export class RequestMonitor {
   ): void {
     const { limits, onSlowStatement } = this.#shared;
     const usable = isOpen ? open : undefined;
-    onSlowStatement({
+    const statement = {
       database: textOfName(open.name),
       request: request.kind,
       durationMs: Math.round(durationMs),
@@ -169,7 +169,12 @@ export class RequestMonitor {
       committingMs: Math.round(phases.replicating),
       rows: failed ? undefined : rowsOf(request, usable),
       sql: textOf(request, usable, limits.maxLoggedSqlBytes),
-    });
+    };
+    const normalized = open.observer?.slowestSql;
+    onSlowStatement(
+      statement,
+      normalized && shortened(Buffer.from(normalized), limits.maxLoggedSqlBytes),
+    );
   }
 }
 

@@ -44,7 +44,8 @@ export interface SharedDependencies {
   /** Called when a session opens a database. */
   readonly observe?: (replica: Replica, connection: Connection) => StatementObserver | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
-  readonly onSlowStatement: (statement: SlowStatement) => void;
+  /** @param normalizedSql the request's slowest statement without its values, if that is known */
+  readonly onSlowStatement: (statement: SlowStatement, normalizedSql?: string) => void;
   /** Called when a DROP TABLE commits that has skipped its foreign key actions, or affected rows. */
   readonly onDropped?: (database: string, report: DropReport) => void;
   /**
@@ -101,7 +102,7 @@ export class Shared {
   readonly sqlThreads: SqlThreads | undefined;
   readonly leases: WriteLeases | undefined;
   readonly observe: SharedDependencies['observe'];
-  readonly onSlowStatement: (statement: SlowStatement) => void;
+  readonly onSlowStatement: SharedDependencies['onSlowStatement'];
   readonly onDropped: SharedDependencies['onDropped'];
   readonly onSessionBug: NonNullable<SharedDependencies['onSessionBug']>;
   readonly onAudit: ((event: AuditEvent) => void) | undefined;

@@ -6,6 +6,8 @@ export type Outcome = 'succeeded' | 'failed' | 'closed';
 
 /** Follows the statements that one session runs for its client. A statement may take several attempts. */
 export interface StatementObserver {
+  /** The normalized text of the request's slowest statement so far. It contains no values. */
+  readonly slowestSql: string | undefined;
   startRequest(): void;
   /** Called before each statement of a request that may have several. */
   startNext(): void;

@@ -1,3 +1,4 @@
+import { DqliteError } from '../../base/errors.ts';
 import { hasHint, keepChildRowsHint } from '../../base/sql-hints.ts';
 import { foldCase, isSameName } from '../../base/sql-kinds.ts';
 import { textOfName } from '../../protocol/kinds.ts';
@@ -20,7 +21,8 @@ import type { PostponedActions, SchemaChange, SchemaLog } from './schema-log.ts'
  *   actions apply to all rows.
  * - otherwise until COMMIT, when they apply to the rows whose parent has not come back.
  *
- * provisional-drops.ts recognizes a copy that the transaction has not created.
+ * provisional-drops.ts recognizes a copy that the transaction has not created. Outside a transaction,
+ * nothing shows whether the table will come back, so a drop whose actions affect rows is refused.
  */
 
 /** Older programs rely on these (Drizzle's and Alembic's) to disable foreign keys. Add no others. */
@@ -52,7 +54,17 @@ export function dropTable(
         const checked = children.map((key) => ({ ...postpone(connection, key), isApplied: true }));
         history.postponed = [...history.postponed, ...checked];
       }
-      return reportActions(connection, table, step);
+      const reports = reportActions(connection, table, step);
+      const affected = reports.flatMap((report) => report.children ?? []).map((one) => one.table);
+      if (affected.length > 0 && autocommit && !hasAskedForActions(connection)) {
+        const remedy =
+          'first run PRAGMA foreign_keys=OFF on this connection to keep them, or PRAGMA foreign_keys=ON to go ahead';
+        throw DqliteError.of(
+          'dropAffectsRows',
+          `rows of ${affected.join(', ')} depend on ${table}; ${remedy}`,
+        );
+      }
+      return reports;
     }
     if (isExempt) history.exempt = [...history.exempt, name];
     else if (history.postponed.length === 0 && canDefer(connection))
@@ -66,6 +78,11 @@ export function dropTable(
     history.postponed = [...history.postponed, ...added];
     return [{ table }];
   });
+}
+
+/** Returns true if foreign keys are on by somebody's choice, and not just by default. */
+function hasAskedForActions({ foreignKeyMode, uses }: CoreConnection): boolean {
+  return foreignKeyMode !== 'auto' || uses.settings.get('foreign_keys') !== undefined;
 }
 
 /** Returns true if no violation is pending yet, but one could be deferred until COMMIT. */

@@ -65,12 +65,15 @@ class Model(Native):
         self.log = []
         # The positions in the log of the drops whose table has since been replaced by an older one.
         self.replaced = set()
+        # Whether this connection has itself turned foreign keys on or off.
+        self.has_chosen = False
 
     def has(self, correction):
         return self.without not in (correction, "corrections")
 
     def next_script(self):
         self.log.append((None, False, False))
+        self.has_chosen = False
         self.reconnect()
 
     def run(self, sql):
@@ -113,6 +116,7 @@ class Model(Native):
             self.violations, self.saved, self.fills, self.dropped, self.refusal = set(), set(), set(), set(), None
             self.has_acted = False
             self.old_orphans = {one[1:] for one in self.orphans()} if verb in ("BEGIN", "SAVEPOINT") else set()
+        self.has_chosen |= sql.startswith("PRAGMA foreign_keys") and not self.db.in_transaction
         names = [name for name, _ in self.savepoints]
         if verb == "COMMIT" or (verb == "RELEASE" and names[:1] == words):
             return self.commit(sql)
@@ -258,9 +262,29 @@ class Model(Native):
                     self.restore(child)
         elif enforces and is_parent and any(child == table for child, *_ in self.owed):
             self.drop_owing(table, sql)
+        elif enforces and is_parent and not (self.db.in_transaction or self.has_chosen or self.without == "refusals"):
+            self.drop_alone(table, sql)
         else:
             self.write(sql)
         self.rename(table, None)
+
+    def drop_alone(self, table, sql):
+        """Drops a parent table outside a transaction, unless that affects the rows of other tables."""
+
+        def others():
+            return [self.rows(f"SELECT * FROM main.{name}") for name, one in self.rows(TABLES) if name != table and KEY.search(one)]
+
+        before = others()
+        self.rows("BEGIN")
+        try:
+            self.write(sql)
+            if others() != before:
+                self.is_covered = True
+                raise sqlite3.OperationalError("DROP TABLE would delete or change rows of other tables")
+            self.rows("COMMIT")
+        except sqlite3.Error:
+            self.db.rollback()
+            raise
 
     def drop_owing(self, table, sql):
         """Drops a child table that is also a parent, once its rows without a parent are dealt with."""
