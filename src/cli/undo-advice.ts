@@ -4,7 +4,7 @@ import { escaped } from '../base/terminal-text.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { RangeEffect } from '../undo/archived-commits.ts';
 import { type CommitRange, textOfId, textOfRange } from '../undo/commit-id.ts';
-import type { Refusal } from '../undo/reversal.ts';
+import { type Refusal, StrictRefusal } from '../undo/refusal.ts';
 import { storedTableOf } from '../undo/table-copy.ts';
 import { isNameInUse } from '../undo/table-names.ts';
 import { tableIn } from '../undo/version-diff.ts';
@@ -32,7 +32,8 @@ export class UndoAdvice {
     this.#deps = deps;
   }
 
-  explain({ message, tables }: Refusal): Failure {
+  explain(refusal: Refusal): Failure {
+    const { message, tables } = refusal;
     const { before, database, effect, options, range } = this.#deps;
     const { first, simultaneous } = effect;
     const restore = this.#flags({
@@ -53,8 +54,12 @@ export class UndoAdvice {
         ? `\n--copy-to cannot read the rows of ${escaped(unreadable.join(', '))}.`
         : '';
     const hint = options.table === undefined ? ' --table can select other tables.' : '';
+    const override =
+      refusal instanceof StrictRefusal
+        ? '\n--no-strict applies the undo anyway, and lists what to check. --copy-to copies the earlier rows instead.'
+        : '';
     return new Failure(
-      `${textOfRange(range)} cannot be undone exactly, because ${escaped(message)}. Nothing was changed.${hint}${this.copies(tables)}${limit}\nTo get a second database with the earlier state${caveat}:\n  dqlited restore ${restore}`,
+      `${textOfRange(range)} cannot be undone exactly, because ${escaped(message)}. Nothing was changed.${hint}${override}${this.copies(tables)}${limit}\nTo get a second database with the earlier state${caveat}:\n  dqlited restore ${restore}`,
     );
   }
 

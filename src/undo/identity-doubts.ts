@@ -1,20 +1,25 @@
 import type { RowChange } from '../changes/diff/change.ts';
 import { literalOf } from './literals.ts';
+import type { Doubt } from './refusal.ts';
 
 const maxListed = 10;
 const maxKeyLength = 80;
 
 /** Collects the commits in which an undo cannot tell an updated row from a recreated one. */
 export class IdentityDoubts {
-  readonly #tables = new Set<string>();
-  readonly #commits = new Set<string>();
+  /** The first commits in doubt, by table. */
+  readonly #commits = new Map<string, Set<string>>();
   readonly #rows = new Set<string>();
-  #hasParents = false;
 
   /** Adds a commit that has written to a table on whose rows the undo depends. */
   addCommit(id: string, table: string): void {
-    this.#tables.add(table);
-    if (this.#commits.size <= maxListed) this.#commits.add(id);
+    const commits = this.#commits.get(table) ?? new Set();
+    if (commits.size <= maxListed) this.#commits.set(table, commits.add(id));
+  }
+
+  /** Drops the commits of a table on whose rows the undo turns out not to depend. */
+  forget(table: string): void {
+    this.#commits.delete(table);
   }
 
   /** Adds a row that may not be the one that the undo takes it for, as `labelOf` names it. */
@@ -22,19 +27,14 @@ export class IdentityDoubts {
     if (this.#rows.size <= maxListed) this.#rows.add(label);
   }
 
-  /** Adds a row that would get another row's children, had it been replaced. */
-  addParent(label: string): void {
-    this.#hasParents = true;
-    this.addRow(`the children of ${label}`);
-  }
-
-  /** The text of the warning, or undefined if there is no doubt. */
-  get warning(): string | undefined {
-    if (this.#commits.size === 0) return undefined;
-    const commits = `commit${this.#commits.size > 1 ? 's' : ''} ${listOf(this.#commits)}`;
-    const rows = this.#rows.size > 0 ? listOf(this.#rows) : 'them with `dqlited history`';
-    const advice = this.#hasParents ? '. With --strict, such children are conflicts' : '';
-    return `the archive cannot tell whether ${commits} updated rows of ${listOf(this.#tables)} or replaced them. If ids were reused, check ${rows}${advice}`;
+  get doubt(): Doubt | undefined {
+    const ids = new Set([...this.#commits.values()].flatMap((commits) => [...commits]));
+    if (ids.size === 0) return undefined;
+    const [commits, tables] = [listOf(ids), listOf(new Set(this.#commits.keys()))];
+    return {
+      cause: `the archive cannot tell whether commit${ids.size > 1 ? 's' : ''} ${commits} updated rows of ${tables} or replaced them`,
+      check: `if ids were reused, check ${this.#rows.size > 0 ? listOf(this.#rows) : 'them with `dqlited history`'}`,
+    };
   }
 }
 

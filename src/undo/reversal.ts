@@ -1,42 +1,29 @@
-import { Failure } from '../base/errors.ts';
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
 import { alterationOf } from '../changes/diff/alteration.ts';
-import { isSameValue, type RowChange, type SqlValue } from '../changes/diff/change.ts';
+import { isSameValue, type RowChange } from '../changes/diff/change.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import type { Engine } from '../sql/engine.ts';
 import { noRows, tableFilter } from './commit-summary.ts';
-import type { ContentTable } from './full-text/earlier-index.ts';
-import { type IndexFacts, type IndexPlan, planIndex } from './full-text/index-plan.ts';
-import { IndexSql } from './full-text/index-sql.ts';
-import {
-  changesAny,
-  documentsThatShowMiss,
-  firesTriggers,
-  missesUpdates,
-  tokensOfTriggers,
-  viewsBehind,
-  virtualTableOf,
-  writeEveryColumn,
-} from './full-text/index-ties.ts';
-import { type IndexTrigger, triggersOf } from './full-text/index-trigger.ts';
-import { hasOwnText, indexWarnings } from './full-text/index-warnings.ts';
+import { type IndexPlan, planIndex } from './full-text/index-plan.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
+import { type Doubt, Refusal } from './refusal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
 import type { NetChange } from './table-history.ts';
 import type { TableReversal } from './table-reversal.ts';
 import {
   foreignKeysOf,
   fullTextOf,
+  isFullText,
   locatedByKey,
   mayBeUnique,
   shapeOf,
   type TableShape,
 } from './table-shape.ts';
 import { has, headerFieldOf, isDeclared, isEmpty, tableIn, VersionDiff } from './version-diff.ts';
-import { type RangeSql, VersionSql } from './version-sql.ts';
+import { VersionSql } from './version-sql.ts';
 
 /** Everything that an undo does. */
 export interface Reversal {
@@ -46,10 +33,10 @@ export interface Reversal {
   readonly toDrop: readonly SchemaEntry[];
   readonly toCreate: readonly SchemaEntry[];
   readonly tables: readonly TableReversal[];
-  /** The indexes in virtual tables that must stay in step with the rows. */
+  /** The full-text indexes that the undo keeps equal to their tables. */
   readonly indexes: readonly IndexPlan[];
-  /** Names the indexes that the undo cannot show to be in step afterwards. */
-  readonly warnings: readonly string[];
+  /** The indexes that may not match the rows afterwards. */
+  readonly doubts: readonly Doubt[];
   /** The violations of foreign keys that are older than the range, and that the undo may bring back. */
   readonly orphans: readonly OldOrphans[];
   /** The AUTOINCREMENT counters to raise. None is ever lowered, because ids must not be reused. */
@@ -57,17 +44,6 @@ export interface Reversal {
   readonly history: RowHistory;
   /** False if the live rows alone reveal every conflict. */
   readonly needsLaterCommits: boolean;
-}
-
-/** Thrown for a change that cannot be reversed exactly. */
-export class Refusal extends Failure {
-  /** The tables that cause the refusal. */
-  readonly tables: readonly string[];
-
-  constructor(reason: string, tables: readonly string[]) {
-    super(reason);
-    this.tables = tables;
-  }
 }
 
 /** The offsets of the header fields that applications set. */
@@ -78,7 +54,7 @@ const headerFields = { user_version: 60, application_id: 68 };
  * only the transaction itself can check those.
  * @param versions the two ends of the range, which determine the changes to the schema
  * @param history has been given the range's commits, and is ready for the later ones afterwards
- * @param engine returns the SQLite that reads the two ends
+ * @param engine returns the SQLite that reads the version before the range
  * @throws Refusal
  */
 export function planReversal(
@@ -90,15 +66,12 @@ export function planReversal(
 ): Reversal {
   const { selection } = history;
   if (versions.dropsDatabase) throw new Refusal('it dropped the database', selection.tables ?? []);
-  const sql = {
-    before: new VersionSql(engine, versions.before),
-    after: new VersionSql(engine, versions.after),
-  };
+  const sql = new VersionSql(engine, versions.before);
   let plan: ReturnType<Planner['plan']>;
   try {
     plan = new Planner(versions, history, live, queries).plan(sql);
   } finally {
-    for (const version of Object.values(sql)) version.close();
+    sql.close();
   }
   for (const [field, at] of Object.entries(headerFields)) {
     const isSelected = selection.tables === undefined && selection.kinds === undefined;
@@ -109,6 +82,9 @@ export function planReversal(
       );
     }
   }
+  const [doubt] = plan.doubts;
+  if (doubt && [plan.tables, plan.toCreate, plan.toDrop, plan.indexes].flat().length === 0)
+    throw new Refusal(`${doubt.cause}. There are no rows to restore, so fill it again`, []);
   history.endRange(plan.tables.map((table) => table.history));
   const needsLaterCommits =
     history.hasForeignKeys ||
@@ -125,7 +101,6 @@ class Planner {
   readonly #kinds: readonly ChangeKind[];
   readonly #isNamed: (table: string) => boolean;
   readonly #queries: SchemaQueries;
-  #nextId = 1;
 
   constructor(
     versions: Versions,
@@ -144,7 +119,7 @@ class Planner {
     this.#queries = queries;
   }
 
-  plan(sql: RangeSql): Omit<Reversal, 'live' | 'history' | 'needsLaterCommits'> {
+  plan(sql: VersionSql): Omit<Reversal, 'live' | 'history' | 'needsLaterCommits'> {
     const [dropped, created] = [
       this.#selected(this.#before, this.#after, 'drop'),
       this.#selected(this.#after, this.#before, 'create'),
@@ -162,16 +137,30 @@ class Planner {
     const virtual = candidates
       .filter(({ isVirtual }) => isVirtual)
       .flatMap((table) => this.#virtualReversalOf(table, ordinary));
-    const tables = [...ordinary, ...virtual];
-    this.#checkLiveSchema(dropped, created, tables);
+    const changed = [...ordinary, ...virtual];
+    this.#checkLiveSchema(dropped, created, changed);
     const remaining = [...this.#live.filter((entry) => !has(created, entry)), ...dropped];
+    const context = {
+      before: this.#before,
+      live: this.#live,
+      remaining,
+      tables: changed,
+      wasWritten: (table: SchemaEntry) => this.#wasWritten(table, ordinary),
+      sql,
+    };
+    const plans = remaining.flatMap((one) => (one.isVirtual && planIndex(one, context)) || []);
+    const indexes = plans.filter((plan) => 'index' in plan);
+    // A mirror gets its text from its table.
+    const tables = numbered(
+      changed.filter(({ shape }) => !indexes.some(({ index }) => index.name === shape.name)),
+    );
     return {
       toDrop: created,
       toCreate: dropped,
       tables,
-      indexes: this.#indexes(remaining, dropped, ordinary, sql),
-      warnings: indexWarnings(remaining, [...dropped, ...created], tables),
-      orphans: this.#orphans(ordinary, sql.before),
+      indexes,
+      doubts: plans.filter((plan) => 'cause' in plan),
+      orphans: this.#orphans(ordinary, sql),
       counters: this.#counters(dropped, tables),
     };
   }
@@ -257,15 +246,13 @@ class Planner {
     const updated = columns.filter((name) => !untouched.has(name));
     const updatesInPlace =
       table.hasRows && updated.length > 0 && !mayBeUnique(updated, live, schema);
-    const firstId = this.#nextId;
-    this.#nextId += history.idLimit;
     return [
       {
         shape: located,
         counts,
         replacedCount,
         history,
-        firstId,
+        firstId: 0,
         laterColumns,
         untouched,
         updatesInPlace,
@@ -278,34 +265,26 @@ class Planner {
   /**
    * A virtual table's shadow tables cannot be reversed row by row, because later writes reorganize
    * them. A full-text table that holds its own text is therefore changed through SQL, like an
-   * ordinary one. It is selected together with the tables whose triggers write to it.
+   * ordinary one. An index that is derived from a table is left to `planIndex`.
    */
   #virtualReversalOf(table: SchemaEntry, ordinary: readonly TableReversal[]): TableReversal[] {
     const { name } = table;
-    const isFed = ordinary.some(({ shape }) => this.#feeds(shape.name, name));
-    if (!(this.#isNamed(name) || isFed) || !this.#hasChangedShadows(name)) return [];
+    if (!this.#wasWritten(table, ordinary)) return [];
     const fullText = fullTextOf(table);
     const refusal = (reason: string): Refusal =>
       new Refusal(`it changed ${name}, ${reason}`, [
         name,
         ...ordinary.map(({ shape }) => shape.name),
       ]);
+    const isDerived = isFullText(table) && this.#isKept(table) && this.#isFed(name, ordinary);
+    if (isDerived && (fullText === undefined || fullText.content === '')) return [];
     if (fullText === undefined) throw refusal('a virtual table other than FTS5');
     const { content, shape } = fullText;
     if (content === '') throw refusal('a contentless full-text table');
     for (const { key } of this.#changesOf(`${name}_config`)) {
       if (key[0] !== 'version' && has(this.#before, table)) throw refusal('with its options');
     }
-    if (content !== undefined) {
-      const source = this.#before.find((entry) => foldedName(entry.name) === foldedName(content));
-      // Triggers may filter the rows, so that only the index's entries show whether it can follow.
-      const isMaintained =
-        this.#isKept(source) && triggersOf(name, [...this.#before, ...this.#live]).length > 0;
-      if (this.#isKept(table) && !isMaintained && !this.#followsContent(name, content)) {
-        throw refusal(`a full-text index that does not mirror the table ${content}`);
-      }
-      return [];
-    }
+    if (content !== undefined) return [];
     const text = tableIn([...this.#after, ...this.#before], `${name}_content`);
     if (text?.definition.columns.length !== shape.columns.length + 1) {
       throw refusal('a full-text table with locales');
@@ -313,161 +292,22 @@ class Planner {
     return this.#reversalOf(table, shape, text);
   }
 
-  #hasChangedShadows(owner: string): boolean {
+  /** A virtual table is selected together with the tables whose triggers write to it. */
+  #wasWritten({ name: owner }: SchemaEntry, ordinary: readonly TableReversal[]): boolean {
+    if (!(this.#isNamed(owner) || this.#isFed(owner, ordinary))) return false;
     return [...this.#before, ...this.#after].some(
       ({ name, shadowOf }) => shadowOf === owner && !isEmpty(this.#changesOf(name)),
     );
   }
 
-  /** Returns whether a trigger on `table` names the other table. */
-  #feeds(table: string, other: string): boolean {
+  /** Returns whether a trigger on one of these tables names the virtual table. */
+  #isFed(name: string, tables: readonly TableReversal[]): boolean {
     return [...this.#before, ...this.#live].some(
-      (entry) => entry.type === 'trigger' && isOn(entry, table) && refersTo(entry, other),
+      (entry) =>
+        entry.type === 'trigger' &&
+        tables.some(({ shape }) => isOn(entry, shape.name)) &&
+        refersTo(entry, name),
     );
-  }
-
-  /** Returns whether an external content index gained and lost as many rows as its content did. */
-  #followsContent(index: string, content: string): boolean {
-    if (!this.#isKept(tableIn(this.#before, content))) return false;
-    const growthOf = (table: string): number => {
-      let rows = 0;
-      for (const change of this.#changesOf(table))
-        rows += Number(!change.old) - Number(!change.new);
-      return rows;
-    };
-    const sizes = `${index}_docsize`;
-    return tableIn(this.#after, sizes) === undefined || growthOf(sizes) === growthOf(content);
-  }
-
-  /** @param remaining the schema after the undo */
-  #indexes(
-    remaining: readonly SchemaEntry[],
-    dropped: readonly SchemaEntry[],
-    tables: readonly TableReversal[],
-    sql: RangeSql,
-  ): IndexPlan[] {
-    return remaining.flatMap((entry, at) => {
-      const facts = this.#factsOf(entry, at, remaining, dropped, tables);
-      const plan = facts && planIndex(facts, sql, this.#history.file);
-      if (plan?.methods.length !== 0 || !plan.isDropped) return plan ?? [];
-      throw new Refusal(
-        `the earlier entries of the full-text index ${entry.name} cannot be checked`,
-        [fullTextOf(entry)?.content ?? [], ...tables.map(({ shape }) => shape.name)].flat(),
-      );
-    });
-  }
-
-  /**
-   * Returns undefined unless `entry` is an index that the reversal may outdate. Only a `content` option
-   * or a trigger ties an index to a table. Any other is the application's to maintain.
-   */
-  #factsOf(
-    entry: SchemaEntry,
-    number: number,
-    remaining: readonly SchemaEntry[],
-    dropped: readonly SchemaEntry[],
-    tables: readonly TableReversal[],
-  ): IndexFacts | undefined {
-    if (!entry.isVirtual) return undefined;
-    const { name } = entry;
-    const { content, hasOffsets, module, options } = virtualTableOf(entry);
-    const fullText = content === undefined ? undefined : fullTextOf(entry);
-    // Dropping a table fires no triggers, and so leaves its index as it was.
-    const reversals = tables.filter(({ shape }) => this.#isKept(tableIn(this.#before, shape.name)));
-    const reversalOf = (table: string): TableReversal | undefined =>
-      reversals.find(({ shape }) => foldedName(shape.name) === foldedName(table));
-    const isDropped = dropped.includes(entry);
-    const isNewer = !has(this.#before, entry) || !(isDropped || has(this.#after, entry));
-    const standing = remaining.filter((one) => !dropped.includes(one));
-    const deletesById = mentions(options, ['contentless_delete']);
-    const canReplace = content === undefined && (deletesById || hasOwnText(entry, remaining));
-    const triggers = triggersOf(name, standing, canReplace).filter(({ table }) =>
-      reversalOf(table),
-    );
-    const fed = reversals.filter((one) => triggers.some(({ table }) => reversalOf(table) === one));
-    const allTriggers = triggersOf(name, remaining);
-    const oldRules = triggersOf(name, this.#before).map(({ rule }) => rule);
-    const isNew = ({ rule }: IndexTrigger): boolean => isNewer || !oldRules.includes(rule);
-    const hasNewTriggers = allTriggers.some(isNew);
-    const feeds = (trigger: IndexTrigger): boolean => {
-      const reversal = reversalOf(trigger.table);
-      return reversal !== undefined && changesAny(reversal, tokensOfTriggers([trigger]), remaining);
-    };
-    // A view's trigger may write to other tables as well, so the undo cannot run it.
-    const onViews = allTriggers.filter((one) => isNew(one) && !tableIn(remaining, one.table));
-    const relayed = onViews.flatMap(({ table }) => triggersOf(table, standing)).find(feeds);
-    if (relayed !== undefined)
-      throw new Refusal(`a view has fed the index ${name} since the commit`, [relayed.table]);
-    const wasWritten = this.#hasChangedShadows(name);
-    const rows = content === undefined ? fed[0] : reversalOf(content);
-    const views = viewsBehind(content ?? '', remaining);
-    const read = reversals.filter((one) => one === rows || mentions(views, [one.shape.name]));
-    const changesContent =
-      fullText !== undefined && rows !== undefined
-        ? rows.counts.insert + rows.counts.delete > 0 ||
-          !fullText.sources.every((one) => rows.untouched.has(foldedName(one)))
-        : [...read, ...(fullText ? [] : fed)].some((one) =>
-            changesAny(one, [...options, ...views, ...tokensOfTriggers(triggers)], remaining),
-          );
-
-    const { kinds, tables: named } = this.#history.selection;
-    const isCheckable = module === 'fts5' && !wasWritten && !hasOwnText(entry, remaining);
-    const isAffected = fullText
-      ? isDropped ||
-        changesContent ||
-        triggers.length > 0 ||
-        (wasWritten && (rows !== undefined || (kinds ?? named) === undefined))
-      : // What the range wrote to any other virtual table is reversed row by row, or refused.
-        (isNewer || !(isDropped || (wasWritten && module !== 'fts5') || /^rtree/.test(module))) &&
-        (content !== undefined ||
-          ((isNewer || hasNewTriggers || isCheckable) && !triggers.every(({ isLog }) => isLog)));
-    if (!isAffected) return undefined;
-    const idColumn = fullText?.idColumn ?? rows?.shape.hiddenRowid ?? 'rowid';
-    const sourceName = content ?? rows?.shape.name ?? '';
-    const table = this.#contentTable(sourceName, idColumn, remaining);
-    const schema = isNewer ? this.#live : [...this.#before, ...this.#live];
-    const hasSizes = tableIn(schema, `${name}_docsize`) !== undefined;
-    return {
-      sql: new IndexSql(name, module, { sizes: hasSizes, offsets: hasOffsets }, number),
-      content: table,
-      source: table ?? { name: sourceName, idColumn, columns: fullText?.sources ?? [] },
-      isExternal: fullText !== undefined,
-      isDropped,
-      isNewer,
-      triggers,
-      allTriggers,
-      hasNewTriggers,
-      firesTriggers:
-        fed.length > 0 &&
-        fed.every((one) => firesTriggers(one, triggers, remaining)) &&
-        (fullText === undefined || writeEveryColumn(triggers, options)),
-      canMiscount: module === 'fts5' && hasSizes && !deletesById,
-      documentsThatShowMiss:
-        rows !== undefined && fed.length === 1
-          ? documentsThatShowMiss(rows, triggers, hasOwnText(entry, remaining), remaining)
-          : undefined,
-      wasWritten,
-      changesContent,
-      changesInput: changesContent || triggers.some(feeds),
-      missesUpdates: rows !== undefined && missesUpdates(rows, triggers, remaining),
-      written: views.length > 0 ? undefined : () => (rows ? valuesIn(rows, idColumn) : []),
-    };
-  }
-
-  /** Returns undefined if the content is a view or a virtual table. */
-  #contentTable(
-    name: string,
-    idColumn: string,
-    remaining: readonly SchemaEntry[],
-  ): ContentTable | undefined {
-    const [old, now] = [tableIn(this.#before, name), tableIn(remaining, name)];
-    if (!old?.hasRows || !now?.hasRows) return undefined;
-    const columns = shapeOf(old).columns.map((column) => column.name);
-    return {
-      name,
-      idColumn,
-      columns: columns.filter((column) => now.definition.columnNames.includes(column)),
-    };
   }
 
   /** Looks only at the foreign keys whose children the undo restores, or whose parents it removes. */
@@ -548,13 +388,14 @@ export function isOn(entry: SchemaEntry, table: string): boolean {
   return foldedName(entry.table) === foldedName(table);
 }
 
-/** Yields the old and new values of a column, or else the rowids, of the changed rows. */
-function* valuesIn({ changes, shape }: TableReversal, column: string): Generator<SqlValue> {
-  const at = shape.columns.find(({ name }) => foldedName(name) === foldedName(column))?.at;
-  for (const change of changes()) {
-    if (at === undefined) yield change.rowid;
-    else yield* [change.old?.[at] ?? null, change.new?.[at] ?? null];
-  }
+/** Gives the changes of all tables consecutive ids. */
+function numbered(tables: readonly TableReversal[]): TableReversal[] {
+  let nextId = 1;
+  return tables.map((table) => {
+    const firstId = nextId;
+    nextId += table.history.idLimit;
+    return { ...table, firstId };
+  });
 }
 
 function refersTo({ sql }: SchemaEntry, name: string): boolean {

@@ -10,6 +10,7 @@ import { IdentityDoubts, labelOf } from './identity-doubts.ts';
 import { itemsOf, type Versions } from './page-journal.ts';
 import { type CheckedRows, ParentHistory } from './parent-history.ts';
 import { RecreatedRows } from './recreated-rows.ts';
+import type { Doubt } from './refusal.ts';
 import type { RowFile } from './row-file.ts';
 import { type Origin, TableHistory } from './table-history.ts';
 import { type ForeignKey, foreignKeysOf } from './table-shape.ts';
@@ -113,6 +114,10 @@ export class RowHistory {
   /** Selects nothing in the commits from now on, and follows only these tables through them. */
   endRange(tables: readonly TableHistory[]): void {
     this.#kinds = [];
+    for (const history of this.#current.values()) {
+      const { name, shadowOf } = history.table;
+      if (shadowOf !== undefined && !tables.includes(history)) this.#doubts.forget(name);
+    }
     this.#current = new Map(tables.map((history) => [history.table.name, history]));
     for (const [name, parents] of this.#parents) {
       const needed = parents.filter(
@@ -132,13 +137,15 @@ export class RowHistory {
    * Says where the undo relies on identities that the log does not record, if it does.
    * @param runsLater whether children can be written that the history will never see
    */
-  warning(runsLater: boolean): string | undefined {
-    for (const parent of this.#deps.isStrict ? [] : new Set([...this.#parents.values()].flat())) {
+  doubt(runsLater: boolean): Doubt | undefined {
+    const matters = this.#hasKept || (runsLater && this.hasForeignKeys);
+    if (!matters || this.#doubts.doubt === undefined) return undefined;
+    for (const parent of new Set([...this.#parents.values()].flat())) {
       for (const label of parent.doubtedParents(this.#current.get(parent.key.child))) {
-        this.#doubts.addParent(String(label));
+        this.#doubts.addRow(`the children of ${label}`);
       }
     }
-    return this.#hasKept || (runsLater && this.hasForeignKeys) ? this.#doubts.warning : undefined;
+    return this.#doubts.doubt;
   }
 
   /** Whether the undo gives any child row a reference back. */

@@ -5,11 +5,10 @@ import type { SqlValue } from '../changes/diff/change.ts';
 import type { Pages } from '../changes/diff/pages.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { quotedName } from '../formats/sql-names.ts';
-import { virtualTableOf } from './full-text/index-ties.ts';
 import { bytesOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
-import { fullTextOf } from './table-shape.ts';
+import { declarationOf, fullTextOf } from './table-shape.ts';
 import { begin } from './undo-script.ts';
 import { upload, type Write } from './upload.ts';
 import { type Row, rowidOf, rowsOf, tableIn } from './version-diff.ts';
@@ -121,9 +120,9 @@ function ordinaryTable(table: SchemaEntry): StoredTable {
 
 /** Geopoly keeps the shape and the declared columns by rowid, after the number of the tree's node. */
 function polygonTable(table: SchemaEntry, schema: readonly SchemaEntry[]): StoredTable | undefined {
-  const { module, options } = virtualTableOf(table);
+  const { items, module } = declarationOf(table);
   if (module !== 'geopoly') return undefined;
-  const names = ['_shape', ...itemsOf(options).flatMap(([first]) => first?.text ?? [])];
+  const names = ['_shape', ...items.flatMap(([first]) => first?.text ?? [])];
   function* rows(pages: Pages): Generator<Row> {
     for (const row of rowsOf(pages, tableIn(schema, `${table.name}_rowid`))) {
       yield (row.new ?? []).toSpliced(1, 1);

@@ -95,34 +95,48 @@ export interface FullTextTable {
   readonly shape: TableShape;
   /** The table that holds the text. Empty if none does, and undefined if this table does. */
   readonly content: string | undefined;
-  /** The columns that the index is built from, including the one that supplies the rowid. */
-  readonly sources: readonly string[];
   /** The column of the content that supplies the rowid. */
   readonly idColumn: string;
 }
 
-/** Returns undefined for anything but an FTS5 table. */
-export function fullTextOf({ isVirtual, name, sql }: SchemaEntry): FullTextTable | undefined {
-  if (!isVirtual) return undefined;
-  const [module, list] = tokensAfter(tokensOf(sql), 'USING');
-  if (foldedName(module?.text ?? '') !== 'fts5') return undefined;
+/** Returns the case-folded module of a virtual table and its arguments. Other objects have neither. */
+export function declarationOf({ isVirtual, sql }: SchemaEntry): {
+  module: string;
+  items: Token[][];
+} {
+  const [module, list] = isVirtual ? tokensAfter(tokensOf(sql), 'USING') : [];
   const items = itemsOf(list?.inner ?? []).filter(({ length }) => length > 0);
-  const option = (wanted: string): string | undefined =>
-    items.find(([key, sign]) => sign?.word === '=' && foldedName(key?.text ?? '') === wanted)?.[2]
-      ?.text;
+  return { module: foldedName(module?.text ?? ''), items };
+}
+
+/** Returns whether this is a table of FTS3, FTS4 or FTS5. */
+export function isFullText(table: SchemaEntry): boolean {
+  return /^fts\d$/.test(declarationOf(table).module);
+}
+
+/** Returns the value of a virtual table's argument `name = value`. */
+export function optionOf(table: SchemaEntry, name: string): string | undefined {
+  return declarationOf(table).items.find(
+    ([key, sign]) => sign?.word === '=' && foldedName(key?.text ?? '') === name,
+  )?.[2]?.text;
+}
+
+/** Returns undefined for anything but an FTS5 table. */
+export function fullTextOf(table: SchemaEntry): FullTextTable | undefined {
+  const { items, module } = declarationOf(table);
+  if (module !== 'fts5') return undefined;
   const names = items.filter(([, sign]) => sign?.word !== '=').map(([first]) => first?.text ?? '');
   return {
     shape: {
-      name,
+      name: table.name,
       columns: names.map((column, at) => ({ name: column, at: at + 1, isKey: false })),
       locator: [{ name: 'rowid' }],
       isLocatedByKey: false,
       hiddenRowid: 'rowid',
       isKeyless: false,
     },
-    content: option('content'),
-    idColumn: option('content_rowid') ?? 'rowid',
-    sources: [...names, option('content_rowid') ?? []].flat(),
+    content: optionOf(table, 'content'),
+    idColumn: optionOf(table, 'content_rowid') ?? 'rowid',
   };
 }
 

@@ -1,9 +1,8 @@
 import { ClientError } from '../../packages/client/src/internal.ts';
-import type { IndexMethod, IndexPlan } from './full-text/index-plan.ts';
-import { chooseMethod } from './full-text/method-choice.ts';
-import { type StagedIndex, unverifiable } from './full-text/staged-index.ts';
+import { doubtAbout, type IndexPlan } from './full-text/index-plan.ts';
 import type { LaterCommits } from './later-commits.ts';
-import { Refusal, type Reversal } from './reversal.ts';
+import { type Doubt, Refusal, StrictRefusal } from './refusal.ts';
+import type { Reversal } from './reversal.ts';
 import { findings, foundRow, mayDuplicate, phase } from './staged-table.ts';
 import { begin, foreignKeysOff, type ScriptOptions, UndoScript } from './undo-script.ts';
 import type { LeaderSql } from './undo-session.ts';
@@ -16,6 +15,19 @@ const sqliteError = 1;
 const sqliteConstraint = 19;
 const sqliteCorruptVtab = 267;
 
+const incompleteArchive: Doubt = {
+  cause: 'the archive lacks some of the later writes',
+  check: 'those were compared by value only, so check whether any of them reused the id of a row',
+};
+const possibleDuplicates: Doubt = {
+  cause: 'some rows may exist twice if the mistake both moved and edited them',
+  check: 'compare the skipped rows with the restored rows, and delete the duplicates',
+};
+const unguardedScript: Doubt = {
+  cause: 'the script cannot notice if the id of a parent row is reused before it runs',
+  check: 'check the parents of the restored rows, or print it without --no-strict',
+};
+
 /** The result of an undo. */
 export interface Outcome {
   /** False if conflicts prevent it, or leave nothing to do. */
@@ -25,62 +37,79 @@ export interface Outcome {
   readonly conflicts: readonly string[];
   /** The tables that have conflicts. */
   readonly tables: readonly string[];
-  /** Whether a skipped row may be the edited copy of a restored row. */
-  readonly mayHaveDuplicates: boolean;
 }
 
 export interface UndoRunDependencies {
   readonly reversal: Reversal;
   readonly options: ScriptOptions;
+  /** Whether to refuse if there is any doubt. */
+  readonly isStrict: boolean;
+  /** Whether the script is printed, to be run at some later time. */
+  readonly isPrinted: boolean;
+  /** The doubts about the choice of the archive and the commits. */
+  readonly doubts: readonly Doubt[];
   /** The later commits, or undefined if the live rows alone reveal every conflict. */
   readonly later: LaterCommits | undefined;
   /** Called with a description of the current step. */
   readonly onProgress: (step: string) => void;
 }
 
-/** Runs the script of an undo, and keeps its knowledge of the later writes up to date. */
+/**
+ * Runs the script of an undo, and keeps its knowledge of the later writes up to date. A strict run
+ * checks `doubts` whenever it has learned something, the last time under the write lock.
+ */
 export class UndoRun {
   script: UndoScript;
   readonly #deps: UndoRunDependencies;
-  /** For each full-text index, the methods that have failed, and the reason to report. */
-  readonly #failures = new Map<IndexPlan, { methods: Set<IndexMethod>; reason: string }>();
+  /** The mirrors that turn out not to equal their live tables. */
+  readonly #unequal = new Set<IndexPlan>();
+  #mayHaveDuplicates = false;
 
   constructor(deps: UndoRunDependencies) {
     this.#deps = deps;
-    this.script = new UndoScript(deps.reversal, deps.options, new Map());
+    this.script = new UndoScript(deps.reversal, deps.options);
+  }
+
+  /** All reasons that are known so far why the result may be wrong. */
+  get doubts(): Doubt[] {
+    const { doubts, isPrinted, isStrict, later, reversal } = this.#deps;
+    return [
+      ...doubts,
+      ...reversal.doubts,
+      ...[...this.#unequal].map(({ index, table }) =>
+        doubtAbout(index, `does not equal the table ${table.name}`),
+      ),
+      reversal.history.doubt(isPrinted),
+      later?.isComplete === false && incompleteArchive,
+      isPrinted && !isStrict && reversal.history.restoresChildren && unguardedScript,
+      this.#mayHaveDuplicates && possibleDuplicates,
+    ].filter((doubt) => typeof doubt === 'object');
   }
 
   /**
    * Reads the later writes, and plans the script accordingly. It needs no write permission.
-   * @throws Refusal if an index has no method left
+   * @throws Refusal
    */
   async plan(sql: LeaderSql): Promise<void> {
     const { options, reversal } = this.#deps;
     await this.#catchUp(sql);
-    const methods = new Map<IndexPlan, IndexMethod>();
-    for (const plan of reversal.indexes) {
-      const failures = this.#failures.get(plan);
-      const method = await chooseMethod(plan, failures?.methods ?? new Set(), sql);
-      if (method === undefined) throw this.#refusal(failures?.reason ?? unverifiable(plan), plan);
-      methods.set(plan, method);
-    }
-    this.script = new UndoScript(reversal, options, methods);
+    this.#refuseIfInDoubt();
+    const indexes = reversal.indexes.filter((index) => !this.#unequal.has(index));
+    this.script = new UndoScript(reversal, options, indexes);
   }
 
   /**
-   * Like `plan`, for a script that cannot fall back on another method. Only a trial run shows whether an
-   * index without external content has to be left alone. A user who may not write gets none.
+   * Like `plan`, for a script that is printed. It also compares the indexes, which the script does
+   * again. That is all the comparison that a user who may not write gets.
    * @throws Refusal
    */
   async planScript(sql: LeaderSql): Promise<void> {
+    if (this.script.indexes.length > 0) {
+      await sql.exec('SAVEPOINT dqlited_probe');
+      await this.#compareIndexes(sql, 'before').catch(unlessRefused);
+      await sql.exec('ROLLBACK').catch(unlessRefused);
+    }
     await this.plan(sql);
-    const isTentative = ({ method, plan }: StagedIndex): boolean =>
-      !plan.isExternal &&
-      method !== plan.methods.at(-1) &&
-      plan.methods.some(({ earlier }) => earlier);
-    if (!this.script.indexes.some(isTentative)) return;
-    await this.attempt(sql).catch(unlessRefused);
-    await sql.exec('ROLLBACK').catch(unlessRefused);
   }
 
   /**
@@ -94,77 +123,58 @@ export class UndoRun {
       await this.script.stage(sql.exec, (done, total) =>
         onProgress(`uploading changes: ${done} of ${total}`),
       );
-      const outcome = await this.#transact(sql).catch((error: unknown) =>
-        this.#recover(sql, error),
-      );
+      const outcome = await this.#transact(sql).catch((error: unknown) => this.#explain(error));
       if (outcome === undefined) continue;
+      this.#refuseIfInDoubt();
       if (outcome.commits) await sql.exec(this.script.cleanUp().join(';\n'));
       return outcome;
     }
   }
 
+  #refuseIfInDoubt(): void {
+    const doubts = this.#deps.isStrict ? this.doubts : [];
+    if (doubts.length > 0) throw new StrictRefusal(doubts, this.#tableNames());
+  }
+
   /**
-   * Returns if another method may restore a full-text index. Otherwise it rewords the errors by which
-   * SQLite shows that the commit cannot be reversed, as when a table needs a function or a collation
-   * that the server lacks.
-   * @throws Refusal
+   * Rewords the errors by which SQLite shows that the commit cannot be reversed, as when a table needs
+   * a function or a collation that the server lacks.
    */
-  async #recover(sql: LeaderSql, error: unknown): Promise<undefined> {
+  #explain(error: unknown): never {
     if (!(error instanceof ClientError)) throw error;
     const { wire = 0 } = error;
     const isCorrupt = wire === sqliteCorruptVtab;
     if (!isCorrupt && ![sqliteError, sqliteConstraint].includes(wire & 0xff)) throw error;
     const message = error.message.replace('CHECK constraint failed: ', '');
-    const { indexes } = this.script;
-    const mismatched = indexes.find(({ mismatch }) => mismatch === message);
-    if (mismatched !== undefined) return this.#abandon(sql, mismatched, message);
-    // Any other error may come from a statement of the triggers.
-    const firing = indexes.findLast(({ method }) => method.action === 'triggers');
-    if (firing === undefined) {
-      throw this.#refusal(isCorrupt ? `a full-text index is damaged (${message})` : message);
-    }
-    if (isCorrupt) return this.#abandon(sql, firing, `${firing.mismatch} (${message})`);
-    return this.#abandon(sql, firing, message, true);
+    const reason = isCorrupt ? `a full-text index is damaged (${message})` : message;
+    throw new Refusal(reason, this.#tableNames());
   }
 
-  /**
-   * Ends the transaction, so that the next one can use the index's next method.
-   * @param outranks whether to report this reason instead of that of an earlier method
-   */
-  async #abandon(
-    sql: LeaderSql,
-    { method, plan }: StagedIndex,
-    reason: string,
-    outranks = false,
-  ): Promise<undefined> {
-    const failures = this.#failures.get(plan) ?? { methods: new Set(), reason };
-    if (outranks) failures.reason = reason;
-    failures.methods.add(method);
-    this.#failures.set(plan, failures);
-    await sql.exec('ROLLBACK').catch(unlessRefused);
-    await sql.exec(this.script.cleanUp().join(';\n'));
-    return undefined;
+  #tableNames(): string[] {
+    const { indexes, tables, toCreate } = this.#deps.reversal;
+    return [
+      ...tables.map(({ shape }) => shape.name),
+      ...toCreate.map(({ table }) => table),
+      ...indexes.map(({ table }) => table.name),
+    ];
   }
 
-  #refusal(reason: string, index?: IndexPlan): Refusal {
-    const { tables, toCreate } = this.#deps.reversal;
-    const names = [...tables.map(({ shape }) => shape.name), ...toCreate.map(({ table }) => table)];
-    const remedy =
-      index && names.length === 0 ? '. There are no rows to restore, so fill the index again' : '';
-    return new Refusal(reason + remedy, [...names, index?.content?.name ?? []].flat());
-  }
-
-  /** Returns the first index that is to be rebuilt although it does not mirror its live content. */
-  async #unmirrored(sql: LeaderSql): Promise<StagedIndex | undefined> {
-    for (const index of this.script.indexes) {
+  /** Returns false if an index does not equal its table. It has then ended the transaction. */
+  async #compareIndexes(sql: LeaderSql, when: IndexPlan['compares']): Promise<boolean> {
+    const count = this.#unequal.size;
+    for (const index of this.script.indexes.filter(({ compares }) => compares === when)) {
+      const { command, condition } = index.comparison;
       try {
-        if (index.precondition !== undefined) await sql.exec(index.precondition);
+        if (command !== undefined) await sql.exec(command);
+        else if ((await sql.number(`SELECT ${condition}`)) !== 1) this.#unequal.add(index);
       } catch (error) {
-        if (error instanceof ClientError && error.wire === sqliteCorruptVtab) return index;
-        throw error;
+        if (!(error instanceof ClientError && error.wire === sqliteCorruptVtab)) throw error;
+        this.#unequal.add(index);
       }
     }
-    return undefined;
+    if (this.#unequal.size === count) return true;
+    await sql.exec('ROLLBACK').catch(unlessRefused);
+    return false;
   }
 
   /** Returns undefined if the script is outdated, as after a VACUUM that has changed the rowids. */
@@ -183,11 +193,11 @@ export class UndoRun {
       await sql.exec(begin);
       if ((await later?.readLocked(sql)) === false || script.isOutdated) continue;
       await script.skip(sql.exec, sent);
-      const index = await this.#unmirrored(sql);
-      if (index !== undefined) return this.#abandon(sql, index, index.staleness);
+      if (!(await this.#compareIndexes(sql, 'before'))) return undefined;
       // A single request avoids holding the write lock for several round trips per table.
       await sql.exec(script.transaction.join(';\n'));
       if (await this.#skipViolations(sql)) continue;
+      if (!(await this.#compareIndexes(sql, 'after'))) return undefined;
       return this.#outcome(
         sql,
         await sql.number(`SELECT count(DISTINCT ${foundRow}) FROM ${findings} f`),
@@ -246,8 +256,8 @@ export class UndoRun {
     const commits =
       conflictCount === 0 ||
       (options.skipsConflicts && (await sql.number(skippedCount)) < stepCount);
-    const mayHaveDuplicates =
+    this.#mayHaveDuplicates =
       commits && conflictCount > 0 && (await sql.number(mayDuplicate)) === 1;
-    return { commits, conflictCount, conflicts, tables, mayHaveDuplicates };
+    return { commits, conflictCount, conflicts, tables };
   }
 }

@@ -1,8 +1,8 @@
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import { quotedName, quotedText } from '../formats/sql-names.ts';
-import type { IndexMethod, IndexPlan } from './full-text/index-plan.ts';
-import { StagedIndex } from './full-text/staged-index.ts';
+import type { IndexPlan } from './full-text/index-plan.ts';
+import type { IndexStep } from './full-text/mirror.ts';
 import { literalOf } from './literals.ts';
 import { linksOf, mayMoveRows } from './moved-rows.ts';
 import { isOn, type Reversal } from './reversal.ts';
@@ -25,6 +25,7 @@ export interface ScriptOptions {
 const assertions = {
   unchanged: 'the schema has changed since the undo was planned (run the command again)',
   related: 'a parent row may have been replaced since the script was printed (print it again)',
+  mirrored: 'a full-text index does not equal its table (run the command again)',
   unused: 'a table that the undo would drop holds later writes',
   complete: 'a step of the undo has failed',
   resolved: 'nothing was changed, because of conflicts or errors',
@@ -47,15 +48,14 @@ const fewRows = 100;
  * The SQL of an undo, which the command either runs or prints.
  *
  * Foreign keys are off and the triggers are dropped while it writes, so that neither acts again.
- * Only their writes to a full-text index may be needed, and those run in copies of the triggers.
  * Other sessions never see that, because it happens within the transaction.
  *
  * A shell may continue after an error, so no check relies on stopping the script. Each records that
  * it has run, and the last statement before COMMIT rolls back unless all of them have.
  */
 export class UndoScript {
-  readonly indexes: readonly StagedIndex[];
-  /** The statements after BEGIN and the indexes' preconditions, up to the last check. */
+  readonly indexes: readonly IndexPlan[];
+  /** The statements after BEGIN, up to the last check. They lack the comparisons of the indexes. */
   readonly transaction: readonly string[];
   /** The query that describes the conflicts of each table. */
   readonly conflicts: ReadonlyMap<string, string>;
@@ -70,20 +70,14 @@ export class UndoScript {
   readonly #guards: ScriptGuards;
   #linkCount = 0;
 
-  /** @param methods the chosen method for each index */
-  constructor(
-    reversal: Reversal,
-    options: ScriptOptions,
-    methods: ReadonlyMap<IndexPlan, IndexMethod>,
-  ) {
+  /** @param indexes the reversal's indexes, except those that are to be left alone */
+  constructor(reversal: Reversal, options: ScriptOptions, indexes = reversal.indexes) {
     this.#reversal = reversal;
     this.#options = options;
     this.#renumberings = reversal.history.renumberings;
     this.#tables = reversal.tables.map((table, at) => new StagedTable(table, at + 1));
     this.#guards = new ScriptGuards(reversal.history);
-    this.indexes = [...methods].map(
-      ([plan, method], at) => new StagedIndex(plan, method, at + 1, options.skipsConflicts),
-    );
+    this.indexes = indexes;
     this.transaction = this.#transaction();
     this.conflicts = new Map(
       this.#tables.map((one) => [one.reversal.shape.name, one.conflictsIn(findings)]),
@@ -110,11 +104,9 @@ export class UndoScript {
 
   /** Writes the statements that upload the changes. */
   async stage(write: Write, onRows?: (done: number, total: number) => void): Promise<void> {
-    const checks = [
-      ...Object.entries(assertions),
-      ...this.indexes.map((one) => [one.assertion, one.mismatch] as const),
-      ...this.indexes.map((one) => [one.staleAssertion, one.staleness] as const),
-    ].map(([name, message]) => `${name} CONSTRAINT ${quotedName(message)} CHECK (${name})`);
+    const checks = Object.entries(assertions).map(
+      ([name, message]) => `${name} CONSTRAINT ${quotedName(message)} CHECK (${name})`,
+    );
     for (const sql of this.cleanUp()) await write(sql);
     await write(
       `CREATE TABLE ${findings} (id INTEGER UNIQUE, reason, phase,\n  ${checks.join(',\n  ')})`,
@@ -130,7 +122,6 @@ export class UndoScript {
       linked,
       ...this.#guards.uploads,
       ...this.#reversal.orphans.map((one) => one.upload),
-      ...this.indexes.flatMap((one) => one.uploads),
     ];
     await upload(write, uploads, (count) => {
       done = Math.min(done + count, this.rowCount);
@@ -157,14 +148,14 @@ export class UndoScript {
 
   /** Writes the whole script. */
   async print(write: Write): Promise<void> {
+    const comparisons = (when: IndexPlan['compares']): string[] =>
+      this.indexes
+        .filter(({ compares }) => compares === when)
+        .flatMap(({ comparison }) => statementsOf(comparison, 'mirrored'));
     const transaction = [
-      ...this.indexes.flatMap((index) => {
-        const { precondition, staleAssertion } = index;
-        if (precondition === undefined) return [];
-        const hasPassed = `${recordFinding} (${staleAssertion}) SELECT changes() = 1`;
-        return [...index.diagnose(findings), precondition, hasPassed];
-      }),
+      ...comparisons('before'),
       ...this.#transaction(this.#guards),
+      ...comparisons('after'),
     ];
     await this.stage(write);
     await this.skip(write, 0);
@@ -240,25 +231,18 @@ export class UndoScript {
     const newTables = toCreate.filter(isTable);
     const stored = [...live, ...newTables].filter(({ hasRows }) => hasRows);
     const keys = this.#foreignKeyChecks(stored, guards);
-    const copies = indexes.flatMap(({ triggerNames }) =>
-      triggerNames.map((name) => ({ name, type: 'trigger' as const })),
-    );
     const isRecreated = (name: string): boolean => newTables.some((table) => table.name === name);
     return [
       assertion(
         'unchanged',
-        this.#hasSchema([...written, ...indexes.map(({ name }) => name), ...keys.tables]),
+        this.#hasSchema([
+          ...written,
+          ...indexes.flatMap(({ index, table }) => [index.name, table.name]),
+          ...keys.tables,
+        ]),
       ),
       assertion('complete', 'NOT foreign_keys FROM pragma_foreign_keys'),
       ...tables.map(({ isStaged }) => assertion('complete', isStaged)),
-      ...indexes.flatMap(({ assertion: name, method: { requires }, plan: { sql } }) =>
-        requires === undefined
-          ? []
-          : [
-              ...(sql.isReadable ? [sql.createTerms] : []),
-              `${recordFinding} (${name}) SELECT ${requires}`,
-            ],
-      ),
       // Otherwise, a UNIQUE constraint would expose a chain of moved rows one attempt at a time.
       checkLinks,
       ...this.#compare(schemaCookie, (table) => !isRecreated(table)),
@@ -267,32 +251,17 @@ export class UndoScript {
       ...newTables.map(createOf),
       ...this.#compare(schemaCookie, isRecreated),
       ...keys.before,
-      ...indexes.flatMap((index) => index.prepare()),
-      ...existence(copies, true),
       ...tables.flatMap((table) => table.write()),
-      ...copies.map(dropOf),
-      ...existence(copies, false),
       ...toCreate.filter((entry) => !isTable(entry) && !isTrigger(entry)).map(createOf),
       ...keys.after,
       checkLinks,
       ...toDrop.filter(isTable).flatMap(dropIfEmpty),
       ...existence(toDrop.filter(isTable), false),
       ...counters.flatMap(([table, value]) => raiseCounter(table, value)),
-      ...indexes.flatMap((index) => this.#finish(index)),
+      ...indexes.flatMap(({ refill }) => refill.flatMap((step) => statementsOf(step, 'complete'))),
       // Triggers fire in the order of their creation, which `live` preserves.
       ...[...toCreate.filter(isTrigger), ...suspended].map(createOf),
       ...existence([...toCreate, ...suspended], true),
-    ];
-  }
-
-  /** An undo with conflicts leaves the index incomplete, and must report those as the cause. */
-  #finish(index: StagedIndex): string[] {
-    const hasConflicts = `EXISTS (SELECT 1 FROM ${findings} WHERE ${this.#isFatal()})`;
-    return [
-      ...(index.method.action === 'rebuild' ? command(index.plan.sql.rebuild) : []),
-      ...index
-        .conditions()
-        .map((one) => `${recordFinding} (${index.assertion}) SELECT ${hasConflicts} OR ${one}`),
     ];
   }
 
@@ -367,7 +336,7 @@ export class UndoScript {
       links,
       ...this.#guards.uploads.map(({ table }) => table),
       ...this.#reversal.orphans.map(({ upload }) => upload.table),
-      ...[...this.#tables, ...this.indexes].flatMap(({ temporaries }) => temporaries),
+      ...this.#tables.flatMap(({ temporaries }) => temporaries),
     ];
     return names.map((name) => `DROP TABLE IF EXISTS ${name}`);
   }
@@ -378,9 +347,8 @@ function assertion(name: keyof typeof assertions, condition: string): string {
   return `${recordFinding} (${name}) SELECT ${condition}`;
 }
 
-/** Gives an FTS5 table a command, and records that it has succeeded. */
-function command(sql: string): string[] {
-  return [sql, assertion('complete', 'changes() = 1')];
+function statementsOf({ command, condition }: IndexStep, name: keyof typeof assertions): string[] {
+  return [...(command === undefined ? [] : [command]), assertion(name, condition)];
 }
 
 type SchemaObject = Pick<SchemaEntry, 'name' | 'type'>;

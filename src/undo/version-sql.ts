@@ -52,9 +52,6 @@ export class VersionSql {
   }
 }
 
-/** The versions before and after a range. */
-export type RangeSql = Readonly<Record<'before' | 'after', VersionSql>>;
-
 /** Returns undefined if a statement of a `VersionSql` fails. */
 export function unlessFailing<Result>(query: () => Result): Result | undefined {
   try {

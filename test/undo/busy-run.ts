@@ -79,7 +79,7 @@ export class BusyRun {
     const selected = isNarrowed
       ? this.events.filter((one) => isInRange(one) && !this.#isMerged(one))
       : this.mistakes;
-    if (this.skips) flags.push('--skip-conflicts');
+    if (this.skips) flags.push('--skip-conflicts', '--no-strict');
     const { code, err } = await this.#beside(() => command(`${first}..${last}`, flags), 300);
     await this.#burst(1);
     const isRefused = code !== 0 || /nothing was changed/.test(err);

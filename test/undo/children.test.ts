@@ -2,7 +2,9 @@
 
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
+import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
+import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { siteFor } from './site.ts';
 
@@ -53,7 +55,7 @@ t.test('a script refuses children that are newer than itself under a reused id',
   }
 });
 
-t.test('a strict script restores no child to a parent that is newer than itself', async (t) => {
+t.test('a script restores no child to a parent that is newer than itself', async (t) => {
   const site = await siteFor(t);
   await site.sql(
     'app',
@@ -63,8 +65,11 @@ t.test('a strict script restores no child to a parent that is newer than itself'
     adopt,
   );
   const [{ id }] = await site.commits('app', 'DELETE FROM c');
-  t.match(await site.undo('app', id, '--sql'), { code: 0, err: /--strict adds that check/ });
-  const { out: input } = await site.undo('app', id, '--sql', '--strict');
+  t.match(await site.undo('app', id, '--sql', '--no-strict'), {
+    code: 0,
+    err: /warning: the script cannot notice/,
+  });
+  const { out: input } = await site.undo('app', id, '--sql');
   for (const [write, error, count] of [
     [replace, /parent row may have been replaced/, 0],
     ["UPDATE p SET v = 1 WHERE id = 3; REPLACE INTO p (id, name, v) VALUES (2, 'Zed', 0)", /^$/, 1],
@@ -78,55 +83,70 @@ t.test('a strict script restores no child to a parent that is newer than itself'
   }
 });
 
-t.test('without reuse notes, a parent counts as replaced only under --strict', async (t) => {
+t.test('without reuse notes, an undo refuses if a child may go to another parent', async (t) => {
   const site = await siteFor(t, ['--engine', 'wa-sqlite']);
   const setup = `${parents};
     CREATE TABLE c (id INTEGER PRIMARY KEY, p REFERENCES p ON DELETE CASCADE ON UPDATE CASCADE, v);
     INSERT INTO c VALUES (7, 1, 0), (8, 2, 0)`;
-  const swap = 'UPDATE p SET id = -id WHERE id < 3; UPDATE p SET id = id + 3 WHERE id < 0';
-  const rotate = 'UPDATE p SET id = -id; UPDATE p SET id = -id % 3 + 1';
-  const undone = 'Ann0,Bob0,Cy0 7Ann,8Bob,9Ann';
-  // Each case has the mistake, the later write, the result, the number of rows left, and any flags.
-  const replacements = [
-    [replace, adopt, 'Zed0,Bob0,Cy0 8Bob,9Zed', 2],
-    [replace, 'SELECT 1', 'Ann0,Bob0,Cy0 7Ann,8Bob', 0],
-    [replace, 'SELECT 1', 'Zed0,Bob0,Cy0 8Bob', 1, '--table', 'c'],
-    [
-      "DELETE FROM p; INSERT INTO p (name, v) VALUES ('X', 1), ('Y', 2), ('Z', 3)",
-      adopt,
-      'X1,Y2,Z3 9X',
-      5,
-    ],
-    [swap, adopt, 'Bob0,Ann0,Cy0 7Ann,8Bob,9Bob', 4],
-    [rotate, adopt, 'Cy0,Ann0,Bob0 7Ann,8Bob,9Cy', 5],
-    ['UPDATE p SET id = id - 1', adopt, 'Ann0,Bob0,Cy0 7Ann,8Bob,9Bob', 6],
-    ['DELETE FROM c', replace, 'Zed0,Bob0,Cy0 8Bob', 1],
-  ];
-  const updates = [
-    ["UPDATE p SET name = 'oops' WHERE id = 1", adopt, undone, 0],
-    [
-      'DELETE FROM c',
-      'UPDATE p SET v = id; UPDATE p SET v = 5 WHERE id = 1',
-      'Ann5,Bob2,Cy3 7Ann,8Bob',
-      0,
-    ],
-    ['UPDATE p SET v = 9', adopt, undone, 0],
-    ["UPDATE p SET name = 'Bob'", adopt, undone, 0],
-    ['UPDATE p SET name = upper(name), v = id', adopt, undone, 0],
-  ];
-  const cases = [...replacements.map((one) => [...one, '--strict']), ...updates];
   const query = `SELECT (SELECT group_concat(name || v) FROM p) || ' ' ||
-    group_concat(c.id || name ORDER BY c.id) FROM c JOIN p ON p.id = c.p`;
-  for (const [at, [mistake, later, expected, left, ...flags]] of cases.entries()) {
+    ifnull(group_concat(c.id || name ORDER BY c.id), '') FROM c JOIN p ON p.id = c.p`;
+  // Each case has the mistake, the later write, the result under --no-strict, and any flags.
+  const cases = [
+    [replace, adopt, 'Ann0,Bob0,Cy0 7Ann,8Bob,9Ann'],
+    [replace, 'SELECT 1', 'Zed0,Bob0,Cy0 7Zed,8Bob', '--table', 'c'],
+    ['DELETE FROM c', replace, 'Zed0,Bob0,Cy0 7Zed,8Bob'],
+    ["UPDATE p SET name = 'oops' WHERE id = 1", adopt, 'Ann0,Bob0,Cy0 7Ann,8Bob,9Ann'],
+    ['DELETE FROM c', 'UPDATE p SET v = id', 'Ann1,Bob2,Cy3 7Ann,8Bob'],
+  ];
+  for (const [at, [mistake, later, expected, ...flags]] of cases.entries()) {
     const name = `app${at}`;
     await site.sql(name, setup);
     const [{ id }] = await site.commits(name, `BEGIN; ${mistake}; COMMIT`, later);
-    const { code, err } = await site.undo(name, id, '--yes', '--skip-conflicts', ...flags);
-    t.equal(/children of p \(id = 1\).*--strict/.test(err), !flags.includes('--strict'));
-    t.strictSame(
-      [code, await site.sql(name, query), Number(err.match(/(?:for|left) (\d+) row/)?.[1] ?? 0)],
-      [0, expected, left],
-      `${mistake}, then ${later}`,
-    );
+    const live = await site.sql(name, query);
+    for (const how of [['--yes'], ['--sql'], ['--yes', '--strict', '--skip-conflicts']]) {
+      const { code, err, out } = await site.undo(name, id, ...how, ...flags);
+      t.strictSame([code, out, await site.sql(name, query)], [1, '', live], `${mistake} ${how}`);
+      t.match(err, /because the archive cannot tell.*--no-strict.*--table \w --copy-to/s);
+    }
+    t.match(await site.undo(name, id, '--yes', '--no-strict', ...flags), {
+      code: 0,
+      err: /warning: .*cannot tell.*the children of p \(id = 1\)/,
+    });
+    t.equal(await site.sql(name, query), expected);
   }
+
+  await site.sql('alone', setup);
+  const [{ id }] = await site.commits('alone', replace);
+  t.match(await site.undo('alone', id, '--yes'), { code: 0 }, 'no later write, no doubt');
+  t.equal(await site.sql('alone', query), 'Ann0,Bob0,Cy0 7Ann,8Bob');
+});
+
+t.test('a write that cannot be told from a replacement counts up to the last moment', async (t) => {
+  const site = await siteFor(t, ['--engine', 'wa-sqlite']);
+  const proxy = await FaultyProxy.before(t, [site.daemon.address]);
+  await site.sql(
+    'app',
+    parents,
+    'CREATE TABLE c (id INTEGER PRIMARY KEY, p REFERENCES p, v)',
+    adopt,
+  );
+  const [{ id }] = await site.commits('app', 'DELETE FROM c');
+  proxy.arm({ atText: 'BEGIN EXCLUSIVE', action: () => site.sql('app', replace) });
+  const flags = [...site.from, '--servers', proxy.addresses[0], '--yes'];
+  t.match(await dqlited(['undo', 'app', id, ...flags]), { code: 1, err: /cannot tell/ });
+  t.equal(await site.sql('app', 'DELETE FROM p WHERE id = 3', 'SELECT count(*) FROM c'), '0');
+});
+
+t.test('no child goes to a parent that a program under `dqlited run` has added', async (t) => {
+  const site = await siteFor(t);
+  await site.sql('app', parents, 'CREATE TABLE c (p REFERENCES p); INSERT INTO c VALUES (3)');
+  const [{ id }] = await site.commits('app', 'DELETE FROM c');
+  const reuse = "BEGIN; DELETE FROM p WHERE id = 3; INSERT INTO p (name) VALUES ('Di'); COMMIT";
+  const run = ['run', ...site.servers, '--map', 'app.db=app', '--', 'sqlite3', 'app.db', reuse];
+  t.match(await builtDqlited(run, { cwd: site.directory }), { code: 0 });
+  t.match(await site.undo('app', id, '--yes'), { code: 1, err: /--no-strict.*--copy-to/s });
+  t.equal(
+    await site.sql('app', 'SELECT name FROM p WHERE id = 3', 'SELECT count(*) FROM c'),
+    'Di\n0',
+  );
 });

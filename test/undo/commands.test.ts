@@ -201,7 +201,7 @@ t.test('a row with a declared key gets a new hidden rowid if its own is in use',
     const deletion = await mistaken(name, setup, 'DELETE FROM t');
     await sql(name, "INSERT INTO t VALUES ('new', 0)");
     const refusal = { code: 1, err: /rowid = 1\): its id has been reused/ };
-    t.match(await undo(name, deletion, '--yes'), refusal, name);
+    t.match(await undo(name, deletion, '--yes', '--no-strict'), refusal, name);
   }
 });
 
@@ -369,9 +369,6 @@ t.test('an import that shrank the database is reversed, across a later import', 
 
 t.test('what cannot be reversed exactly is refused by name', async (t) => {
   const docs = `CREATE TABLE docs (id INTEGER PRIMARY KEY, body); INSERT INTO docs VALUES (1, 'a'), (2, 'b'), (3, 'c')`;
-  const partial = `${docs}; CREATE VIRTUAL TABLE s USING fts5 (body, content = docs, content_rowid = id);
-    INSERT INTO s (rowid, body) VALUES (1, 'a')`;
-  const unindex = "INSERT INTO s (s, rowid, body) VALUES ('delete', 1, 'a')";
   const cases = [
     [docs, 'ALTER TABLE docs DROP COLUMN body', '', /it altered the table docs/],
     [
@@ -400,13 +397,6 @@ t.test('what cannot be reversed exactly is refused by name', async (t) => {
       'INSERT INTO r VALUES (1, 2, 3)',
       '',
       /r, a virtual table other/,
-    ],
-    [partial, `BEGIN; ${unindex}; DELETE FROM docs; COMMIT`, '', /does not mirror the table docs/],
-    [
-      partial,
-      `BEGIN; ${unindex}; DELETE FROM docs WHERE id = 1; COMMIT`,
-      '',
-      /does not match its content/,
     ],
   ];
   for (const [at, [setup, mistake, later, reason]] of cases.entries()) {

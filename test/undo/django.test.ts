@@ -60,7 +60,11 @@ Ticket.objects.create(number=1)`;
   );
   t.match(
     await site.undo('app', id, '--yes'),
-    { code: 0, err: /cannot tell.*auth_user \(id = 1\)/ },
+    { code: 1, err: /cannot tell.*rows of auth_user.*--no-strict/s },
     'the writes of `dqlited run` do not show whether a row is the same',
   );
+  t.match(await site.undo('app', id, '--yes', '--no-strict'), {
+    code: 0,
+    err: /warning: .*check auth_user \(id = 1\)/,
+  });
 });

@@ -97,26 +97,25 @@ t.test('the tables of other modules are refused, but not their neighbors', full,
   t.equal(await sql('others', queries), '2\n1|tea\ncorner|0.5');
 });
 
-t.test('an FTS4 index of a table ends up right, or is the cause of a refusal', full, async (t) => {
+t.test('an FTS4 index of a table is the cause of a refusal', full, async (t) => {
   const index = "CREATE VIRTUAL TABLE search USING fts4 (body, content='posts')";
   const rebuild = "INSERT INTO search (search) VALUES ('rebuild')";
   const triggers = `
     CREATE TRIGGER added AFTER INSERT ON posts BEGIN INSERT INTO search (docid, body) VALUES (new.id, new.body); END;
     CREATE TRIGGER removed BEFORE DELETE ON posts BEGIN DELETE FROM search WHERE docid = old.id; END`;
   const filled = `${index}; ${rebuild}`;
-  const unknown = 'the full-text index search may have been built since';
-  for (const [name, earlier, later, cause] of [
-    ['fed', `${filled}; ${triggers}`, 'SELECT 1', 'it changed search, a virtual table'],
-    ['left', filled, 'SELECT 1'],
-    ['rebuilt', filled, rebuild, unknown],
-    ['created', 'SELECT 1', filled, unknown],
+  for (const [name, earlier, later] of [
+    ['fed', `${filled}; ${triggers}`, 'SELECT 1'],
+    ['rebuilt', filled, rebuild],
+    ['created', 'SELECT 1', filled],
     ['triggered', 'SELECT 1', `${filled}; ${triggers}`],
   ]) {
     const id = await mistaken(name, `${posts}; ${earlier}`, mistake);
     await sql(name, later);
-    const err = new RegExp(`because ${cause}.*--table posts --copy-to`, 's');
-    t.match(await undo(name, id, '--yes'), cause ? { code: 1, err } : { code: 0 }, name);
+    const err = /because the full-text index search .*--no-strict.*--table posts --copy-to/s;
+    t.match(await undo(name, id, '--yes'), { code: 1, err }, name);
+    t.match(await undo(name, id, '--yes', '--no-strict'), { code: 0, err: 'fill it again' }, name);
     const found = "SELECT docid FROM search WHERE body MATCH 'tea OR milk'";
-    t.equal(await sql(name, found), cause ? '2' : '1\n2', name);
+    t.equal(await sql(name, rebuild, found), '1\n2', name);
   }
 });

@@ -17,6 +17,14 @@ process.setMaxListeners(4 * batchSize);
 const mark = (id) => `INSERT INTO marks VALUES (${id})`;
 const nameOf = ({ seed }) => `seed${seed}`;
 
+/** The judge knows the identities of rows, which the log lacks for FTS5 tables, and judges skipped rows. */
+async function undo(site, ...args) {
+  const result = await site.undo(...args, '--yes');
+  const isInDoubt =
+    /because (the archive cannot tell.* rows of notes_content or|some rows may exist twice)/;
+  return isInDoubt.test(result.err) ? site.undo(...args, '--yes', '--no-strict') : result;
+}
+
 /** Undoes the mistake, if it changed anything. */
 async function undone(site, history, period) {
   const name = nameOf(history);
@@ -25,7 +33,7 @@ async function undone(site, history, period) {
   const mistakes = commits.slice(commits.indexOf(start) + 1, commits.indexOf(end));
   if (mistakes.length === 0) return { ...history, isUndone: false };
   const range = `${mistakes[0].id}..${mistakes.at(-1).id}`;
-  const { code, err } = await site.undo(name, range, '--yes');
+  const { code, err } = await undo(site, name, range);
   const files = [await site.dump(name)];
   return { ...history, range, err, files, isUndone: code === 0, counts: mistakes[0].tables };
 }
@@ -35,8 +43,8 @@ async function continued(site, outcome, period) {
   if (outcome.range === undefined) return outcome;
   const name = nameOf(outcome);
   const { code, err } = outcome.isUndone
-    ? await site.undo(name, (await site.history(name, ...period)).at(-1)?.id ?? '1', '--yes')
-    : await site.undo(name, outcome.range, '--yes', '--skip-conflicts');
+    ? await undo(site, name, (await site.history(name, ...period)).at(-1)?.id ?? '1')
+    : await undo(site, name, outcome.range, '--skip-conflicts');
   const files = [...outcome.files, await site.dump(name)];
   return { ...outcome, files, err: outcome.err + err, hasSecondFailed: code !== 0 };
 }

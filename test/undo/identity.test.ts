@@ -66,13 +66,17 @@ async function judge(site, family, states, period, isWatched) {
     '--yes',
     ...(family.only ? ['--table', family.only] : []),
   ];
+  const state = async () => JSON.parse(await site.sql(name, plain(stateQuery(family))));
+  const live = await state();
   for (const skips of [false, true]) {
     const { code, err } = await site.undo(name, ...flags, ...(skips ? ['--skip-conflicts'] : []));
-    const result = JSON.parse(await site.sql(name, plain(stateQuery(family))));
+    const result = await state();
+    // With the identities, only skipped rows can be in doubt.
+    const mayDoubt = !isWatched || err.includes('may exist twice');
+    if (mayDoubt && code === 1 && err.includes('--no-strict') && isDeepStrictEqual(result, live))
+      return 'refused';
     const problem = skips ? model.judgePart(result) : model.judgeWhole(code === 0, result);
-    const warns = err.includes('cannot tell');
-    if (!isWatched && warns && problem) return 'warned';
-    if (problem || (isWatched && warns) || (skips && code !== 0))
+    if (problem || err.includes('warning: ') || (skips && code !== 0))
       throw new Error(`${problem}\n${err}`);
     if (code === 0) return skips ? 'skipped' : 'undone';
   }
@@ -105,12 +109,17 @@ function compare(title, engine, from, end) {
         totals[outcome] = (totals[outcome] ?? 0) + 1;
       await site.startAfresh(families.map(nameOf));
     }
-    t.ok(totals.undone > 0 && !totals.wrong, JSON.stringify(totals));
+    t.ok((totals.undone > 0 || engine === 'wa-sqlite') && !totals.wrong, JSON.stringify(totals));
   });
 }
 
 for (let seed = firstSeed; seed < firstSeed + count; seed += perServer) {
   const size = Math.min(perServer, firstSeed + count - seed);
   compare('history and undo follow the identities of rows', 'sqlite-wasm', seed, seed + size);
-  compare('without the identities, an undo is right or warns', 'wa-sqlite', seed, seed + size / 4);
+  compare(
+    'without the identities, an undo is exact or refuses',
+    'wa-sqlite',
+    seed,
+    seed + size / 4,
+  );
 }

@@ -3,7 +3,8 @@ import { DqliteError } from '../../src/base/errors.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { runOwn } from '../../src/sql/own-sql.ts';
 import { scratchDatabase } from '../../src/sql/schema-queries.ts';
-import { planReversal, Refusal } from '../../src/undo/reversal.ts';
+import { Refusal } from '../../src/undo/refusal.ts';
+import { planReversal } from '../../src/undo/reversal.ts';
 import { RowFile } from '../../src/undo/row-file.ts';
 import { RowHistory } from '../../src/undo/row-history.ts';
 import { UndoRun } from '../../src/undo/undo-run.ts';
@@ -14,8 +15,6 @@ import { schemaQueries as engine } from '../changes/diff/native.ts';
 export class LocalDatabase {
   /** The pages of each version, oldest first. */
   readonly images: Buffer[] = [];
-  /** The warnings of the last undo. */
-  warnings: string[] = [];
   readonly #database = scratchDatabase();
   readonly #connection = engine.connect(this.#database);
 
@@ -37,7 +36,7 @@ export class LocalDatabase {
    */
   async undo(first: number, last: number, scratch: string) {
     const file = new RowFile(scratch);
-    const history = new RowHistory({ selection: {}, queries: engine, file });
+    const history = new RowHistory({ selection: {}, queries: engine, file, isStrict: true });
     const add = (from, to) => {
       for (let at = from; at < to; at++) history.add(this.#versions(at, at + 1), String(at));
     };
@@ -55,10 +54,16 @@ export class LocalDatabase {
       const reversal = planReversal(versions, history, live, engine, () => engine);
       add(last, newest);
       const options = { skipsConflicts: false, checksForeignKeys: true, hasMath: true };
-      const run = new UndoRun({ reversal, options, later: undefined, onProgress() {} });
+      const run = new UndoRun({
+        reversal,
+        options,
+        isStrict: true,
+        isPrinted: false,
+        doubts: [],
+        later: undefined,
+        onProgress() {},
+      });
       const { commits, conflicts, tables } = await run.attempt(sql);
-      const planned = run.script.indexes.flatMap(({ method }) => method.warning ?? []);
-      this.warnings = [...planned, ...reversal.warnings];
       if (commits) this.#exec('COMMIT');
       return commits ? undefined : { message: conflicts.join('\n'), tables };
     } catch (error) {
@@ -111,6 +116,7 @@ export class LocalDatabase {
     const [before, after] = [this.#pages(from), this.#pages(to)];
     const numbers = Array.from({ length: after.pageCount }, (_, at) => at + 1);
     const changed = numbers.filter((number) => !after.page(number).equals(before.page(number)));
-    return { before, after, changed, dropsDatabase: false };
+    // The histories replace no row, so a leader would log no reuse notes for their tables.
+    return { before, after, changed, dropsDatabase: false, reuse: [] };
   }
 }

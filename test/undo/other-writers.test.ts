@@ -172,7 +172,7 @@ t.test('only transactions that destroy nothing share a commit', async (t) => {
   t.equal(await busy.sql('app', totals), `${200 - transactions}|200`);
 });
 
-t.test('skipping loses no moved row, and warns if it may double one', async (t) => {
+t.test('skipping loses no moved row, and refuses if it may double one', async (t) => {
   const setup = `${accounts}; CREATE TABLE old (id INTEGER PRIMARY KEY, v)`;
   const move = (values) => `INSERT INTO old SELECT ${values} FROM t; DELETE FROM t`;
   const reuse = 'INSERT INTO t VALUES (1, 99)';
@@ -191,7 +191,13 @@ t.test('skipping loses no moved row, and warns if it may double one', async (t) 
     const name = `moved${at}`;
     const id = await mistaken(name, setup, `BEGIN; ${mistake}; COMMIT`, later);
     const err = new RegExp(`(for|left) ${left} row`);
-    const result = await undo(name, id, '--yes', '--skip-conflicts');
+    const flags = ['--yes', '--skip-conflicts'];
+    if (warns) {
+      for (const how of ['--strict', '--sql'])
+        t.match(await undo(name, id, ...flags, how), { code: 1, err: /exist twice.*--no-strict/s });
+      flags.push('--no-strict');
+    }
+    const result = await undo(name, id, ...flags);
     t.match(result, { code: 0, err }, mistake);
     t.equal(/warning: .*exist twice/.test(result.err), warns);
     t.strictSame([await rowsOf(name), await rowsOf(name, 'old')], [rows, old]);
@@ -434,25 +440,6 @@ t.test('a moved row is not doubled if another table has the same values', async 
   const id = await mistaken('twins', setup, mistake, 'UPDATE t SET v = 11 WHERE id = 11');
   t.match(await undo('twins', id, '--yes', '--skip-conflicts'), { code: 0 });
   t.equal(await rowsOf('twins'), '2|20 11|11');
-});
-
-t.test('a warning names the parents that may have been replaced', async (t) => {
-  const unwatched = await siteFor(t, ['--engine', 'wa-sqlite']);
-  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t); INSERT INTO c VALUES (7, 1)`;
-  const replace = 'REPLACE INTO t VALUES (1, 98), (2, 99)';
-  const cases = [
-    [`BEGIN; DELETE FROM c; ${replace}; COMMIT`, 'SELECT 1', '--table', 'c'],
-    ['DELETE FROM c', replace],
-    [replace, 'INSERT INTO c VALUES (8, 1)'],
-  ];
-  for (const [at, [mistake, later, ...flags]] of cases.entries()) {
-    await unwatched.sql(`app${at}`, setup);
-    const [{ id }] = await unwatched.commits(`app${at}`, mistake, later);
-    t.match(await unwatched.undo(`app${at}`, id, '--yes', ...flags), {
-      code: 0,
-      err: /cannot tell.*check the children of t \(id = 1\)\. With --strict/,
-    });
-  }
 });
 
 t.test('a chain of shifted ids is skipped at once', async (t) => {

@@ -44,20 +44,20 @@ export function ownTextHistoryOf(seed: number): PastHistory {
   } = styles[style];
 
   const into = `INSERT INTO search (${key}, title, body)`;
+  const document = `new.id, ${text('new')}`;
   const add = rereads
     ? `${into} SELECT id, title, body FROM visible WHERE id = new.id;`
-    : `${into} SELECT new.id, ${text('new')} WHERE ${isFiltered ? 'new.published' : '1'};`;
+    : `${into} ${isFiltered ? `SELECT ${document} WHERE new.published` : `VALUES (${document})`};`;
   const remove = `DELETE FROM search WHERE ${key} = old.id;`;
-  const set = (columns, values) =>
-    `UPDATE search SET (${columns}) = (${values}) WHERE ${key} = new.id;`;
-  const setAll = set('title, body', text('new'));
+  const set = (assignments) => `UPDATE search SET ${assignments} WHERE ${key} = new.id;`;
+  const setAll = set(`title = ${text('new')[0]}, body = ${text('new')[1]}`);
   const onShow = ['OF published', 'WHEN new.published AND NOT old.published', add];
   const onHide = ['OF published', 'WHEN old.published AND NOT new.published', remove];
   const onEdit = ['OF title, body', '', setAll];
   const updaters = {
     replacing: [[pick(['', 'OF title, body, published']), '', remove + add]],
     inPlace: [[pick(['', 'OF title, body']), '', setAll]],
-    perColumn: ['title', 'body'].map((name) => [`OF ${name}`, '', set(name, `new.${name}`)]),
+    perColumn: ['title', 'body'].map((name) => [`OF ${name}`, '', set(`${name} = new.${name}`)]),
     edges: [onShow, onHide, onEdit],
     versioned: [
       ['', 'WHEN old.published <> new.published OR old.version <> new.version', remove + add],
@@ -114,9 +114,7 @@ export function ownTextHistoryOf(seed: number): PastHistory {
     seed,
     style,
     key,
-    // An edit may conflict with the undo in the index, and a new document may take a free number.
-    mustSucceed: edits.length === 0 && key === 'rowid',
-    mayWarn: edits.length > 0,
+    mustSucceed: ['verbatim', 'inPlace', 'perColumn'].includes(style),
     earlier: [setup],
     mistake: [mistake],
     later: [...edits, ...unrelated.filter(() => int(0, 2) === 0)],

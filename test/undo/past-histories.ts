@@ -4,10 +4,8 @@ import type { History } from './histories.ts';
 /** A history of a database with old orphans, and with a full-text index of some style. */
 export interface PastHistory extends History {
   readonly style: string;
-  /** False if the index has no defined state to return to, or nothing can recreate that state. */
+  /** Whether plain triggers keep the index equal to its table, so that the undo must not refuse. */
   readonly mustSucceed: boolean;
-  /** Whether the undo may leave the index out of step, provided that it says so. */
-  readonly mayWarn?: boolean;
   /** The column of the index that identifies a document, if not the rowid. */
   readonly key?: string;
 }
@@ -16,32 +14,28 @@ const words = ['red', 'green', 'blue', 'fox', 'owl', 'running'];
 
 const columns = (row) => `${row}.title, ${row}.body`;
 
-/**
- * The ways to maintain the index. `text` and `filter` are the values and the condition for a row.
- * A style that `isSound` always deletes from the index what it has inserted.
- */
+/** The ways to maintain the index. `text` and `filter` are the values and the condition for a row. */
 const styles = {
-  verbatim: { isSound: true },
-  filtered: { isSound: true, filter: (row) => `${row}.published` },
-  field: { isSound: true, text: (row) => `${row}.title, ${row}.body ->> 'text'` },
+  verbatim: {},
+  filtered: { filter: (row) => `${row}.published` },
+  field: { text: (row) => `${row}.title, ${row}.body ->> 'text'` },
   both: {
-    isSound: true,
     text: (row) => `replace(${row}.title, 'fox', 'dog'), ${row}.body ->> 'text'`,
     filter: (row) => `${row}.published AND ${row}.title NOT LIKE '%owl%'`,
   },
-  swapped: { isSound: true, text: (row) => `${row}.body, ${row}.title` },
+  swapped: { text: (row) => `${row}.body, ${row}.title` },
   // The index has a column's default where the row has NULL.
-  defaulted: { isSound: true, text: (row) => `coalesce(${row}.title, 'owl'), ${row}.body` },
+  defaulted: { text: (row) => `coalesce(${row}.title, 'owl'), ${row}.body` },
   view: { content: 'visible', filter: (row) => `${row}.published` },
   // The older rows were never indexed.
   incomplete: { isLate: true },
   // The delete trigger forgets the filter, and so makes FTS5 miscount its documents.
   careless: { filter: (row) => (row === 'new' ? 'new.published' : '1') },
   // The triggers are missing during the mistake, as in a migration.
-  bypassed: { isSound: true, isBypassed: true },
+  bypassed: { isBypassed: true },
   bypassedField: { isBypassed: true, text: (row) => `${row}.title, ${row}.body ->> 'text'` },
   // The statements write to the index themselves.
-  manual: { isSound: true, isManual: true },
+  manual: { isManual: true },
   manualField: { isManual: true, text: (row) => `${row}.title, ${row}.body ->> 'text'` },
 };
 
@@ -53,15 +47,7 @@ export function pastHistoryOf(seed: number): PastHistory {
   const { int } = seededRandom(seed);
   const pick = (items) => items[int(0, items.length - 1)];
   const style = Object.keys(styles)[seed % Object.keys(styles).length];
-  const {
-    content = 'posts',
-    filter,
-    isBypassed,
-    isLate,
-    isManual,
-    isSound,
-    text = columns,
-  } = styles[style];
+  const { content = 'posts', filter, isBypassed, isLate, isManual, text = columns } = styles[style];
   const phrase = () => `'${pick(words)} ${pick(words)}'`;
   const values = {
     title: () => (int(0, 5) === 0 ? 'NULL' : phrase()),
@@ -173,7 +159,7 @@ export function pastHistoryOf(seed: number): PastHistory {
   return {
     seed,
     style,
-    mustSucceed: isSound === true && (kind !== 'drop' || (text === columns && !filter)),
+    mustSucceed: style === 'verbatim',
     earlier: ['PRAGMA foreign_keys = OFF', setup],
     mistake: [
       `PRAGMA foreign_keys = ${pick(['ON', 'ON', 'OFF'])}`,

@@ -33,35 +33,37 @@ async function outcomeOf(history, directory) {
   if (first === last) return undefined;
   const file = join(directory, `${++fileCount}.db`);
   if (!refusal) writeFileSync(file, database.images.at(-1));
-  return { ...history, refusal, file, warnings: database.warnings };
+  return { ...history, refusal, file };
 }
 
-function problemOf({ mayWarn, mustSucceed, refusal, warnings }, differences) {
-  if (!refusal) {
-    const isExcused = mayWarn && warnings.length > 0 && !('posts' in differences);
-    return isExcused || Object.keys(differences).length === 0
-      ? undefined
-      : JSON.stringify(differences);
-  }
-  // The command offers --copy-to for the tables of a refusal.
-  const isExplained =
-    /\bsearch\b/.test(refusal.message) &&
-    refusal.tables.some((name) => name === 'posts' || name === 'search');
+function problemOf({ mustSucceed, refusal }, differences) {
+  if (!refusal)
+    return Object.keys(differences).length === 0 ? undefined : JSON.stringify(differences);
+  const isExplained = refusal.message.includes('the full-text index search');
   return mustSucceed || !isExplained ? `refused: ${refusal.message}` : undefined;
 }
 
+/** Returns a history of one of the other generators in which plain triggers maintain the index. */
+function plainHistoryOf(seed) {
+  const historyOf = [pastHistoryOf, ownTextHistoryOf, reindexedHistoryOf][seed % 3];
+  for (let other = 1000 * seed; ; other++) {
+    const history = historyOf(other);
+    if (history.mustSucceed) return history;
+  }
+}
+
 const generators = {
+  'an index that plain triggers keep equal to its table is restored exactly': plainHistoryOf,
   'an undo gives the rows, violations and searches of native SQLite, or refuses': pastHistoryOf,
   'so it does if the index or its triggers have changed since the mistake': reindexedHistoryOf,
   'so it does if an index that missed the mistake has got triggers since': lateTriggersHistoryOf,
-  'an index with its own text is as it was, and later edits get a warning': ownTextHistoryOf,
+  'so it does if the index has its own text, and the rows were edited since': ownTextHistoryOf,
 };
 
 for (const [name, historyOf] of Object.entries(generators)) {
   t.test(name, async (t) => {
     const directory = await temporaryDirectory(t);
-    const refused = [];
-    const warned = [];
+    let [exactCount, refusedCount] = [0, 0];
     const wrong = [];
     for (let seed = testSeed, left = count; left > 0; ) {
       const outcomes = [];
@@ -81,13 +83,11 @@ for (const [name, historyOf] of Object.entries(generators)) {
         const differences = outcome.refusal ? undefined : verdicts.shift();
         const problem = problemOf(outcome, differences);
         if (problem !== undefined) wrong.push(`seed ${outcome.seed}, ${outcome.style}: ${problem}`);
-        if (outcome.refusal) refused.push(outcome.seed);
-        else if (problem === undefined && Object.keys(differences).length > 0)
-          warned.push(outcome.seed);
+        else if (outcome.refusal) refusedCount++;
+        else exactCount++;
       }
     }
-    t.comment(`${refused.length} of ${count} were refused, with the seeds ${refused.join(' ')}`);
-    t.comment(`${warned.length} differ after a warning, with the seeds ${warned.join(' ')}`);
+    t.comment(`${exactCount} exact, ${refusedCount} refused`);
     t.strictSame(wrong, []);
   });
 }

@@ -35,7 +35,7 @@ export function reindexedHistoryOf(seed: number): PastHistory {
 
 /**
  * Generates a history in which an index misses the mistake, and then gets its first triggers and
- * further writes. Every other index is also filled again, which the undo has to tell.
+ * further writes. Every other index is also filled again.
  */
 export function lateTriggersHistoryOf(seed: number): PastHistory {
   const event = seed % 2 === 0 ? 'triggered' : 'retriggered';
@@ -115,11 +115,9 @@ function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory
     insert(21, 1),
     event !== 'created' && [create(), wasFilled && fill(oldRule), hadTriggers && triggers(oldRule)],
   ];
-  // Only a trigger can show that a column without any indexed text matters to the index.
-  const flips = hasTriggers || rule !== 'filtered' ? ['published = 1 - published'] : [];
   const mistakes = {
     delete: `DELETE FROM posts WHERE ${some};`,
-    update: `UPDATE posts SET ${pick([`title = ${phrase()}`, `body = ${body()}`, ...flips])} WHERE ${some};`,
+    update: `UPDATE posts SET ${pick([`title = ${phrase()}`, `body = ${body()}`, 'published = 1 - published'])} WHERE ${some};`,
     reinsert: `UPDATE posts SET title = ${phrase()}, slug = id + 100 WHERE ${some};`,
     unindexed: `UPDATE posts SET views = 7 WHERE ${some};`,
     insert: insert(10, 1),
@@ -137,19 +135,15 @@ function historyOf(seed, event, kindNames, hasLateTriggers = false): PastHistory
   ];
   const transaction = (parts) => `BEGIN; ${parts.flat().filter(Boolean).join('\n')} COMMIT`;
   const wasFed = hadTriggers && event !== 'created';
-  const follows = hasTriggers || (hasContent && rule === 'verbatim');
   return {
     seed,
     key,
     style: `${kind} index, ${oldRule} ${wasFed ? 'with' : 'without'} triggers, ${mistake}, ${event}, ${rule} ${hasTriggers ? 'with' : 'without'} triggers`,
-    // A mistake that has written to the index is also subject to the rules for virtual tables.
-    mustSucceed: wasFed
-      ? keepsText || (hasContent && follows && (isRefilled || hasTriggers))
-      : follows || !isRefilled || mistake === 'unindexed',
-    // If the table has its old definition again, nothing shows that it was refilled by the new rule.
-    ...(kind === 'ordinary' && wasFed && event === 'recreated' && { mayWarn: true }),
-    // Nor does anything show whether an index with ids of its own was filled again.
-    ...(kind === 'keyed' && isRefilled && { mayWarn: true }),
+    mustSucceed:
+      wasFed &&
+      rule === 'verbatim' &&
+      ['kept', 'refilled'].includes(event) &&
+      ['external', 'ordinary'].includes(kind),
     earlier: [transaction(setup)],
     mistake: [mistakes[mistake]],
     later: [transaction(later)],

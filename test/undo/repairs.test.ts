@@ -157,13 +157,24 @@ t.test('an archive serves its own cluster and those restored from it, but no oth
     code: 0,
   });
   const restored = await startDaemon({ directory, port, id: 'generated' });
-  t.match(await undoOn(restored), { code: 0, err: /compared by value only\nundid/ });
+  t.match(await undoOn(restored), { code: 1, err: /because the archive lacks.*--no-strict/s });
+  t.match(await undoOn(restored, '--no-strict'), {
+    code: 0,
+    err: /compared by value only.*\nundid/,
+  });
   await dqlited(['sql', '--servers', restored.address, 'app', mistake]);
   await restored.kill();
 
   // Releases before 0.6.0 gave a restored cluster a random name.
   await writeFile(join(directory, 'founding.json'), '{"cluster":"5c1f0e97a3b2d841","founders":[]}');
   const older = await startDaemon({ directory, port, id: 'generated' });
-  t.match(await undoOn(older), { code: 0, err: /only if they were restored from it\n.*undid/s });
+  t.match(await undoOn(older), {
+    code: 1,
+    err: /because the archive belongs to another.*--no-strict/s,
+  });
+  t.match(await undoOn(older, '--no-strict'), {
+    code: 0,
+    err: /check that they were restored from it\n.*undid/s,
+  });
   await older.kill();
 });

@@ -9,7 +9,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ChangeFinder } from '../../src/changes/diff/change-finder.ts';
 import { summarize } from '../../src/undo/commit-summary.ts';
-import { planReversal, Refusal } from '../../src/undo/reversal.ts';
+import { Refusal } from '../../src/undo/refusal.ts';
+import { planReversal } from '../../src/undo/reversal.ts';
 import { RowFile } from '../../src/undo/row-file.ts';
 import { RowHistory } from '../../src/undo/row-history.ts';
 import { UndoScript } from '../../src/undo/undo-script.ts';
@@ -80,8 +81,7 @@ async function answer(directory, { imageCount, mistakeCount, skips }) {
     );
     for (const commit of commits.slice(mistakeCount)) history.add(commit, 'later');
     const options = { skipsConflicts: skips, checksForeignKeys: true, hasMath: true };
-    const methods = new Map(reversal.indexes.map((plan) => [plan, plan.methods[0]]));
-    await new UndoScript(reversal, options, methods).print((sql) => {
+    await new UndoScript(reversal, options).print((sql) => {
       script += `${sql};\n`;
     });
   } catch (error) {

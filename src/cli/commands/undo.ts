@@ -12,7 +12,8 @@ import { choice } from '../../settings/setting-kinds.ts';
 import type { CommitVisitor, RangeEffect } from '../../undo/archived-commits.ts';
 import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts';
 import { LaterCommits } from '../../undo/later-commits.ts';
-import { planReversal, Refusal, type Reversal } from '../../undo/reversal.ts';
+import { type Doubt, Refusal } from '../../undo/refusal.ts';
+import { planReversal, type Reversal } from '../../undo/reversal.ts';
 import { type ChangeKind, changeKinds, RowHistory } from '../../undo/row-history.ts';
 import { storedTableOf, writeCopy } from '../../undo/table-copy.ts';
 import { isNameInUse, TableNames } from '../../undo/table-names.ts';
@@ -55,7 +56,7 @@ interface Undo extends CommitReader {
 }
 
 /** Prints the warnings that have not been printed yet. */
-type Warn = (outcome?: Outcome) => void;
+type Warn = () => void;
 
 const changesPerReport = 1000;
 
@@ -78,7 +79,8 @@ export function addUndoCommand(program: Command, terminal: Terminal): void {
       '--skip-conflicts',
       'leave the rows that conflict with later writes, and reverse the rest',
     )
-    .option('--strict', 'treat a changed parent row as replaced, unless the log shows an update')
+    .option('--strict', 'refuse unless the result is known to be exact, which is the default')
+    .option('--no-strict', 'apply an undo that may not be exact, and list what to check')
     .addOption(
       new Option(
         '--copy-to <NAME>',
@@ -90,7 +92,7 @@ export function addUndoCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-The undo is one transaction. If it conflicts with a later write, it lists the rows and changes nothing.
+The undo is one transaction. If it conflicts with a later write, or may not be exact, it says why and changes nothing.
 
 Examples:
   dqlited undo app 48213 --from /mnt/backup
@@ -108,9 +110,10 @@ Examples:
       const steps = new StepProgress(terminal);
       await withCommits(terminal, database, options, async (reader) => {
         const undo = { ...reader, terminal, command, database, range, options, steps };
-        const isOwnArchive = await checkArchive(undo);
+        const origin = await checkArchive(undo);
         const { copyTo } = options;
-        if (copyTo === undefined) return readAndReverse(undo, isOwnArchive);
+        if (copyTo === undefined) return readAndReverse(undo, origin);
+        for (const doubt of origin.doubts) warnAbout(undo, doubt);
         return reader.commits.withRange(range, (effect) => copy(undo, effect, copyTo));
       }).finally(() => steps.end());
     },
@@ -126,26 +129,32 @@ function sessionOf(undo: Undo): UndoSession {
   return new UndoSession(leaderOf(undo), undo.database);
 }
 
-/**
- * Returns false if the cluster does not write this archive, but shares its past through a restore.
- * @throws UsageError if the archive is that of an unrelated cluster
- */
-async function checkArchive(undo: Undo): Promise<boolean> {
-  const { cluster } = undo.commits;
-  const { archive: own = cluster, isKnown } = (await sessionOf(undo).lineage()) ?? {};
-  if (areRelated(own, cluster)) return own === cluster;
-  const problem = `the archive belongs to another cluster (${cluster}) than the servers do (${own})`;
-  if (isKnown) throw new UsageError(`${problem}: check --from, --cluster and --servers`);
-  say(undo.terminal, `warning: ${problem}, which is right only if they were restored from it`);
-  return false;
+/** How an archive relates to the live cluster. */
+interface Origin {
+  /** False if the cluster does not write this archive, but shares its past through a restore. */
+  readonly isOwn: boolean;
+  readonly doubts: readonly Doubt[];
 }
 
-function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
+/** @throws UsageError if the archive is that of an unrelated cluster */
+async function checkArchive(undo: Undo): Promise<Origin> {
+  const { cluster } = undo.commits;
+  const { archive: own = cluster, isKnown } = (await sessionOf(undo).lineage()) ?? {};
+  if (areRelated(own, cluster)) return { isOwn: own === cluster, doubts: [] };
+  const problem = `the archive belongs to another cluster (${cluster}) than the servers do (${own})`;
+  if (isKnown) throw new UsageError(`${problem}: check --from, --cluster and --servers`);
+  return {
+    isOwn: false,
+    doubts: [{ cause: problem, check: 'check that they were restored from it' }],
+  };
+}
+
+function readAndReverse(undo: Undo, origin: Origin): Promise<void> {
   const { commits, options, progress, queries, range, steps } = undo;
   const selection = { tables: options.table, kinds: options.kind };
   const names = new TableNames(queries);
   let history: RowHistory | undefined;
-  const isStrict = options.strict === true;
+  const isStrict = options.strict !== false;
   let changeCount = 0;
   const onChange = (): void => {
     if (++changeCount % changesPerReport === 0) steps.show(`reading changes: ${changeCount}`);
@@ -159,26 +168,44 @@ function readAndReverse(undo: Undo, isOwnArchive: boolean): Promise<void> {
     assert(history !== undefined, 'a range has a commit');
     progress.end();
     names.check(options.table, 'undo');
-    checkTransactions(undo, effect);
+    const doubts = [...origin.doubts, ...checkTransactions(undo, effect)];
     // The later commits of another cluster do not apply to the live database.
     await reverse(
       undo,
-      isOwnArchive ? effect : { ...effect, follow: async () => undefined },
+      origin.isOwn ? effect : { ...effect, follow: async () => undefined },
       history,
+      doubts,
     );
   };
   return commits.withRange(range, use, visit);
 }
 
-/** @throws Failure if the user may not know that other clients' transactions would be reversed */
-function checkTransactions({ database, options }: Undo, { shared }: RangeEffect): void {
-  if (shared === undefined || options.table || options.kind || options.allTransactions) return;
+/**
+ * Returns a doubt if the log does not tell whether other clients' transactions would be reversed.
+ * @throws Failure if they would be, and the user may not know that
+ */
+function checkTransactions(
+  { database, options }: Undo,
+  { shared, transactionCount }: RangeEffect,
+): Doubt[] {
+  if (options.table || options.kind || options.allTransactions) return [];
+  const unknown = {
+    cause:
+      'it may hold transactions of other clients (select yours with --table and --kind, or pass --all-transactions)',
+    check: 'check its rows with `dqlited history`',
+  };
+  if (shared === undefined) return transactionCount === undefined ? [unknown] : [];
   throw new Failure(
     `nothing was changed, because commit ${textOfId(shared)} holds ${shared.transactionCount} transactions, whose rows \`dqlited history ${shellWord(database)} ${textOfId(shared)}\` shows: select yours with --table and --kind, or pass --all-transactions`,
   );
 }
 
-async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Promise<void> {
+async function reverse(
+  undo: Undo,
+  effect: RangeEffect,
+  history: RowHistory,
+  doubts: readonly Doubt[],
+): Promise<void> {
   const { database, options, queries, steps, terminal } = undo;
   const { schema: live, ...abilities } = await sessionOf(undo).inspect(queries);
   const advice = new UndoAdvice({
@@ -192,20 +219,22 @@ async function reverse(undo: Undo, effect: RangeEffect, history: RowHistory): Pr
     if (live.length === 0) await checkExists(new Databases(leaderOf(undo)), database);
     steps.end();
     say(terminal, summaryOf(undo, effect, stepsOf(reversal)));
-    const later = new LaterCommits(effect.follow);
     const run = new UndoRun({
       reversal,
       options: { ...abilities, skipsConflicts: options.skipConflicts === true },
-      later: reversal.needsLaterCommits ? later : undefined,
+      isStrict: options.strict !== false,
+      isPrinted: options.sql === true,
+      doubts,
+      later: reversal.needsLaterCommits ? new LaterCommits(effect.follow) : undefined,
       onProgress: (step) => steps.show(step),
     });
-    const warn = warnerOf(undo, reversal, later, run);
+    const warn = warnerOf(undo, run);
     if (options.sql) return await printReversal(undo, run, warn);
     await sessionOf(undo).run((sql) => run.plan(sql));
     warn();
     await confirmChange(undo);
     const outcome = await sessionOf(undo).transact((sql) => run.attempt(sql));
-    warn(outcome);
+    warn();
     report(undo, outcome, advice);
   } catch (error) {
     throw error instanceof Refusal ? advice.explain(error) : error;
@@ -216,11 +245,11 @@ async function printReversal(undo: Undo, run: UndoRun, warn: Warn): Promise<void
   const { options, range, terminal } = undo;
   // A script cannot start over, so a trial run finds the rows that violate constraints.
   await sessionOf(undo).run(async (sql) => {
-    if (!options.skipConflicts) return run.planScript(sql).then(() => warn());
-    const outcome = await run.attempt(sql);
+    if (!options.skipConflicts) return run.planScript(sql);
+    await run.attempt(sql);
     await sql.exec('ROLLBACK');
-    warn(outcome);
   });
+  warn();
   await print(
     terminal,
     `-- Reverses ${textOfRange(range)} in one transaction, which commits only if all its checks pass.
@@ -229,35 +258,19 @@ async function printReversal(undo: Undo, run: UndoRun, warn: Warn): Promise<void
   await run.script.print(printerOf(terminal));
 }
 
-function warnerOf(
-  { options, steps, terminal }: Undo,
-  { history, warnings: aboutIndexes }: Reversal,
-  later: LaterCommits,
-  run: UndoRun,
-): Warn {
-  const incomplete =
-    'the archive lacks some of the later writes, so those were compared by value only';
-  const duplicates =
-    'if the mistake both moved and edited rows, some may exist twice after the undo: compare the skipped rows with the restored rows, and delete the duplicates';
-  const unguarded =
-    'the script cannot notice if the id of a parent row is reused before it runs: --strict adds that check';
+function warnerOf(undo: Undo, run: UndoRun): Warn {
   const reported = new Set<string>();
-  return (outcome) => {
-    steps.end();
-    const warnings = [
-      history.warning(options.sql === true),
-      options.sql && !options.strict && history.restoresChildren && unguarded,
-      !later.isComplete && incomplete,
-      outcome?.mayHaveDuplicates && duplicates,
-      ...aboutIndexes,
-      ...run.script.indexes.map(({ method }) => method.warning),
-    ];
-    for (const warning of warnings) {
-      if (!warning || reported.has(warning)) continue;
-      reported.add(warning);
-      say(terminal, `warning: ${escaped(warning)}`);
+  return () => {
+    undo.steps.end();
+    for (const doubt of run.doubts) {
+      if (!reported.has(doubt.cause + doubt.check)) warnAbout(undo, doubt);
+      reported.add(doubt.cause + doubt.check);
     }
   };
+}
+
+function warnAbout({ terminal }: Undo, { cause, check }: Doubt): void {
+  say(terminal, escaped(`warning: ${cause}: ${check}`));
 }
 
 async function copy(undo: Undo, effect: RangeEffect, name: string): Promise<void> {
@@ -343,10 +356,10 @@ function stepsOf({ indexes, tables, toCreate, toDrop }: Reversal): string[] {
     ...toCreate.map(({ name, type }) => `restore the ${type} ${name}`),
     ...rows,
     ...toDrop.map(({ name, type }) => `drop the ${type} ${name}`),
-    ...indexes.map(({ methods, sql }) => {
-      const verbs = { rebuild: 'rebuild', triggers: 'restore', leave: 'check' };
-      return `${verbs[methods[0]?.action ?? 'leave']} ${sql.label}`;
-    }),
+    ...indexes.map(
+      ({ index, refill }) =>
+        `${refill.length > 0 ? 'rebuild' : 'check'} the full-text index ${index.name}`,
+    ),
   ];
 }
 

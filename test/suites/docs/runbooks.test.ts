@@ -120,8 +120,8 @@ t.test('the runbooks work as they are printed', options, async (t) => {
     );
     const [history, undo] = commands.split('\n');
     const [, id] = (await first.type(history)).match(/^(\S+) .*notes: 1 deleted$/m);
-    // The later row has taken the id of the deleted one.
-    const refusal = await first.type(`${undo.replace('48213', id)} --yes 2>&1 || true`);
+    // The recovery has cut the archive's history, and the later row has taken the deleted row's id.
+    const refusal = await first.type(`${undo.replace('48213', id)} --yes --no-strict 2>&1 || true`);
     t.match(refusal, /notes \(rowid = 1\): its id has been reused/);
     const inTerminal = (response: string) =>
       `echo ${response} | script -qec '${inPlace}' /dev/null`;
