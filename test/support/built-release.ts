@@ -1,6 +1,14 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { outside } from './outside.ts';
 import { removeTestTools } from './test-tools.ts';
@@ -51,7 +59,8 @@ function build(commit: string, checkout: string, withAddon: boolean): void {
   const present = packagesIn(root);
   if ([...packagesIn(checkout)].every((one) => present.has(one))) {
     symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'));
-    run(process.execPath, join(checkout, 'scripts/build.mjs'));
+    // The script does nothing if it is reached through a symbolic link.
+    run(process.execPath, realpathSync(join(checkout, 'scripts/build.mjs')));
   } else {
     // The release needs different packages, so run it once to make it install its own.
     removeTestTools(checkout);
