@@ -12,7 +12,11 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Sqlite } from '../src/base/extension-api.ts';
 import { seededRandom } from '../src/base/random.ts';
-import { type EngineName, loadEngine } from '../src/runtime/sql-threads/engine-loader.ts';
+import {
+  type EngineName,
+  loadEngine,
+  withForeignCode,
+} from '../src/runtime/sql-threads/engine-loader.ts';
 import type { CoreConnection } from '../src/sql/engines/core.ts';
 import { sqlThreadLimits } from '../src/sql/engines/limits.ts';
 import { runOwn } from '../src/sql/own-sql.ts';
@@ -83,7 +87,7 @@ async function ours(name: EngineName, setup: readonly string[]): Promise<Run> {
     { ...sqlThreadLimits, cachePages: 2048 },
     undefined,
     undefined,
-    await definitionsOf(define),
+    withForeignCode(await definitionsOf(define)),
   )();
   const connection = engine.connect(scratchDatabase()) as CoreConnection;
   connection.onProgress(() => false);

@@ -71,6 +71,8 @@ const gateway = new Gateway({
       throw new Error('a statement took long');
     },
     wasLong: () => false,
+    keepsSessions: false,
+    endSession() {},
   },
 });
 consensus.lead();

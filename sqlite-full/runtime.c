@@ -1,5 +1,5 @@
 // Gives this build the imports and exports of sqlite.org's build, so that one adapter
-// (src/sql/engines/sqlite-wasm.ts) runs both. EXTENSIONS lists the extensions' entry points.
+// (src/sql/engines/sqlite-wasm.ts) runs both. EXTENSIONS lists the users' entry points.
 #include <errno.h>
 #include <stdint.h>
 #include <time.h>
@@ -9,18 +9,53 @@
 #define EXPORT(name) __attribute__((export_name(#name))) name
 #define IMPORT(name) __attribute__((import_name(#name))) name
 
-#define EXTENSION(name) int name(sqlite3 *, char **, const sqlite3_api_routines *);
+typedef int EntryPoint(sqlite3 *, char **, const sqlite3_api_routines *);
+
+EntryPoint sqlite3_vec_init;
+#define EXTENSION(name, file) EntryPoint name;
 EXTENSIONS
 #undef EXTENSION
+
+static const struct {
+  EntryPoint *run;
+  const char *file;
+} extensions[] = {
+#define EXTENSION(name, file) {name, file},
+    {sqlite3_vec_init, "sqlite-vec"}, EXTENSIONS};
+
+int EXPORT(dqlited_user_extensions)(void) { return sizeof extensions / sizeof *extensions - 1; }
+
+// Runs the entry points on a connection. Returns 0, or an allocated message.
+char *EXPORT(dqlited_add_extensions)(sqlite3 *db) {
+  for (int i = 0; i <= dqlited_user_extensions(); i++) {
+    char *error = 0;
+    int code = extensions[i].run(db, &error, 0);
+    if (code == SQLITE_OK || code == SQLITE_OK_LOAD_PERMANENTLY) continue;
+    const char *last = sqlite3_errcode(db) == SQLITE_OK ? sqlite3_errstr(code) : sqlite3_errmsg(db);
+    const char *reason = error ? error : last;
+    char *message = sqlite3_mprintf("the entry point of %s failed: %s", extensions[i].file, reason);
+    sqlite3_free(error);
+    if (!message) __builtin_trap();
+    return message;
+  }
+  return 0;
+}
+
+static void (*beforeDraw)(int length);
+
+void EXPORT(dqlited_before_draw)(void (*callback)(int)) { beforeDraw = callback; }
+
+// Users' files are compiled to call this in place of sqlite3_randomness(), so that a replayed
+// statement draws the same bytes.
+void dqlited_randomness(int length, void *target) {
+  if (beforeDraw) beforeDraw(length);
+  sqlite3_randomness(length, target);
+}
 
 int sqlite3_os_init(void) {
   // SQLite needs a VFS to initialize. The server replaces this one before it opens a database.
   static sqlite3_vfs placeholder = {.iVersion = 1, .szOsFile = 8, .mxPathname = 512, .zName = ""};
-  int code = sqlite3_vfs_register(&placeholder, 1);
-#define EXTENSION(name) \
-  if (code == SQLITE_OK) code = sqlite3_auto_extension((void (*)(void))name);
-  EXTENSIONS
-  return code;
+  return sqlite3_vfs_register(&placeholder, 1);
 }
 
 int sqlite3_os_end(void) { return SQLITE_OK; }

@@ -7,6 +7,40 @@
 void *EXPORT(dqlited_select_expander)(void) { return selectExpander; }
 void *EXPORT(dqlited_expression_resolver)(void) { return resolveExprStep; }
 
+#define EACH(element, hash) \
+  for (HashElem *element = sqliteHashFirst(&hash); element; element = sqliteHashNext(element))
+
+// Lists what is registered on a connection, as lines of `CODE KIND ARGUMENTS FLAGS NAME`. CODE tells
+// a definition from the one that it has replaced. See src/sql-extensions/foreign/c-extensions.ts.
+char *EXPORT(dqlited_definitions)(sqlite3 *db) {
+  sqlite3_str *text = sqlite3_str_new(0);
+  const int publicFlags = SQLITE_DETERMINISTIC | SQLITE_DIRECTONLY | SQLITE_INNOCUOUS |
+                          SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE | SQLITE_SELFORDER1;
+  EACH(element, db->aFunc) {
+    for (FuncDef *one = sqliteHashData(element); one; one = one->pNext) {
+      if (!one->xSFunc) continue;
+      const char *kind = one->xValue ? "window" : one->xFinalize ? "aggregate" : "function";
+      // SQLite stores the opposite of SQLITE_INNOCUOUS.
+      int flags = (one->funcFlags ^ SQLITE_INNOCUOUS) & publicFlags;
+      sqlite3_str_appendf(text, "%p %s %d %d %s\n", one->xSFunc, kind, one->nArg, flags, one->zName);
+    }
+  }
+  EACH(element, db->aCollSeq) {
+    // A collation has one entry for each encoding.
+    CollSeq *one = sqliteHashData(element);
+    sqlite3_str_appendf(text, "%p/%p/%p collation 0 0 %s\n", one[0].xCmp, one[1].xCmp, one[2].xCmp,
+                        one->zName);
+  }
+  EACH(element, db->aModule) {
+    Module *one = sqliteHashData(element);
+    // FTS5 runs the tokenizers and functions that are added to it, so they count as its code.
+    Fts5Global *fts5 = one->pModule->xConnect == fts5ConnectMethod ? one->pAux : 0;
+    sqlite3_str_appendf(text, "%p/%p/%p module 0 0 %s\n", one->pModule, fts5 ? fts5->pTok : 0,
+                        fts5 ? fts5->pAux : 0, one->zName);
+  }
+  return sqlite3_str_finish(text);
+}
+
 #define OFFSET(type, field) \
   sqlite3_str_appendf(text, "offsets.%s.%s %d\n", #type, #field, (int)offsetof(type, field))
 #define SIZE(type) sqlite3_str_appendf(text, "sizes.%s %d\n", #type, (int)sizeof(type))

@@ -91,11 +91,12 @@ export function missingTools() {
 
 /**
  * Builds the module, and returns its path.
- * @param {{ extensions?: string[], out?: string }} options the paths of further C files, and of the
- * result. Without `out`, the result is the engine `sqlite-full`, with its notices beside it.
+ * @param {{ extensions?: string[], flags?: string[], out?: string }} options the paths of further C
+ * files, the compiler's flags for them, and the path of the result. Without `out`, the result is the
+ * engine `sqlite-full`, with its notices beside it.
  * @throws Error with a message for the user
  */
-export function buildSqlite({ extensions = [], out } = {}) {
+export function buildSqlite({ extensions = [], flags: userFlags = [], out } = {}) {
   const missing = missingTools();
   if (missing.length > 0) throw new Error(`install ${missing.join(', ')}`);
   const absent = extensions.find((path) => !existsSync(path));
@@ -106,17 +107,24 @@ export function buildSqlite({ extensions = [], out } = {}) {
   const scratch = mkdtempSync(join(tmpdir(), 'dqlited-sqlite-'));
   try {
     // The users' files come first, so that a mistake in one is reported without delay.
-    const added = extensions.map((path, i) => compileExtension(path, i, headers, scratch));
-    const entries = added.flatMap(({ entry }) => entry ?? []);
+    const added = extensions.map((path, i) =>
+      compileExtension(path, i, [`-I${headers}`, ...userFlags], scratch),
+    );
+    const entries = added.flatMap(({ entry }, i) =>
+      entry === undefined ? [] : `EXTENSION(${entry}, ${JSON.stringify(basename(extensions[i]))})`,
+    );
     if (added.length > 0 && entries.length === 0) {
       throw new Error(`no entry point, such as sqlite3_extension_init, is in ${extensions}`);
     }
-    const list = ['dqlited_vectors_init', ...entries].map((name) => `EXTENSION(${name})`).join(' ');
     const runtime = join(scratch, 'runtime.o');
-    compile(join(home, 'runtime.c'), [`-I${headers}`, `-DEXTENSIONS=${list}`], runtime);
+    compile(
+      join(home, 'runtime.c'),
+      [`-I${headers}`, `-DEXTENSIONS=${entries.join(' ')}`],
+      runtime,
+    );
     const objects = [
       compileOnce(join(home, 'sqlite.c'), sqliteFlags, [headers]),
-      compileOnce(join(home, 'vectors.c'), vectorFlags, [headers, vectors, join(home, 'include')]),
+      compileOnce(join(vectors, 'sqlite-vec.c'), vectorFlags, [headers, join(home, 'include')]),
       runtime,
       ...added.map(({ object }) => object),
     ];
@@ -168,12 +176,13 @@ function compileOnce(source, flags, directories) {
 }
 
 /** Compiles a user's file, and returns the object file and the entry point, if it has one. */
-function compileExtension(source, index, headers, scratch) {
+function compileExtension(source, index, given, scratch) {
   const object = join(scratch, `${index}.o`);
   // Several extensions may use the generic name.
   const generic = `dqlited_extension_${index}`;
   const flags = [
-    `-I${headers}`,
+    ...given,
+    '-Dsqlite3_randomness=dqlited_randomness',
     `-ffile-prefix-map=${dirname(source)}=.`,
     `-Dsqlite3_extension_init=${generic}`,
   ];

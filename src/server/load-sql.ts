@@ -1,35 +1,49 @@
 import { UsageError } from '../base/errors.ts';
 import type { SharedSettings } from '../observe/shared-settings.ts';
 import type { ExtensionStatus } from '../observe/status.ts';
+import { tryForeignCode } from '../runtime/sql-threads/create-sql-thread.ts';
 import { type CompiledEngine, compileEngine } from '../runtime/sql-threads/engine-loader.ts';
-import { type LoadedExtensions, loadExtensions } from '../runtime/sql-threads/extension-modules.ts';
+import type { Trial } from '../runtime/sql-threads/sql-worker.ts';
 import type { Config } from '../settings/config.ts';
 
 /** The code that an operator has chosen with `--engine` and `--extension`. */
-export interface LoadedSql extends LoadedExtensions {
-  /** Undefined for an engine that every installation has, which `startSql` compiles later. */
-  readonly engine: CompiledEngine | undefined;
+export interface LoadedSql {
+  /** The engine of the SQL threads. */
+  readonly engine: CompiledEngine;
+  readonly trial: Trial;
+  /** How long an SQL thread may take to load the code. */
+  readonly loadTimeoutMs: number;
 }
 
+/** The trial may take as long as a statement, but at least this long. */
+const minTrialMs = 20_000;
+/** SQL threads have a low priority, so they may take this many times as long as the trial did. */
+const slowdown = 10;
+
 /**
- * Loads that code. Call this before the server touches its data directory or contacts its cluster,
+ * Tries out that code, if there is any. Call this before the server touches its data directory or contacts its cluster,
  * so that a mistake in it has no consequences.
  * @throws UsageError
  */
-export async function loadSql({ engine, extensions = [] }: Config): Promise<LoadedSql> {
+export async function loadSql(config: Config): Promise<LoadedSql | undefined> {
+  const { engine, extensions = [], statementTimeout } = config;
   if (engine === 'wa-sqlite' && extensions.length > 0) {
     throw new UsageError(
       '--extension does not work with --engine wa-sqlite: choose another engine',
     );
   }
   const isAlwaysThere = engine === 'sqlite-wasm' || engine === 'wa-sqlite';
-  return {
-    engine: isAlwaysThere ? undefined : compileEngine(engine),
-    ...(await loadExtensions(extensions)),
-  };
+  if (isAlwaysThere && extensions.length === 0) return undefined;
+  const compiled = compileEngine(engine);
+  const timeoutMs = statementTimeout || minTrialMs;
+  const startedAt = performance.now();
+  const trial = await tryForeignCode(compiled, extensions, Math.max(timeoutMs, minTrialMs));
+  const trialMs = performance.now() - startedAt;
+  const loadTimeoutMs = Math.max(Math.min(timeoutMs, minTrialMs) / 2, slowdown * trialMs);
+  return { engine: compiled, trial, loadTimeoutMs };
 }
 
-export function extensionStatuses({ modules }: LoadedSql): ExtensionStatus[] {
+export function extensionStatuses({ trial: { modules } }: LoadedSql): ExtensionStatus[] {
   return modules.map(({ digest, name, outline }) => {
     const names = (isCollation: boolean): string[] => [
       ...new Set(
@@ -46,12 +60,15 @@ export function extensionStatuses({ modules }: LoadedSql): ExtensionStatus[] {
  * Returns what the members compare in place of the two flags' values: the content of the files,
  * wherever they are. Collations usually rely on `Intl`, whose order changes with the ICU library.
  */
-export function sharedSql({ definitions, engine, modules }: LoadedSql): SharedSettings {
-  const hasCollations = definitions.some(({ kind }) => kind === 'collation');
+export function sharedSql(loaded: LoadedSql | undefined): SharedSettings {
+  const modules = loaded?.trial.modules ?? [];
+  const hasCollations = modules.some(({ outline }) =>
+    outline.some((one) => one.kind === 'collation'),
+  );
   return {
     '--extension':
       modules.map(({ digest, name }) => `${name} (${digest})`).join(' and ') || 'not set',
-    ...(engine && { '--engine': engine.label }),
+    ...(loaded?.trial.foreign.isOtherBuild && { '--engine': loaded.engine.label }),
     ...(hasCollations && { 'ICU version': process.versions.icu ?? 'none' }),
   };
 }

@@ -490,8 +490,9 @@ export class ServerOperations implements Operations {
       protection,
       tls: tls?.status(),
       dataDir: directory.path,
-      engine: sql.engine.build,
-      ...(sql.loaded.modules.length > 0 && { extensions: extensionStatuses(sql.loaded) }),
+      engine: sql.loaded?.trial.foreign.build ?? sql.engine.build,
+      ...(sql.loaded !== undefined &&
+        sql.loaded.trial.modules.length > 0 && { extensions: extensionStatuses(sql.loaded) }),
       disk: disk.backend,
       diskReason: disk.reason,
       fallbacks: fallbacksInUse(),

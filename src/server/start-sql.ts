@@ -5,7 +5,11 @@ import { memoryMarks } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { type SharedHeadroom, sharedHeadroom } from '../runtime/process/shared-headroom.ts';
 import { sqlThreadCreator } from '../runtime/sql-threads/create-sql-thread.ts';
-import { compileEngine, loadEngine } from '../runtime/sql-threads/engine-loader.ts';
+import {
+  compileEngine,
+  loadEngine,
+  withoutForeignCode,
+} from '../runtime/sql-threads/engine-loader.ts';
 import { type Config, enforcedMemoryLimit, memoryBudget } from '../settings/config.ts';
 import { defaultSqlThreads } from '../settings/options.ts';
 import type { Engine } from '../sql/engine.ts';
@@ -19,7 +23,7 @@ import type { LoadedSql } from './load-sql.ts';
 
 /** The SQLite engines and SQL threads of one server. */
 export interface StartedSql {
-  readonly loaded: LoadedSql;
+  readonly loaded: LoadedSql | undefined;
   /** Runs statements on the main thread. */
   readonly engine: Engine;
   /** Creates a replacement for an engine that has failed. */
@@ -39,12 +43,14 @@ export interface StartedSql {
  */
 export function startSql(
   deps: DaemonDependencies,
-  loaded: LoadedSql,
+  loaded: LoadedSql | undefined,
   store: PageStore,
   directory: string,
 ): StartedSql {
   const { config, logger } = deps;
-  const compiled = loaded.engine ?? compileEngine(config.engine);
+  const foreign = loaded?.trial.foreign;
+  const ofThreads = loaded?.engine ?? compileEngine(config.engine);
+  const compiled = foreign?.isOtherBuild === true ? compileEngine('sqlite-wasm') : ofThreads;
   const limits = engineLimits(config);
   const budget = memoryBudget(config);
   const enforcedBytes = enforcedMemoryLimit(deps);
@@ -66,7 +72,7 @@ export function startSql(
     { ...limits, mayGrow, now: nodeClock.now },
     undefined,
     onQuotedString,
-    loaded.definitions,
+    withoutForeignCode(foreign),
   );
   let engine = newEngine();
   return {
@@ -81,15 +87,17 @@ export function startSql(
     threads: new ThreadPool({
       createThread: sqlThreadCreator(
         {
-          engine: compiled,
-          extensions: loaded.modules,
+          engine: ofThreads,
+          extensions: loaded?.trial,
           limits,
           pageLimits: store.limits,
           directory,
           headroom,
         },
         logger,
+        loaded?.loadTimeoutMs,
       ),
+      lanes: foreign && (foreign.hasState ? 'sessions' : 'transactions'),
       clock: nodeClock,
       store,
       // Even with `--sql-threads 0`, a statement that would stall the server needs a thread.

@@ -92,8 +92,6 @@ export class ConnectionUses {
    * because it uses the clock or random numbers.
    */
   volatile = false;
-  /** The non-deterministic functions that an operator has added, in lower case and Latin-1. */
-  addedVolatileFunctions: ReadonlySet<string> | undefined;
   /**
    * True if the current statement has a SELECT or reads a column. An INSERT without either gives the
    * query planner nothing to do.
@@ -311,8 +309,7 @@ export class ConnectionUses {
 
   #noteFunction(name: string): void {
     this.bound ||= ownFunctions.has(name);
-    this.volatile ||=
-      volatileFunctions.has(name) || this.addedVolatileFunctions?.has(name) === true;
+    this.volatile ||= volatileFunctions.has(name);
     this.namesVectorIndex ||= name === 'libsql_vector_idx';
   }
 

@@ -6,7 +6,7 @@ import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { PragmaResult } from '../vfs/files/vfs.ts';
-import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
+import { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { Attachments } from './attachments.ts';
 import type { PragmaCall } from './authorizer.ts';
@@ -57,7 +57,9 @@ import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
 import { SchemaLog } from './rebuild/schema-log.ts';
 import { reservableTable } from './reservable-table.ts';
 import { ServerStatement } from './server-statement.ts';
+import { needsThread, needsThreadError, unlessForeign } from './sqlite-failures.ts';
 import { SqliteStatement } from './sqlite-statement.ts';
+import { releaseLeftoverSnapshot } from './stale-state.ts';
 import { excessIn } from './statement-text.ts';
 import type { TableRowid } from './table-rowid.ts';
 import { tableRowid } from './table-rowid.ts';
@@ -86,6 +88,7 @@ export class SqliteConnection implements CoreConnection {
   recorder: ConnectionRecorder | undefined;
   shouldStop: StopCheck | undefined;
   deniesSelects = false;
+  hasExtensionState = false;
   /** The first pragma that SQLite compiled for the current statement, if the server emulates it. */
   #emulated: EmulatedPragma | undefined;
   /** The value of `history.statisticsEpoch` when SQLite last loaded the schema. */
@@ -226,7 +229,9 @@ export class SqliteConnection implements CoreConnection {
   }
 
   interceptPragma(call: PragmaCall): boolean {
-    const { uses } = this;
+    const { core, uses } = this;
+    if (call.name === 'compile_options' && core.threadsHave?.isOtherBuild === true)
+      core.verdict = needsThreadError();
     if (uses.paused) return false;
     const emulated = emulatePragma(this, call);
     uses.notePragma(call, emulated !== undefined);
@@ -299,7 +304,10 @@ export class SqliteConnection implements CoreConnection {
     try {
       return this.prepare(sql, offset);
     } catch (error) {
-      if (expandsTooMuch(error)) return undefined;
+      if (expandsTooMuch(error) || needsThread(error)) return undefined;
+      // A C extension can add functions and tables to its connection at any time.
+      const isMissing = error instanceof DqliteError && error.message.startsWith('no such ');
+      if (isMissing && this.core.threadsHave?.hasState === true) return undefined;
       throw error;
     } finally {
       this.#allocations = maxAllocations;
@@ -405,6 +413,11 @@ export class SqliteConnection implements CoreConnection {
     this.uses.begin('compile');
     core.compileBudget.begin(this.shouldStop, this.#allocations, sql.length - offset);
     const pointer = core.prepare(this.pointer, start, sql.length - offset + 1);
+    if (core.verdict !== undefined) {
+      const failure = this.failure('compile');
+      if (pointer > 0) core.finalize(pointer);
+      throw failure;
+    }
     if (core.isSchemaEndless(this)) {
       if (pointer > 0) core.finalize(pointer);
       this.#hasPartialSchema = true;
@@ -502,11 +515,15 @@ export class SqliteConnection implements CoreConnection {
   }
 
   rowidOf(table: string): TableRowid | undefined {
-    return tableRowid((pragma) => this.#schemaRows(`PRAGMA ${pragma}`), quotedName(table));
+    return unlessForeign(() =>
+      tableRowid((pragma) => this.#schemaRows(`PRAGMA ${pragma}`), quotedName(table)),
+    );
   }
 
   reservableTable(table: string): ReservableTable | undefined {
-    return reservableTable((sql, ...values) => this.#schemaRows(sql, ...values), table);
+    return unlessForeign(() =>
+      reservableTable((sql, ...values) => this.#schemaRows(sql, ...values), table),
+    );
   }
 
   /** Runs one of the server's queries about a table, which have no time limit. */
@@ -571,6 +588,26 @@ export class SqliteConnection implements CoreConnection {
 
   guardWrites(isLockedOut: () => boolean): void {
     this.file.isLockedOut = isLockedOut;
+  }
+
+  abandon(what: 'statement' | 'transaction'): void {
+    const { core, pointer } = this;
+    const { api } = core.build;
+    this.onProgress(undefined);
+    for (
+      let one = api.sqlite3_next_stmt(pointer, 0);
+      one !== 0;
+      one = api.sqlite3_next_stmt(pointer, one)
+    ) {
+      if (api.sqlite3_stmt_busy(one) !== 0) core.reset(one);
+    }
+    if (what === 'transaction' && !this.autocommit) this.holds('ROLLBACK');
+    releaseLeftoverSnapshot(this);
+  }
+
+  dropPageCache(): void {
+    this.file.trackPages(new TouchedPages());
+    this.file.trackPages(undefined);
   }
 
   onProgress(shouldStop: StopCheck | undefined): void {
@@ -648,9 +685,10 @@ export class SqliteConnection implements CoreConnection {
 
   /** Returns the error from the last call into SQLite. */
   failure(doing: FailurePhase = 'run'): DqliteError {
-    const { collationFailure } = this.core;
-    this.core.collationFailure = undefined;
-    if (collationFailure !== undefined) return collationFailure;
+    const { verdict } = this.core;
+    // If this was a query within a step, the outer statement must fail too.
+    if (this.core.checks.statement === 0) this.core.verdict = undefined;
+    if (verdict !== undefined) return verdict;
     const code = this.core.build.api.sqlite3_extended_errcode(this.pointer);
     if (code === resultCode.notLeader) return DqliteError.of('notLeader');
     if (code === resultCode.leadershipLost) return DqliteError.of('leadershipLost');

@@ -292,6 +292,15 @@ export interface Connection {
    * catches statements that decide only at run time to write, such as PRAGMA optimize.
    */
   guardWrites(isLockedOut: () => boolean): void;
+  /** Set once an SQL thread keeps a connection for the same session. See `SqlThreads.keepsSessions`. */
+  hasExtensionState: boolean;
+  /**
+   * Resets the statements and blob handles that foreign code has left running after an error. With
+   * `transaction`, also rolls back. Removes the progress handler.
+   */
+  abandon(what: 'statement' | 'transaction'): void;
+  /** Makes the next transaction read every page again. */
+  dropPageCache(): void;
   /** Rolls back any open transaction, and frees the connection and its statements. Never throws. */
   close(): void;
 }

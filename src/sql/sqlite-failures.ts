@@ -89,6 +89,45 @@ export function exceedsConfinement(error: unknown): boolean {
   return (error.wire & 0xff) === baseCode.tooBig;
 }
 
+const moves = {
+  foreignCode: 'the statement uses an extension, which runs only on SQL threads',
+  write: 'a function writes, so call it in a transaction',
+} as const;
+
+/** Returns the error with which the main thread stops a statement that reaches foreign code. */
+export function needsThreadError(): DqliteError {
+  return DqliteError.of('interrupted', moves.foreignCode);
+}
+
+export function needsThread(error: unknown): boolean {
+  return isInterruptFor(error, moves.foreignCode);
+}
+
+/** Returns undefined if `work` is stopped because it reaches foreign code. */
+export function unlessForeign<Result>(work: () => Result): Result | undefined {
+  try {
+    return work();
+  } catch (error) {
+    if (needsThread(error)) return undefined;
+    throw error;
+  }
+}
+
+/** Returns the error with which an SQL thread stops a read that turns out to be a write. */
+export function needsLockError(): DqliteError {
+  return DqliteError.of('interrupted', moves.write);
+}
+
+export function needsLock(error: unknown): boolean {
+  return isInterruptFor(error, moves.write);
+}
+
+function isInterruptFor(error: unknown, reason: string): boolean {
+  return (
+    error instanceof DqliteError && error.code === 'interrupted' && error.message.endsWith(reason)
+  );
+}
+
 function baseCodeOf(error: unknown): number | undefined {
   return error instanceof DqliteError && error.code === 'sqlite' ? error.wire & 0xff : undefined;
 }

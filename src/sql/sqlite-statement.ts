@@ -537,7 +537,8 @@ export class SqliteStatement implements Statement {
     if (code === resultCode.done) return false;
     // Do not let a check that this statement made due interrupt the statements that clean up.
     core.meter.reset();
-    const failure = wasPartial ? DqliteError.of('interrupted') : this.#connection.failure();
+    const isMasked = wasPartial && core.verdict === undefined;
+    const failure = isMasked ? DqliteError.of('interrupted') : this.#connection.failure();
     releaseLeftoverSnapshot(this.#connection);
     throw failure;
   }

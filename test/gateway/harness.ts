@@ -27,7 +27,7 @@ import { ServerStatistics } from '../../src/statistics/server-statistics.ts';
 import { serveStatistics } from '../../src/statistics/statistics-request.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
-import { usualEngine } from '../support/engines.ts';
+import { type ForeignEngines, usualEngine } from '../support/engines.ts';
 import { FakeConsensus, selfId } from '../support/fake-consensus.ts';
 import { inlineSqlThreads } from '../support/inline-sql-threads.ts';
 import { plainReport } from '../support/plain-report.ts';
@@ -65,8 +65,10 @@ export interface HarnessOptions {
   readonly configuration?: Configuration;
   /** Wraps the engine, so that a test can count its calls or make them fail. */
   readonly wrapEngine?: (engine: Engine) => Engine;
-  /** Replaces the engines of all threads. `impatient` must check for a stop after every step. */
-  readonly engines?: Readonly<Record<'usual' | 'impatient', () => Engine>>;
+  /** Foreign code for the SQL threads. See `foreignCode`. */
+  readonly foreign?: ForeignEngines;
+  /** The number of SQL threads. */
+  readonly maxThreads?: number;
   readonly failureDomain?: bigint;
   /**
    * Returns the identity of a user on whose behalf another server is acting. This option and the
@@ -146,7 +148,12 @@ export class Harness {
     const wrap = options.wrapEngine ?? ((engine) => engine);
     const moving = options.moving ?? movingByDefault;
     const isImpatient = moving === 'all' || moving === 'some';
-    const { impatient = makeImpatientEngine, usual = makeEngine } = options.engines ?? {};
+    const { foreign } = options;
+    const {
+      impatient = makeImpatientEngine,
+      threads = makeEngine,
+      usual = makeEngine,
+    } = foreign ?? {};
     const newEngine = isImpatient ? impatient : usual;
     // Set the main thread's time budget to 0, because the virtual clock does not advance while a
     // statement runs. Only the number of calls to SQLite's progress handler (`minBudgetChecks`)
@@ -161,11 +168,14 @@ export class Harness {
         : new ThreadPool({
             createThread: inlineSqlThreads(
               delayed(this.clock, options.threadDelayMs ?? 0),
-              options.otherEngine === true ? makeOtherEngine : usual,
+              options.otherEngine === true ? makeOtherEngine : threads,
+              {},
+              foreign !== undefined,
             ),
             clock: this.clock,
             store: this.store,
-            maxThreads: 4,
+            maxThreads: options.maxThreads ?? 4,
+            lanes: foreign?.lanes,
           });
     this.pageServer = new PageServer(this.machine, this.clock);
     const maxBytes = options.statisticsBytes ?? 8 << 20;

@@ -1,7 +1,7 @@
 // Plan: both-engines
 
 import t from 'tap';
-import { usualEngine } from '../support/engines.ts';
+import { foreignCode, usualEngine } from '../support/engines.ts';
 import { Harness } from './harness.ts';
 
 let schema = `CREATE TABLE t (v); INSERT INTO t VALUES (1); CREATE TABLE copy (v);
@@ -48,11 +48,13 @@ if (usualEngine === 'sqlite-full') {
   });
 }
 
-for (const moving of ['none', 'all']) {
+const foreign = usualEngine === 'sqlite-full' ? foreignCode(usualEngine) : undefined;
+
+for (const moving of [foreign ? 'long' : 'none', 'all']) {
   t.test(
     `the first statement of a connection gets its own response from each virtual table: ${moving}`,
     async (t) => {
-      const harness = new Harness({ moving });
+      const harness = new Harness({ foreign, moving });
       const first = await harness.open();
       t.match(await first.exec(schema), /^result/);
       const modules = (await first.query('PRAGMA module_list')).split(' ');

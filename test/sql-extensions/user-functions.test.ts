@@ -1,11 +1,9 @@
 // Plan: both-engines
 
 import t from 'tap';
-import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
-import { CallTimer, callTimes } from '../../src/sql-extensions/user/call-timer.ts';
 import { definitionsOf } from '../../src/sql-extensions/user/definitions.ts';
 import { Harness } from '../gateway/harness.ts';
-import { usualEngine } from '../support/engines.ts';
+import { foreignCode, usualEngine } from '../support/engines.ts';
 
 let tickets = 0;
 const buffer = new Uint8Array(1);
@@ -28,17 +26,16 @@ const definitions = await definitionsOf((sqlite) => {
     return left === right ? 0 : left < right ? 0.5 : -0.5;
   });
 });
-const engineWith = (limits) => loadEngine(usualEngine, limits, undefined, undefined, definitions);
-const engines = { usual: engineWith({}), impatient: engineWith({ stepsPerCheck: 1 }) };
+const foreign = foreignCode(usualEngine, definitions);
 const counting = (count) =>
   `WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT ${count})`;
 
 async function open(moving) {
-  const harness = new Harness({ engines, moving });
+  const harness = new Harness({ foreign, moving });
   return { harness, a: await harness.open(), b: await harness.open() };
 }
 
-for (const moving of ['none', 'all'] as const) {
+for (const moving of ['long', 'all'] as const) {
   t.test(`they work in every part of a schema (moving: ${moving})`, async (t) => {
     const { a, b } = await open(moving);
     await a.exec(`
@@ -101,53 +98,12 @@ t.test('a transaction that moves to a thread keeps the results that it has seen'
 });
 
 t.test('so does a concurrent transaction that is replayed at its commit', async (t) => {
-  const { a, b } = await open('none');
+  const { a, b } = await open('long');
   await a.exec('CREATE TABLE t (k PRIMARY KEY, n) WITHOUT ROWID');
   await a.exec('BEGIN CONCURRENT');
-  const seen = await a.query('INSERT INTO t VALUES (1, ticket()) RETURNING n');
+  const seen = await a.query('SELECT ticket()');
+  await a.exec(`INSERT INTO t VALUES (1, ${seen})`);
   await b.exec('INSERT INTO t VALUES (2, twice(1))');
   t.match(await a.exec('COMMIT'), /^result/);
   t.equal(await b.query('SELECT n FROM t'), `${seen} 2`);
-});
-
-t.test('a slow call marks its function as slow for a while', async (t) => {
-  let now = 0;
-  const timer = new CallTimer(() => now, 1);
-  const call = (ms) => {
-    const outcome = [timer.isCheckDue(), timer.isSlow];
-    const startedAt = timer.start();
-    now += ms;
-    timer.ended(startedAt);
-    return outcome;
-  };
-  t.strictSame(call(0), [true, false]);
-  t.strictSame([call(0), call(0)].flat(), [false, false, false, false], 'quick calls go unchecked');
-  now += 1000;
-  call(0);
-  t.strictSame(call(2 * callTimes.slowMs), [true, false], 'an idle time is not a slow call');
-  t.strictSame(call(0), [true, true]);
-  now += 2 * callTimes.slowMs * callTimes.penaltyFactor;
-  call(0);
-  t.strictSame(call(0), [false, false]);
-});
-
-t.test('a function that turns slow is checked within the calls of one clock reading', async (t) => {
-  for (const callsPerReading of [1, 4]) {
-    const delays = [100, 101, 102, 103].map((quickCalls) => {
-      let now = 0;
-      const timer = new CallTimer(() => now, callsPerReading);
-      const isChecked = (ms) => {
-        const isDue = timer.isCheckDue();
-        const startedAt = timer.start();
-        now += ms;
-        timer.ended(startedAt);
-        return isDue;
-      };
-      for (let i = 0; i < quickCalls; i++) isChecked(0);
-      const checks = Array.from({ length: 10 }, () => isChecked(1));
-      t.notOk(checks.slice(callsPerReading).includes(false), 'and then before every call');
-      return checks.indexOf(true);
-    });
-    t.equal(Math.max(...delays), callsPerReading);
-  }
 });

@@ -1,4 +1,14 @@
-import { engineNames, hasFullEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
+import {
+  compileEngine,
+  describeForeignCode,
+  type EngineName,
+  engineNames,
+  hasFullEngine,
+  loadEngine,
+  withForeignCode,
+  withoutForeignCode,
+} from '../../src/runtime/sql-threads/engine-loader.ts';
+import type { Definition } from '../../src/sql-extensions/user/definitions.ts';
 import { testEngine } from './settings.ts';
 
 /** The reason to skip the tests of the engine `sqlite-full`, or false if they can run. */
@@ -9,3 +19,19 @@ export const builtEngines = [...engineNames, ...(noFullEngine ? [] : ['sqlite-fu
 
 /** The engine of the tests that need no particular one. */
 export const usualEngine = testEngine === '' ? 'sqlite-wasm' : (testEngine as 'sqlite-full');
+
+/** Returns the engines of a server with foreign code, for a `Harness`. */
+export function foreignCode(name: EngineName, definitions: readonly Definition[] = []) {
+  const compiled = compileEngine(name);
+  const foreign = describeForeignCode(compiled, definitions);
+  const main = (limits: object) =>
+    loadEngine('sqlite-wasm', limits, undefined, undefined, withoutForeignCode(foreign));
+  return {
+    usual: main({}),
+    impatient: main({ stepsPerCheck: 1 }),
+    threads: loadEngine(compiled, {}, undefined, undefined, withForeignCode(definitions)),
+    lanes: foreign.hasState ? ('sessions' as const) : ('transactions' as const),
+  };
+}
+
+export type ForeignEngines = ReturnType<typeof foreignCode>;

@@ -6,7 +6,7 @@ import type { Parameters } from '../../protocol/parameters.ts';
 import { noParameters, ParameterCursor } from '../../protocol/parameters.ts';
 import { type Engine, isWrite, type Prepared, type Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
-import { isFailedConstraint } from '../../sql/sqlite-failures.ts';
+import { isFailedConstraint, needsLock } from '../../sql/sqlite-failures.ts';
 import { isLongerThan } from '../../sql/statement-text.ts';
 import type { Done } from '../../sql/thread/messages.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
@@ -395,10 +395,31 @@ export class Executor {
         return yield* moved.resume(stopped, wanted);
       }
       if (wanted !== 'stream') return yield* writeOnThread(context, stopped, wantsRows);
-      yield* readOnThread(context, stopped, pinned ?? context.database.committed);
-      return sent;
+      const read = readOnThread(context, stopped, pinned ?? context.database.committed);
+      if (yield* this.#onlyReads(read, stopped)) return sent;
+      context.tally.writes = true;
+      return yield* writeOnThread(context, stopped, true);
     } finally {
       if (pinned !== undefined) context.database.unpin(pinned);
+    }
+  }
+
+  /**
+   * Waits for a read on an SQL thread. Returns false if it has to run again as a write, because it
+   * calls a function that writes, such as FTS4's `optimize`.
+   */
+  *#onlyReads(read: Steps<unknown>, { sentRows }: Stopped): Steps<boolean> {
+    const { connection, tally } = this.#context;
+    const { rowsSent } = tally;
+    try {
+      yield* read;
+      return true;
+    } catch (error) {
+      const isSeen = sentRows !== undefined || tally.rowsSent > rowsSent;
+      // A live query runs again after every commit, so it must not make one.
+      const isLive = connection.touched !== undefined && connection.concurrent === undefined;
+      if (isSeen || isLive || !needsLock(error)) throw error;
+      return false;
     }
   }
 
@@ -466,12 +487,10 @@ export class Executor {
 
   *#moveConcurrent(statement: Statement, stopped: Stopped, wanted: Wanted): Steps<StatementResult> {
     const concurrent = this.#concurrent;
-    if (wanted === 'stream' && concurrent.readsAlone) {
-      yield* concurrent.readOnThread(statement, stopped);
-      return sent;
-    }
     const moved = new MovedTransaction(this.#context);
-    if (!isWrite(statement) && concurrent.prefersSnapshot) {
+    if (wanted === 'stream' && concurrent.readsAlone) {
+      if (yield* this.#onlyReads(concurrent.readOnThread(statement, stopped), stopped)) return sent;
+    } else if (!isWrite(statement) && concurrent.prefersSnapshot) {
       yield* moved.start(stopped.text.sql, concurrent.giveUpValidation());
       return yield* moved.resume(stopped, wanted);
     }

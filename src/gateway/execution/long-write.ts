@@ -40,7 +40,10 @@ export function* writeOnThread(
   stopped: Stopped,
   wantsRows: boolean,
 ): Steps<ThreadResult> {
-  const { writeAccess } = context;
+  const { sqlThreads, writeAccess } = context;
+  // A second attempt would find the state in which the first has left the session's C extensions.
+  if (sqlThreads?.keepsSessions === true)
+    return yield* writeLocked({ context, stopped, wantsRows });
   writeAccess.release();
   return yield* writeAccess.asOnlyLongWrite(() => writeLong({ context, stopped, wantsRows }));
 }
@@ -53,7 +56,11 @@ function* writeLong(write: Write): Steps<ThreadResult> {
     if (result === 'needs the lock') break;
     if (result !== 'again') return result;
   }
-  yield* writeAccess.take();
+  return yield* writeLocked(write);
+}
+
+function* writeLocked(write: Write): Steps<ThreadResult> {
+  yield* write.context.writeAccess.take();
   const call = yield* start(write, false);
   try {
     return yield* call.finish();

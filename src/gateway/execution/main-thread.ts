@@ -1,4 +1,3 @@
-import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
@@ -6,7 +5,13 @@ import { Writer } from '../../protocol/words.ts';
 import { type Connection, isWrite, mayWrite, type Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
 import { Savepoint } from '../../sql/savepoint.ts';
-import { exceedsConfinement, isBusy, isFailedConstraint } from '../../sql/sqlite-failures.ts';
+import {
+  exceedsConfinement,
+  isBusy,
+  isFailedConstraint,
+  needsThread,
+  unlessForeign,
+} from '../../sql/sqlite-failures.ts';
 import type { Attempt, OwnCall, PageFaultAttempt, Reserved, TooLongAttempt } from './attempt.ts';
 import { textOf, withoutRows } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
@@ -62,13 +67,22 @@ export class MainThread {
   #attemptReserved(call: OwnCall, reserved: Reserved, mayFault: boolean): Attempt {
     const { connection, record, repeated } = this.#context;
     const { explicit, original, usedIds } = reserved;
-    const statement = repeated.take(explicit.sql) ?? connection.prepare(explicit.sql).statement;
-    assertSession(statement !== undefined, 'an INSERT is a statement');
+    const { wantsRows } = call;
+    const statement =
+      repeated.take(explicit.sql) ??
+      unlessForeign(() => connection.prepare(explicit.sql).statement);
+    if (statement === undefined) {
+      // The schema has changed since the client's statement was compiled, which now has to move.
+      const cursor = new ParameterCursor(original);
+      return this.#attempt(
+        { statement: call.statement, cursor, isLast: true, wantsRows },
+        mayFault,
+      );
+    }
     try {
       // In a replay, OR REPLACE, OR IGNORE or an upsert must never meet another writer's row.
       if (usedIds !== undefined) record.requireNoRow(usedIds, statement.table);
       const cursor = new ParameterCursor(explicit);
-      const { wantsRows } = call;
       const attempt = this.#attempt({ statement, cursor, isLast: true, wantsRows }, mayFault);
       // The client has not seen the ids, and they may be taken by the time the statement restarts.
       return 'stopped' in attempt
@@ -163,12 +177,15 @@ export class MainThread {
     statement: Statement,
     parameters: Parameters,
   ): PageFaultAttempt | TooLongAttempt | undefined {
-    const { record, running, transaction } = this.#context;
+    const { record, running, sqlThreads, transaction } = this.#context;
     const slot = runsOn.takeFaultedSlot();
     // SQLite can do without some allocations, so a statement may reach a violation after a stop.
     // It must not run again, because ON CONFLICT FAIL may have committed part of it.
     if (slot === 0 && isFailedConstraint(error)) return undefined;
-    const isTooLong = running.overBudget || (runsOn.confined && exceedsConfinement(error));
+    const isTooLong =
+      running.overBudget ||
+      (runsOn.confined && exceedsConfinement(error)) ||
+      (sqlThreads !== undefined && needsThread(error));
     // PRAGMA optimize starts without the write lock. An SQL thread reruns it as a write, which waits.
     const needsLock = statement.analyzes && runsOn.confined && !transaction.isOpen && isBusy(error);
     if (slot === 0 && !isTooLong && !needsLock) return undefined;

@@ -39,6 +39,7 @@ export function longStatement(
   return {
     ...how,
     client,
+    session: connection,
     // Copy the SQL and the parameters, because the main thread reuses request buffers.
     sql: new Uint8Array(text.sql),
     types: new Uint8Array(text.types),
@@ -70,6 +71,7 @@ export function* startOnThread(
   const { connection, requester, sqlThreads } = context;
   assertSession(sqlThreads !== undefined, 'only statements that can move do');
   const state = yield* inTurns(requester, connection.readState(), 'notLeader');
+  connection.hasExtensionState = sqlThreads.keepsSessions;
   const history = {
     ...connection.history,
     plannedTables: new Set(connection.history.plannedTables),
@@ -110,6 +112,9 @@ export function* readOnThread(
       state: stateBefore(stopped, state),
     }));
     done = yield* call.sendRows(onRows);
+    // The read may be replayed, and must then get the same results from the operator's functions.
+    const seed = stopped.preconditions?.seed;
+    if (seed !== undefined && done?.calls !== undefined) seed.calls = done.calls;
     return done !== undefined;
   } finally {
     database.unpin(version);
@@ -279,7 +284,8 @@ export class ThreadCall {
     if (message.code === 'sessionFailed') throw new SessionBug(message.message);
     const error = this.#errorOf(message);
     if (message.counts !== undefined) connection.setCounts(message.counts);
-    throw running.stoppedBy === undefined ? error : DqliteError.of(running.stoppedBy);
+    const { stoppedBy } = running;
+    throw stoppedBy === undefined ? error : DqliteError.of(stoppedBy, message.culprit);
   }
 
   /**

@@ -5,6 +5,7 @@ import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, Engine } from '../../sql/engine.ts';
+import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import { ReservedIds } from '../execution/concurrent/reserved-ids.ts';
 import type { ExecutionContext, Tally } from '../execution/context.ts';
@@ -67,6 +68,7 @@ export class OpenDatabase {
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
   readonly #repeated: RepeatedStatements;
+  readonly #sqlThreads: SqlThreads | undefined;
   #isClosed = false;
   #beganWithLock = false;
 
@@ -195,6 +197,7 @@ export class OpenDatabase {
     this.#common = common;
     this.#writeAccess = writeAccess;
     this.#repeated = repeated;
+    this.#sqlThreads = sqlThreads;
     this.createWriteAccess = createWriteAccess;
     common.join();
   }
@@ -317,6 +320,7 @@ export class OpenDatabase {
     this.#repeated.close();
     this.external?.close();
     this.transaction.close();
+    this.#sqlThreads?.endSession(this.connection);
     this.#machine.close(this.replica);
   }
 }

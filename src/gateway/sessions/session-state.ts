@@ -10,8 +10,8 @@ import type { OpenDatabase } from './open-database.ts';
  */
 export function stateOf(open: OpenDatabase | undefined) {
   if (open === undefined) return { inTransaction: 0, bound: 0 };
-  const { customized, settings } = open.connection;
-  const isBound = customized || settings.length > 0;
+  const { customized, hasExtensionState, settings } = open.connection;
+  const isBound = customized || hasExtensionState || settings.length > 0;
   return { inTransaction: open.transaction.needsEnd ? 1 : 0, bound: isBound ? 1 : 0 };
 }
 
@@ -22,23 +22,24 @@ export function stateOf(open: OpenDatabase | undefined) {
 export class ReportedState {
   counts: Counts = { changes: 0n, totalChanges: 0n, lastInsertRowid: 0n };
   #settings: Settings | undefined;
-  #hasTemporary = false;
+  #hasOwnState = false;
 
   /** Returns the message that brings the client up to date, or undefined if nothing has changed. */
   update(connection: Connection, counts: Counts): ResponseOf<'sessionState'> | undefined {
-    const { hasTemporary, settings } = connection;
+    const { settings } = connection;
+    const hasOwnState = connection.hasTemporary || connection.hasExtensionState;
     const { changes, lastInsertRowid, totalChanges } = counts;
     const isKnown =
       changes === this.counts.changes &&
       totalChanges === this.counts.totalChanges &&
       lastInsertRowid === this.counts.lastInsertRowid &&
-      hasTemporary === this.#hasTemporary &&
+      hasOwnState === this.#hasOwnState &&
       (this.#settings === undefined ? settings.length === 0 : settings === this.#settings);
     if (isKnown) return undefined;
     this.counts = counts;
     this.#settings = settings;
-    this.#hasTemporary = hasTemporary;
-    const irreplaceable = hasTemporary || settings.some(isOnlyCompiled) ? 1 : 0;
+    this.#hasOwnState = hasOwnState;
+    const irreplaceable = hasOwnState || settings.some(isOnlyCompiled) ? 1 : 0;
     return {
       kind: 'sessionState',
       changes,

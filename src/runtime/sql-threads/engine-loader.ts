@@ -5,14 +5,19 @@ import { basename } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import type { Engine } from '../../sql/engine.ts';
 import type { SqliteBuild } from '../../sql/engines/build.ts';
+import type { SqlExtensions } from '../../sql/engines/core.ts';
 import type { EngineHost } from '../../sql/engines/host.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { instantiateSqliteWasm } from '../../sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../sql/engines/wasm-engine.ts';
+import { scratchDatabase } from '../../sql/schema-queries.ts';
 import { extensions } from '../../sql-extensions/extensions.ts';
+import { withCExtensions } from '../../sql-extensions/foreign/c-extensions.ts';
+import type { ForeignCode } from '../../sql-extensions/foreign/foreign-names.ts';
+import { withStandIns } from '../../sql-extensions/foreign/stand-ins.ts';
 import type { Definition } from '../../sql-extensions/user/definitions.ts';
-import { withDefinitions } from '../../sql-extensions/user/user-functions.ts';
+import { foreignNameOf, withDefinitions } from '../../sql-extensions/user/user-functions.ts';
 import { fingerprintOf } from '../../statistics/normalize/fingerprint.ts';
 import { undoRecorder as recorder } from '../../undo/recording/recorder.ts';
 import { localZone } from '../process/local-zone.ts';
@@ -95,10 +100,10 @@ function compileFile(path: string): CompiledEngine {
 
 function compileOwn(label: string, bytes: Buffer): CompiledEngine {
   const module = new WebAssembly.Module(bytes);
-  if (WebAssembly.Module.exports(module).some(({ name }) => name === 'dqlited_static_end')) {
+  if (WebAssembly.Module.exports(module).some(({ name }) => name === 'dqlited_add_extensions')) {
     return { label, module, glue: undefined };
   }
-  throw new Error('it is not a build of SQLite for dqlited');
+  throw new Error('it is not a build of SQLite for this version of dqlited');
 }
 
 /**
@@ -108,7 +113,7 @@ function compileOwn(label: string, bytes: Buffer): CompiledEngine {
  *
  * @param openScratchFile creates a file for temporary data that does not fit in memory. If
  * undefined, all temporary data stays in memory
- * @param definitions the functions and collations of the operator's extensions
+ * @param added see `withForeignCode` and `withoutForeignCode`
  * @throws UsageError if the package of the SQLite build is not installed
  */
 export function loadEngine(
@@ -116,7 +121,7 @@ export function loadEngine(
   limits: Partial<EngineLimits> = {},
   openScratchFile?: EngineHost['openScratchFile'],
   onQuotedString?: EngineHost['onQuotedString'],
-  definitions: readonly Definition[] = [],
+  added = withForeignCode([]),
 ): () => Engine {
   const { glue, label, module } = typeof engine === 'string' ? compileEngine(engine) : engine;
   const whole = { ...host, openScratchFile, zoneOffsetSeconds: localZone() };
@@ -124,7 +129,6 @@ export function loadEngine(
     glue === undefined
       ? instantiateSqliteWasm(module, { ...whole, onQuotedString }, label)
       : instantiateWaSqlite(module, glue, whole);
-  const added = withDefinitions(extensions, definitions, () => performance.now());
   return () =>
     new WasmEngine(instantiate(), {
       host: whole,
@@ -133,6 +137,38 @@ export function loadEngine(
       fingerprintOf,
       recorder,
     });
+}
+
+/** The SQL of an SQL thread: ours, that of the build's C extensions, and the operator's JavaScript. */
+export function withForeignCode(definitions: readonly Definition[]): SqlExtensions {
+  return withDefinitions(withCExtensions(extensions), definitions);
+}
+
+/** The SQL of a main thread, which must run the default engine if its SQL threads run foreign code. */
+export function withoutForeignCode(foreign: ForeignCode | undefined): SqlExtensions {
+  return foreign === undefined ? extensions : withStandIns(extensions, foreign);
+}
+
+/**
+ * Runs the build's entry points, and returns what they and the definitions add to the default engine.
+ * @throws DqliteError if an entry point fails
+ */
+export function describeForeignCode(
+  engine: CompiledEngine,
+  definitions: readonly Definition[],
+): ForeignCode & { readonly build: string } {
+  let inC: Omit<ForeignCode, 'isOtherBuild'> = { names: [], hasState: false };
+  const reporting = withCExtensions(extensions, (names, hasState) => {
+    inC = { names, hasState };
+  });
+  const probe = loadEngine(engine, {}, undefined, undefined, reporting)();
+  probe.connect(scratchDatabase()).close();
+  return {
+    names: [...inC.names, ...definitions.map(foreignNameOf)],
+    isOtherBuild: engine.label !== 'sqlite-wasm',
+    hasState: inC.hasState,
+    build: probe.build,
+  };
 }
 
 function compile(file: string): WebAssembly.Module {

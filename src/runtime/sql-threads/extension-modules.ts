@@ -1,74 +1,135 @@
 import { createHash } from 'node:crypto';
-import { readFileSync, realpathSync } from 'node:fs';
-import { basename } from 'node:path';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { UsageError } from '../../base/errors.ts';
 import type { Extension } from '../../base/extension-api.ts';
-import { type Definition, definitionsOf } from '../../sql-extensions/user/definitions.ts';
+import {
+  type Definition,
+  definitionsOf,
+  type UserCode,
+} from '../../sql-extensions/user/definitions.ts';
 import { messageOf } from '../../sql-extensions/user/user-code.ts';
 import { importModule } from '../process/compiled-code.ts';
 import { locatedFailure } from './failure-location.ts';
+import { type ModuleSources, recordSources, restoreSources } from './module-sources.ts';
 
-/** An `--extension` as the main thread has loaded it. It can be passed between threads. */
+/** An `--extension` as it was at startup. It can be passed between threads. */
 export interface ExtensionModule {
   /** The file's name as the operator gave it, without its directory. */
   readonly name: string;
-  /** Links are resolved, so that a deployment that moves one does not affect a running server. */
+  /** The file's directory as the operator gave it. */
+  readonly directory: string;
+  /** The file, with links resolved as Node.js resolves them. */
   readonly path: string;
   /** Identifies the file's content, but not that of the files that it imports. */
   readonly digest: string;
   /** The definitions, with `true` in place of each piece of code. */
   readonly outline: readonly Readonly<Record<string, unknown>>[];
+  /** If set, the thread does not try to load the module, for this reason. */
+  readonly failure?: string;
 }
 
 export interface LoadedExtensions {
   readonly modules: readonly ExtensionModule[];
-  readonly definitions: readonly Definition[];
+  readonly sources: ModuleSources;
 }
 
 /**
- * Imports and runs the extensions, in order.
+ * A word of shared memory that holds the position of the module whose code a thread is running,
+ * counted from 1, or 0. It tells the main thread which one has hung or ended the thread.
+ */
+export type RunningModule = Int32Array;
+
+/**
+ * Imports and runs the extensions for the first time, in order.
  * @throws UsageError that names the file and the line
  */
-export async function loadExtensions(files: readonly string[]): Promise<LoadedExtensions> {
+export async function loadExtensions(
+  files: readonly string[],
+  running: RunningModule,
+): Promise<LoadedExtensions & { definitions: Definition[] }> {
   const modules: ExtensionModule[] = [];
   const definitions: Definition[] = [];
+  const recorded = files.length === 0 ? undefined : await recordSources();
   for (const file of files) {
     const { digest, path } = identify(file);
+    running[0] = modules.length + 1;
     const own = await run(path).catch((error: unknown) => {
       throw new UsageError(`--extension ${file} cannot be loaded: ${locatedFailure(error, path)}`);
     });
-    modules.push({ name: basename(file), path, digest, outline: outlineOf(own) });
+    const directory = dirname(resolve(file));
+    modules.push({ name: basename(file), directory, path, digest, outline: outlineOf(own) });
     definitions.push(...own);
   }
-  return { modules, definitions };
+  running[0] = 0;
+  return { modules, definitions, sources: recorded?.() ?? { files: {}, imports: {} } };
 }
 
 /**
- * Loads the main thread's extensions on an SQL thread, which may start long after the server. If
- * two threads ran different code, they could corrupt an index. So if an extension has changed or
- * fails to load, the thread gets definitions that fail each statement that calls them.
+ * Loads the extensions on an SQL thread. If one fails to load, the thread gets definitions that fail
+ * each statement that calls them.
+ * @param onFailure called with each such statement
  */
-export async function reloadExtensions(modules: readonly ExtensionModule[]): Promise<Definition[]> {
+export async function reloadExtensions(
+  loaded: LoadedExtensions,
+  running: RunningModule,
+  onFailure: () => void,
+): Promise<Definition[]> {
+  const { modules, sources } = loaded.modules.reduce(followLink, loaded);
   const definitions: Definition[] = [];
-  for (const { digest, name, outline, path } of modules) {
+  await restoreSources(sources);
+  for (const [index, { failure, name, outline, path }] of modules.entries()) {
+    running[0] = index + 1;
     try {
-      if (identify(path).digest !== digest) throw new Error('the file has changed');
+      if (failure !== undefined) throw new Error(failure);
       const own = await run(path);
       if (JSON.stringify(outlineOf(own)) !== JSON.stringify(outline)) {
         throw new Error('its definitions have changed');
       }
-      definitions.push(...own);
+      const announced =
+        (code: UserCode): UserCode =>
+        (...values) => {
+          running[0] = index + 1;
+          try {
+            return code(...values);
+          } finally {
+            running[0] = 0;
+          }
+        };
+      definitions.push(...own.map((one) => replacingCode(one, announced) as unknown as Definition));
     } catch (error) {
       const fail = (): never => {
+        onFailure();
         throw new Error(
-          `the extension ${name} cannot be loaded on an SQL thread (${messageOf(error)}): restart the server`,
+          `the extension ${name} cannot be loaded on an SQL thread: ${messageOf(error)}`,
         );
       };
-      definitions.push(...outline.map((one) => replacingCode(one, fail) as unknown as Definition));
+      definitions.push(
+        ...outline.map((one) => replacingCode(one, () => fail) as unknown as Definition),
+      );
     }
   }
+  running[0] = 0;
   return definitions;
+}
+
+/**
+ * If a module's directory is gone, as after the update of a ConfigMap, moves the module to the
+ * directory that the operator named, where it finds the data files and packages beside it.
+ */
+function followLink(
+  loaded: LoadedExtensions,
+  { directory, path }: ExtensionModule,
+): LoadedExtensions {
+  const gone = dirname(path);
+  if (existsSync(gone)) return loaded;
+  const moved = <Value>(value: Value, from: string, to: string): Value =>
+    JSON.parse(JSON.stringify(value).replaceAll(`${from}/`, () => `${to}/`));
+  return {
+    modules: moved(loaded.modules, gone, directory),
+    sources: moved(loaded.sources, pathToFileURL(gone).href, pathToFileURL(directory).href),
+  };
 }
 
 /** Returns a short hash by which operators can tell versions of a file apart. */
@@ -101,14 +162,17 @@ const codeKeys: ReadonlySet<string> = new Set([
 ]);
 
 function outlineOf(definitions: readonly Definition[]): ExtensionModule['outline'] {
-  return definitions.map((one) => replacingCode(one, true));
+  return definitions.map((one) => replacingCode(one, () => true));
 }
 
-function replacingCode(definition: object, replacement: unknown): Record<string, unknown> {
+function replacingCode(
+  definition: object,
+  replace: (code: UserCode) => unknown,
+): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(definition).map(([key, value]) => [
       key,
-      codeKeys.has(key) && value !== undefined ? replacement : value,
+      codeKeys.has(key) && value !== undefined ? replace(value) : value,
     ]),
   );
 }

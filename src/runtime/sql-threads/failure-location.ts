@@ -1,6 +1,5 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { messageOf } from '../../sql-extensions/user/user-code.ts';
 
@@ -21,12 +20,12 @@ export function locatedFailure(error: unknown, path: string): string {
   return where === undefined ? message : `${where}: ${message}`;
 }
 
-/** Returns the innermost location outside dqlited's own code. */
+/** Returns the innermost location outside dqlited's own code, which has no files once it is built. */
 function firstLocation(stack: string): string | undefined {
-  const own = dirname(fileURLToPath(import.meta.url)).replace(/\/runtime\/sql-threads$/, '');
+  const own = import.meta.url && fileURLToPath(new URL('../..', import.meta.url));
   for (const [, file = '', line] of stack.matchAll(location)) {
     const path = file.startsWith('file:') ? fileURLToPath(file) : file;
-    if (!path.startsWith(`${own}/`)) return `${path}:${line}`;
+    if (own === '' || !path.startsWith(own)) return `${path}:${line}`;
   }
   return undefined;
 }

@@ -3,9 +3,9 @@ import { outOfMemory } from '../../sql/connection-errors.ts';
 import type { ExtensionApi } from '../../sql/engines/build.ts';
 import { allocationFailure } from '../../sql/engines/compile-hooks.ts';
 import type { CoreConnection, SqlExtensions, SqliteCore } from '../../sql/engines/core.ts';
-import { instantiate } from '../../sql/engines/small-modules.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
-import { CallTimer } from './call-timer.ts';
+import { pointerTo } from '../foreign/callback-pointer.ts';
+import { type ForeignName, utf8 } from '../foreign/foreign-names.ts';
 import type {
   AggregateDefinition,
   CollationDefinition,
@@ -19,33 +19,32 @@ import { invoke, sqlValueOf, statementError } from './user-code.ts';
 import { Values } from './values.ts';
 
 // Flags for `sqlite3_create_function`: https://www.sqlite.org/c3ref/c_deterministic.html
-const flag = { utf8: 1, deterministic: 0x800, directOnly: 0x8_0000 } as const;
+const flag = { deterministic: 0x800, directOnly: 0x8_0000 } as const;
 
 /** Registers one definition on a `sqlite3 *`, and returns SQLite's result code. */
 type Addition = (connection: number) => number;
 
-/**
- * Returns `extensions` with an operator's definitions, which take precedence over all others.
- * @param now a monotonic clock in milliseconds
- */
+export function foreignNameOf(definition: Definition): ForeignName {
+  const { kind, name } = definition;
+  if (kind === 'collation') return { kind, name, argumentCount: 0, flags: 0 };
+  const { argumentCount } = definition;
+  const isWindow = kind === 'aggregate' && definition.inverse !== undefined;
+  return { kind: isWindow ? 'window' : kind, name, argumentCount, flags: flagsOf(definition) };
+}
+
+/** Returns `extensions` with an operator's definitions, which take precedence over all others. */
 export function withDefinitions(
   extensions: SqlExtensions,
   definitions: readonly Definition[],
-  now: () => number,
 ): SqlExtensions {
   if (definitions.length === 0) return extensions;
-  const volatile = new Set(
-    definitions
-      .filter((one) => one.kind === 'function' && !one.deterministic)
-      .map(({ name }) => Buffer.from(name).toString('latin1').toLowerCase()),
-  );
   return {
     ...extensions,
     functions(core) {
       const added = extensions.functions(core);
       const api = core.build.extensions;
       if (api === undefined) return added;
-      const callbacks = new UserCallbacks(core, api, now);
+      const callbacks = new UserCallbacks(core, api);
       const additions = definitions.map((definition) => callbacks.install(definition));
       return {
         addTo(connection: CoreConnection) {
@@ -53,7 +52,6 @@ export function withDefinitions(
           for (const add of additions) {
             if (add(connection.pointer) !== resultCode.ok) throw connection.failure();
           }
-          connection.uses.addedVolatileFunctions = volatile;
         },
       };
     },
@@ -74,14 +72,12 @@ interface Group {
 class UserCallbacks {
   readonly #core: SqliteCore;
   readonly #api: ExtensionApi;
-  readonly #newTimer: () => CallTimer;
   readonly #values: Values;
   readonly #failAllocation: (connection: number) => void;
 
-  constructor(core: SqliteCore, api: ExtensionApi, now: () => number) {
+  constructor(core: SqliteCore, api: ExtensionApi) {
     this.#core = core;
     this.#api = api;
-    this.#newTimer = () => new CallTimer(now, core.limits.callsPerClockReading);
     this.#values = new Values(core, api);
     this.#failAllocation = allocationFailure(core.build);
   }
@@ -91,13 +87,13 @@ class UserCallbacks {
     if (name === undefined) throw outOfMemory(this.#core);
     const api = this.#api;
     if (definition.kind === 'collation') {
-      const compare = this.#pointerTo('compare', this.#comparison(definition));
-      return (db) => api.sqlite3_create_collation(db, name, flag.utf8, db, compare);
+      const compare = pointerTo(this.#core, 'compare', this.#comparison(definition));
+      return (db) => api.sqlite3_create_collation(db, name, utf8, db, compare);
     }
     const { argumentCount: count } = definition;
     const flags = flagsOf(definition);
     if (definition.kind === 'function') {
-      const call = this.#pointerTo('call', this.#scalar(definition));
+      const call = pointerTo(this.#core, 'call', this.#scalar(definition));
       return (db) => api.sqlite3_create_function(db, name, count, flags, 0, call, 0, 0);
     }
     const callbacks = this.#aggregate(definition);
@@ -105,16 +101,15 @@ class UserCallbacks {
   }
 
   #scalar({ deterministic, name, run, useBigIntArguments }: FunctionDefinition) {
-    const timer = this.#newTimer();
     const host = this.#core.replayableHost;
     return (context: number, count: number, array: number): void => {
       try {
-        this.#checkTime(context, timer);
+        this.#checkStop(this.#api.sqlite3_context_db_handle(context));
         const values = this.#values.read(count, array, useBigIntArguments);
         const result =
           deterministic || host.seed === undefined
-            ? sqlValueOf(timed(timer, run, values))
-            : callRepeatably(host, name, values, () => sqlValueOf(timed(timer, run, values)));
+            ? sqlValueOf(invoke(run, values))
+            : callRepeatably(host, name, values, () => sqlValueOf(invoke(run, values)));
         this.#values.setResult(context, result);
       } catch (error) {
         this.#fail(context, error);
@@ -125,7 +120,6 @@ class UserCallbacks {
   /** Returns the pointers to xStep, xFinal, xValue and xInverse. */
   #aggregate({ inverse, result, start, step, useBigIntArguments }: AggregateDefinition): number[] {
     const api = this.#api;
-    const timer = this.#newTimer();
     // Keyed by the address of the aggregate context. SQLite calls xFinal before it frees one.
     const groups = new Map<number, Group>();
     const groupOf = (context: number): Group => {
@@ -135,30 +129,30 @@ class UserCallbacks {
       if (known !== undefined) return known;
       const group: Group = { state: undefined, needsNoResult: true };
       groups.set(address, group);
-      group.state = timed(timer, start, []);
+      group.state = invoke(start, []);
       group.needsNoResult = false;
       return group;
     };
     const folding = (fold: UserCode): number =>
-      this.#pointerTo('call', (context, count, array) => {
+      pointerTo(this.#core, 'call', (context, count, array) => {
         let group: Group | undefined;
         try {
           group = groupOf(context);
-          this.#checkTime(context, timer);
+          this.#checkStop(this.#api.sqlite3_context_db_handle(context));
           const values = this.#values.read(count, array, useBigIntArguments);
-          group.state = timed(timer, fold, [group.state, ...values]);
+          group.state = invoke(fold, [group.state, ...values]);
         } catch (error) {
           if (group !== undefined) group.needsNoResult = true;
           this.#fail(context, error);
         }
       });
     const reporting = (isFinal: boolean): number =>
-      this.#pointerTo('finish', (context) => {
+      pointerTo(this.#core, 'finish', (context) => {
         try {
           const group = groupOf(context);
           if (isFinal && group.needsNoResult) return;
           group.needsNoResult = true;
-          this.#values.setResult(context, sqlValueOf(timed(timer, result, [group.state])));
+          this.#values.setResult(context, sqlValueOf(invoke(result, [group.state])));
         } catch (error) {
           this.#fail(context, error);
         } finally {
@@ -176,35 +170,27 @@ class UserCallbacks {
   #comparison({ compare, name }: CollationDefinition) {
     const core = this.#core;
     const values = this.#values;
-    const timer = this.#newTimer();
-    const mustStop = (connection: CoreConnection): boolean =>
-      connection.confined
-        ? connection.confinement.refuses(0, true, false)
-        : core.mustStop(connection, false);
     return (db: number, leftBytes: number, left: number, rightBytes: number, right: number) => {
-      if (core.collationFailure !== undefined) return 0;
+      if (core.verdict !== undefined) return 0;
       try {
-        if (timer.isCheckDue() && mustStop(core.connectionAt(db))) {
-          throw DqliteError.of('interrupted');
-        }
+        this.#checkStop(db);
         const texts = [values.textAt(left, leftBytes), values.textAt(right, rightBytes)];
-        const order = timed(timer, compare, texts);
+        const order = invoke(compare, texts);
         if (typeof order === 'number' && !Number.isNaN(order)) return Math.sign(order);
         throw statementError(`the collation ${name} must return a number`);
       } catch (error) {
         if (!(error instanceof DqliteError)) throw error;
-        core.collationFailure = error;
+        core.verdict = error;
         this.#failAllocation(db);
         return 0;
       }
     };
   }
 
-  /** @throws DqliteError `interrupted` if the statement must stop or move to an SQL thread */
-  #checkTime(context: number, timer: CallTimer): void {
-    if (!timer.isCheckDue()) return;
-    const connection = this.#core.connectionAt(this.#api.sqlite3_context_db_handle(context));
-    if (this.#core.mustStop(connection, timer.isSlow)) throw DqliteError.of('interrupted');
+  /** @throws DqliteError `interrupted` if the statement on this `sqlite3 *` must stop */
+  #checkStop(db: number): void {
+    if (this.#core.mustStop(this.#core.connectionAt(db), false))
+      throw DqliteError.of('interrupted');
   }
 
   /** Anything other than a DqliteError is a bug or a trap, and breaks the engine. */
@@ -218,23 +204,8 @@ class UserCallbacks {
     build.api.sqlite3_result_error(context, pointer, pointer === 0 ? 0 : bytes.length);
     this.#api.sqlite3_result_error_code(context, error.wire);
   }
-
-  /** @param type names the callback's C signature in user-callbacks.wat */
-  #pointerTo(type: 'call' | 'finish' | 'compare', callback: (...words: number[]) => unknown) {
-    const typed = instantiate('userCallbacks', { callback })[type] as WebAssembly.ExportValue;
-    return this.#core.build.install({ typed }).typed;
-  }
 }
 
 function flagsOf({ deterministic, directOnly }: Signature): number {
-  return flag.utf8 | (deterministic ? flag.deterministic : 0) | (directOnly ? flag.directOnly : 0);
-}
-
-function timed(timer: CallTimer, code: UserCode, values: readonly unknown[]): unknown {
-  const startedAt = timer.start();
-  try {
-    return invoke(code, values);
-  } finally {
-    timer.ended(startedAt);
-  }
+  return utf8 | (deterministic ? flag.deterministic : 0) | (directOnly ? flag.directOnly : 0);
 }

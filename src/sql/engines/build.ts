@@ -73,6 +73,7 @@ export type SqliteApi = Readonly<
 
 /** The C API functions that this server uses to add SQL functions and table-valued functions. */
 export const extensionNames = [
+  'sqlite3_commit_hook',
   'sqlite3_create_collation',
   'sqlite3_create_function',
   'sqlite3_create_window_function',
@@ -106,6 +107,18 @@ export type ExtensionApi = WideExtensionApi &
       (...parameters: number[]) => number
     >
   >;
+
+/** What a build of `npm run sqlite` exports for its extensions. See sqlite-full/. */
+export const cExtensionNames = [
+  'dqlited_add_extensions',
+  'dqlited_before_draw',
+  'dqlited_definitions',
+  'dqlited_user_extensions',
+] as const;
+
+export type CExtensionApi = Readonly<
+  Record<(typeof cExtensionNames)[number], (...parameters: number[]) => number>
+>;
 
 /** The functions of SQLite's pre-update hook. */
 export interface PreupdateApi {
@@ -143,6 +156,8 @@ export interface SqliteBuild {
   readonly walkers?: WalkerLayout;
   /** An upper bound on the addresses of static data. Absent in the same builds as `walkers`. */
   readonly staticEnd?: number;
+  /** Absent in the same builds. */
+  readonly cExtensions?: CExtensionApi;
   /** Absent if the build has no pre-update hook. */
   readonly preupdate?: PreupdateApi;
   /**

@@ -185,8 +185,13 @@ export class SqliteCore {
    */
   functionMemory: FunctionMemory | undefined;
   extensions: SqlExtensions | undefined;
-  /** Set by a collation that has made SQLite fail, until `CoreConnection.failure` takes it. */
-  collationFailure: DqliteError | undefined;
+  /**
+   * The error with which the current call into SQLite fails, whatever SQLite reports. It is set by
+   * callbacks that cannot rely on SQLite to pass an error on, and taken by `CoreConnection.failure`.
+   */
+  verdict: DqliteError | undefined;
+  /** Set if this engine has stand-ins for the foreign code of the SQL threads. */
+  threadsHave: { readonly isOtherBuild: boolean; readonly hasState: boolean } | undefined;
   fingerprintOf: Fingerprinter = () => uncounted;
   readonly compileBudget: CompileBudget;
   readonly checks: StopChecks;
@@ -292,7 +297,7 @@ export class SqliteCore {
   patch({ attachIndex, locations, stride }: PrivateLayout): void {
     const { build } = this;
     this.packer = packerFor(build, stride);
-    beforeRandomFunctions(build, locations, () => this.#beforeDraw());
+    beforeRandomFunctions(build, locations, () => this.beforeDraw());
     guardFunctions(build, locations);
     this.meter.wrap(locations);
     hookAttach(build, attachIndex, (pointer, isMemory) => {
@@ -344,7 +349,8 @@ export class SqliteCore {
     // report a successful write as failed.
     if (connection.file.hasCommitted) return false;
     const stops =
-      connection.shouldStop?.(beforeLongStep) === true && this.#canStop(connection.pointer);
+      (this.verdict !== undefined || connection.shouldStop?.(beforeLongStep) === true) &&
+      this.#canStop(connection.pointer);
     if (stops && connection.ignoresSchemaErrors) connection.file.hasInterrupted = true;
     if (stops && connection.confined) connection.confinement.hasStopped = true;
     return stops;
@@ -370,7 +376,7 @@ export class SqliteCore {
    * gets the same bytes.
    */
   drawRandom(pointer: number, length: number): void {
-    this.#beforeDraw();
+    this.beforeDraw();
     this.build.api.sqlite3_randomness(length, pointer);
   }
 
@@ -381,7 +387,8 @@ export class SqliteCore {
     return connection;
   }
 
-  #beforeDraw(): void {
+  /** Call this before anything draws from SQLite's generator for a statement that may be replayed. */
+  beforeDraw(): void {
     if (this.replayableHost.draws()) this.#forgetSeed();
   }
 
@@ -424,7 +431,7 @@ export class SqliteCore {
     checks.programBytes = 0;
     checks.track(on, statement);
     try {
-      return this.#unlessCollationFailed(statement, this.build.api.sqlite3_step(statement));
+      return this.#unlessOverruled(statement, this.build.api.sqlite3_step(statement));
     } catch (error) {
       throw this.#brokenBy(error);
     } finally {
@@ -449,10 +456,7 @@ export class SqliteCore {
     checks.programBytes = 0;
     checks.track(on, statement);
     try {
-      return this.#unlessCollationFailed(
-        statement,
-        packer.run(statement, shape, onRow, limitBytes),
-      );
+      return this.#unlessOverruled(statement, packer.run(statement, shape, onRow, limitBytes));
     } catch (error) {
       throw this.#brokenBy(error);
     } finally {
@@ -461,9 +465,9 @@ export class SqliteCore {
     }
   }
 
-  /** SQLite may return one more row after a failed comparison, and that row may be wrong. */
-  #unlessCollationFailed(statement: number, code: number): number {
-    if (this.collationFailure === undefined) return code;
+  /** SQLite may return one more row after a `verdict`, and that row may be wrong. */
+  #unlessOverruled(statement: number, code: number): number {
+    if (this.verdict === undefined) return code;
     this.build.api.sqlite3_reset(statement);
     return resultCode.noMemory;
   }

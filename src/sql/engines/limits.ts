@@ -14,11 +14,6 @@ export interface EngineLimits {
    * corresponds to about 20 µs.
    */
   readonly stepsPerCheck: number;
-  /**
-   * While an operator's function returns quickly, the clock is read once per this many calls. A
-   * reading costs more than a small function, but this many slow calls can then pass unchecked.
-   */
-  readonly callsPerClockReading: number;
   /** A monotonic clock in milliseconds. Without it, `CompileBudget` only counts allocations. */
   readonly now?: (() => number) | undefined;
   /**
@@ -69,7 +64,6 @@ export const defaultEngineLimits: EngineLimits = {
   statementBytes: 1_000_000,
   valueBytes: 268_435_456,
   stepsPerCheck: 1000,
-  callsPerClockReading: 1,
   temporaryBytes: 2_147_483_648,
   temporaryUse: undefined,
   temporaryFileBytes: 67_108_864,
@@ -79,8 +73,7 @@ export const defaultEngineLimits: EngineLimits = {
   doubleQuotedStrings: true,
 };
 
-/** An SQL thread runs only long statements, and delays no other client when it checks late. */
+/** An SQL thread runs the statements that need much memory. */
 export const sqlThreadLimits = {
-  callsPerClockReading: 4,
   countsMemory: true,
 } as const satisfies Partial<EngineLimits>;

@@ -2,6 +2,8 @@ import { assert } from '../../base/assert.ts';
 import { latin1At } from '../../vfs/files/linear-memory.ts';
 import {
   apiNames,
+  type CExtensionApi,
+  cExtensionNames,
   type ExtensionApi,
   extensionNames,
   type PreupdateApi,
@@ -115,10 +117,11 @@ export function instantiateSqliteWasm(
 /** Returns what the builds of `npm run sqlite` say about themselves (see sqlite-full/). */
 function ownLayoutOf(
   exports: WebAssembly.Instance['exports'],
-): Pick<SqliteBuild, 'staticEnd' | 'walkers'> {
+): Pick<SqliteBuild, 'cExtensions' | 'staticEnd' | 'walkers'> {
   if (exports.dqlited_static_end === undefined) return {};
   const read = (name: string): number => (exports[`dqlited_${name}`] as () => number)();
   return {
+    cExtensions: functionsOf(exports, cExtensionNames) as CExtensionApi,
     staticEnd: read('static_end'),
     walkers: {
       expandSelect: read('select_expander'),

@@ -40,8 +40,9 @@ export class KeptInsert {
     return undefined;
   }
 
-  /** Drops the cached statement when its connection, which frees all statements, is closed. */
-  forget(): void {
+  /** Drops the cached statement when its transaction is rolled back. */
+  forget(isEngineBroken: boolean): void {
+    if (!isEngineBroken) this.#kept?.statement.finalize();
     this.#kept = undefined;
   }
 }

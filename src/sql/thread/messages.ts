@@ -14,6 +14,7 @@ import type {
   Settings,
   StatementDetails,
 } from '../engine.ts';
+import type { RecordedCall } from '../engines/host.ts';
 import type { Executions } from './executions.ts';
 
 /** SQL text together with its parameters. */
@@ -70,6 +71,10 @@ export interface RepeatedText extends BoundText {
  */
 export interface Job extends BoundText {
   readonly id: number;
+  /** Set if the thread may run other jobs while it keeps this one's connection. See `Lanes`. */
+  readonly lane?: number | undefined;
+  /** True if the lane keeps its connection between transactions, with the state of C extensions. */
+  readonly keepsConnection?: boolean;
   /**
    * The database to run on. It is identified by `number`, because a database that is deleted and
    * created again has the same name but a different number.
@@ -141,7 +146,9 @@ export type ToSqlThread =
    */
   | { readonly type: 'more'; readonly id: number }
   /** Rolls back the explicit transaction. The thread does not reply. */
-  | { readonly type: 'rollBack' };
+  | { readonly type: 'rollBack'; readonly lane?: number | undefined }
+  /** Closes a lane and its connection. The thread does not reply. */
+  | { readonly type: 'close'; readonly lane: number };
 
 /**
  * A message from an SQL thread to the main thread. Each job ends with exactly one `done` or
@@ -186,6 +193,8 @@ export interface Ended {
    * a lot of memory, which it never releases.
    */
   readonly spent: boolean;
+  /** True if the thread is not even fit to keep the connections of its other lanes. */
+  readonly broken?: boolean;
 }
 
 /**
@@ -224,6 +233,8 @@ export interface Done extends Ended {
   readonly dropReports?: readonly DropReport[];
   /** `Connection.insertedTables`, for the statements that have run since the move to the thread. */
   readonly insertedTables?: readonly string[];
+  /** The `ReplaySeed.calls` of the job's seed. */
+  readonly calls?: RecordedCall[] | undefined;
 }
 
 interface Failed extends Ended, Reason {
@@ -231,6 +242,8 @@ interface Failed extends Ended, Reason {
   readonly id: number;
   /** The connection's change counters. Undefined if the statement never started. */
   readonly counts: Counts | undefined;
+  /** Names the extension that was running when the thread was lost. */
+  readonly culprit?: string | undefined;
 }
 
 /** Why a statement failed. See `DqliteError`. */
@@ -244,9 +257,10 @@ export interface Reason {
 }
 
 /** Builds the final message for a statement that failed without a reply from its thread. */
-export function failure(id: number, name: ErrorName): FromSqlThread {
-  const { code, wire, message } = DqliteError.of(name);
+export function failure(id: number, name: ErrorName, extension?: string): FromSqlThread {
+  const culprit = extension && `a call to the extension ${extension} did not return`;
+  const { code, wire, message } = DqliteError.of(name, culprit);
   const nothing = { position: undefined, taken: 0, counts: undefined, open: false };
   const left = { hasVersion: false, writing: false, spent: false };
-  return { type: 'failed', id, code, wire, message, ...nothing, ...left };
+  return { type: 'failed', id, code, wire, message, culprit, ...nothing, ...left };
 }

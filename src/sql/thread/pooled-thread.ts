@@ -13,6 +13,18 @@ export interface SqlThread {
   post(message: ToSqlThread): void;
   /** Terminates the thread immediately, even in the middle of a statement. */
   terminate(): void;
+  /** Returns the name of the JavaScript extension that the thread is calling, if it is. */
+  runningExtension?(): string | undefined;
+}
+
+/** A connection that stays on a thread while the thread runs other jobs. See `Job.lane`. */
+export interface Lane {
+  readonly number: number;
+  readonly thread: PooledThread;
+  /** The session or the job that the lane belongs to. */
+  readonly owner: object;
+  /** The open transaction, between its statements, and the spill file that it may have used. */
+  parked?: { readonly job: ThreadJob; readonly spill: Spill | undefined } | undefined;
 }
 
 /** The pool's bookkeeping for one SQL thread. */
@@ -25,6 +37,7 @@ export class PooledThread {
   /** True once the thread has finished starting up. */
   ready = false;
   job: ThreadJob | undefined;
+  readonly lanes = new Set<Lane>();
   /** The statement that the thread is running, or ran last. */
   statement: LongStatement | undefined;
   /** When the last statement finished. */
@@ -35,6 +48,8 @@ export class PooledThread {
    * The temporary file for written pages that do not fit in the thread's memory. See `PageChanges`.
    */
   spill: Spill | undefined;
+  /** Further files, which parked transactions have left. The thread may still be emptying them. */
+  readonly spareSpills: Spill[] = [];
   /**
    * A shared word in which the thread announces the page frame that it is reading, so that the
    * frame is not reused in the meantime. See `Eviction.readers`.

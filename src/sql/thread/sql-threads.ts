@@ -8,12 +8,17 @@ import type { FromSqlThread, Job } from './messages.ts';
 
 /** A statement that takes too long for the main thread. See `Job`. */
 export interface LongStatement
-  extends Omit<Job, 'id' | 'database' | 'version' | 'changes' | 'stop'> {
+  extends Omit<
+    Job,
+    'id' | 'database' | 'version' | 'changes' | 'stop' | 'lane' | 'keepsConnection'
+  > {
   /**
    * The client that the statement belongs to. The pool uses this to keep any one client from
    * occupying all threads.
    */
   readonly client: string;
+  /** Identifies the session. See `SqlThreads.endSession`. */
+  readonly session?: object;
   readonly database: Database;
   /**
    * The database version that the statement reads. For a write, the changed pages become the next
@@ -30,6 +35,10 @@ export interface SqlThreads {
    * @param minMs the duration that counts as long, if there are other signs that the statement is
    */
   wasLong(statement: Text, minMs?: number): boolean;
+  /** True if a thread keeps a connection for each session that it serves, for C extensions' state. */
+  readonly keepsSessions: boolean;
+  /** Closes that connection, if there is one. */
+  endSession(session: object): void;
 }
 
 /** A handle on a statement, or on a whole explicit transaction, that runs on an SQL thread. */

@@ -17,7 +17,7 @@ import {
 } from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
-import { isFailedConstraint } from '../sqlite-failures.ts';
+import { isFailedConstraint, needsLockError } from '../sqlite-failures.ts';
 import { isBlankFrom } from '../statement-text.ts';
 import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
 import { ExecutionLog } from './executions.ts';
@@ -35,6 +35,10 @@ const keptMemoryBytes = 64 * 1024 * 1024;
 
 export interface StatementRunnerDependencies {
   readonly engine: Engine;
+  /** True if the engine runs code that may ignore errors, or write in a query. */
+  readonly hasForeignCode?: boolean;
+  /** Returns true if the thread should be replaced. */
+  readonly isSpent?: () => boolean;
   readonly store: ThreadStore;
   readonly pages: SharedPages;
   readonly post: (message: FromSqlThread) => void;
@@ -53,6 +57,15 @@ export class StatementRunner {
   readonly #databases = new Map<number, OpenView>();
   /** The connection of the session whose explicit transaction is on this thread. */
   #transaction: Used | undefined;
+  /** The connection that the lane keeps for its session. See `Job.keepsConnection`. */
+  #kept: Used | undefined;
+  /** The schema that the last transaction of that connection began with. */
+  #schemaCookie = 0;
+  /**
+   * Why the statement was told to stop. It then fails with this error and commits nothing, whatever
+   * SQLite reports, because foreign code may have ignored the error that it was given.
+   */
+  #stop: DqliteError | undefined;
   readonly #keptInsert = new KeptInsert();
   readonly #executions: ExecutionLog;
   /** A read that is paused until its client has read some rows. */
@@ -80,12 +93,14 @@ export class StatementRunner {
     this.#deps.pages.follow(job.changes);
     this.#deps.store.memory.frames.addSpares(job.changes.spares);
     this.#takenBefore = 0;
+    this.#stop = undefined;
     this.#defersForeignKeys = undefined;
     if (this.#transaction === undefined) this.#useSpillFile(job.changes.spill);
     this.#report(job.id, () => {
       const used = this.#connectionFor(job);
       const { connection } = used;
       connection.onProgress(() => this.#shouldStop(job));
+      if (this.#deps.hasForeignCode === true) this.#guardWrites(job, used);
       connection.trackPages(job.notesPages === true ? new TouchedPages() : undefined);
       if (job.seed === undefined) connection.releaseSeed();
       else connection.fixSeed(job.seed);
@@ -94,6 +109,25 @@ export class StatementRunner {
       else this.#done(job.runsFollowing === true ? this.#runFollowing(running) : running);
     });
   }
+
+  /** Makes a read stop if one of its functions writes, so that the session runs it as a write. */
+  #guardWrites(job: Job, { connection, isReader }: Used): void {
+    if (isReader) connection.readOnlyFor = job.readOnlyFor;
+    const isRead = job.kind !== 'write' && job.transaction === undefined;
+    connection.guardWrites(() => {
+      if (isRead) this.#stop ??= needsLockError();
+      return isRead;
+    });
+  }
+
+  #checkStop(): void {
+    if (this.#stop !== undefined) throw this.#stop;
+  }
+
+  readonly #postRows = (message: FromSqlThread): void => {
+    this.#checkStop();
+    this.#deps.post(message);
+  };
 
   #useSpillFile(descriptor: number | undefined): void {
     const { spillFile, store } = this.#deps;
@@ -111,10 +145,13 @@ export class StatementRunner {
       // A following statement continues with the counts that its predecessor has left.
       if (before === nothingTaken) used.connection.setCounts(job.counts);
       const kept = this.#keptInsert.take(job.sql);
-      return startStatement(job, used, this.#deps.post, before, kept, this.#executions);
+      const running = startStatement(job, used, this.#postRows, before, kept, this.#executions);
+      if (this.#stop !== undefined) running.statement.finalize();
+      this.#checkStop();
+      return running;
     } catch (error) {
       if (!this.#deps.engine.broken) this.#failedCounts = used.connection.counts();
-      this.#end(used, undefined);
+      this.#end(job, used, undefined, true);
       throw error;
     }
   }
@@ -153,8 +190,25 @@ export class StatementRunner {
   rollBack(): void {
     const transaction = this.#transaction;
     this.#transaction = undefined;
-    this.#keptInsert.forget();
-    if (transaction !== undefined) discard(transaction);
+    this.#keptInsert.forget(this.#deps.engine.broken);
+    if (transaction !== undefined) this.#release(transaction);
+  }
+
+  /** Closes the connections of a lane. */
+  close(): void {
+    this.rollBack();
+    this.#kept?.connection.close();
+    this.#kept = undefined;
+    this.#databases.clear();
+  }
+
+  /** Discards a connection's writes, and closes it unless it is kept. */
+  #release({ connection, view }: Used): void {
+    const isKept = connection === this.#kept?.connection;
+    if (!isKept) connection.close();
+    else if (!this.#deps.engine.broken) connection.abandon('transaction');
+    view.dropWritten();
+    if (isKept) this.#deps.store.memory.frames.dropSpares();
   }
 
   #report(id: number, run: () => void): void {
@@ -179,7 +233,7 @@ export class StatementRunner {
 
   /** @throws any unexpected error, which terminates the thread */
   #failureOf(error: unknown): DqliteError {
-    if (error instanceof DqliteError) return error;
+    if (error instanceof DqliteError) return this.#stop ?? error;
     if (this.#deps.engine.broken) return DqliteError.of('engineRestarted');
     if (!(error instanceof SessionBug)) throw error;
     // Report the bug as `sessionFailed`, which the main thread rethrows in order to discard the
@@ -195,15 +249,17 @@ export class StatementRunner {
   /** Returns the state of this thread after a statement. */
   #endState(): Ended {
     const { engine } = this.#deps;
-    const transaction = this.#isTainted ? undefined : this.#transaction;
+    const broken = this.#isTainted || engine.broken;
+    const transaction = broken ? undefined : this.#transaction;
     return {
       executions: this.#executions.take(),
       defersForeignKeys: this.#defersForeignKeys,
       open: transaction !== undefined,
       hasVersion: transaction?.connection.version !== undefined,
       writing: transaction?.connection.writing === true,
-      settings: engine.broken ? undefined : transaction?.connection.settings,
-      spent: this.#isTainted || engine.broken || engine.memoryBytes > keptMemoryBytes,
+      settings: transaction?.connection.settings,
+      spent: broken || engine.memoryBytes > keptMemoryBytes || this.#deps.isSpent?.() === true,
+      broken,
     };
   }
 
@@ -221,7 +277,8 @@ export class StatementRunner {
       this.#databases.set(number, open);
     }
     open.view.show(job.version);
-    const isPlainRead = job.kind === 'read' && job.transaction === undefined;
+    const isPlainRead =
+      job.kind === 'read' && job.transaction === undefined && job.lane === undefined;
     if (isPlainRead && job.state?.customized === false && job.state.settings.length === 0) {
       // Discard the shared read connection if a statement has changed its state. This can happen
       // when a pragma is sent here because its SQL was too long to compile on the main thread.
@@ -234,29 +291,47 @@ export class StatementRunner {
       open.reader.foreignKeyMode = job.state.foreignKeyMode;
       return { view: open.view, connection: open.reader, isReader: true };
     }
-    // Always use a new connection, because one that has written could still cache pages from a
-    // discarded transaction.
-    const connection = engine.connect(open.view, 'session');
-    const used = { view: open.view, connection, isReader: false };
+    const used = this.#sessionConnection(job, open.view);
+    const { connection } = used;
     try {
       connection.onProgress(() => this.#shouldStop(job));
       let drift = 0n;
       restoreSession(connection, job, (text) => {
         this.#repeating = text;
         drift = replayStatement(connection, text, job.format, drift);
+        this.#checkStop();
         this.#repeating = undefined;
       });
     } catch (error) {
-      discard(used);
+      this.#release(used);
       throw error;
     }
     if (job.transaction !== undefined) this.#transaction = used;
     return used;
   }
 
+  /**
+   * A connection that has written could still cache the pages and the schema of a discarded
+   * transaction, so it is reused only where its extensions need that.
+   */
+  #sessionConnection(job: Job, view: DatabaseView): Used {
+    const kept = this.#kept;
+    if (job.keepsConnection === true) this.#schemaCookie = view.schemaCookie;
+    if (kept !== undefined) {
+      kept.connection.dropPageCache();
+      kept.connection.guardWrites(() => false);
+      return kept;
+    }
+    const used = { view, connection: this.#deps.engine.connect(view, 'session'), isReader: false };
+    if (job.keepsConnection === true) this.#kept = used;
+    return used;
+  }
+
   #shouldStop({ stop }: Job): boolean {
-    this.#deps.onProgress?.();
-    return stop[0] === 1;
+    const { hasForeignCode, onProgress } = this.#deps;
+    onProgress?.();
+    if (stop[0] === 1 && hasForeignCode === true) this.#stop ??= DqliteError.of('interrupted');
+    return stop[0] === 1 || this.#stop !== undefined;
   }
 
   /** Sends rows until the maximum number of batches is in flight, or the last row has been sent. */
@@ -269,13 +344,13 @@ export class StatementRunner {
           this.#paused = running;
           return;
         }
-        end = sendSlice(running, this.#deps.post);
+        end = sendSlice(running, this.#postRows);
       }
       // The statement was stopped before its last row. Report a failure, or the client would keep
       // waiting for the remaining rows.
       if (end === 'part') throw DqliteError.of('interrupted');
     } catch (error) {
-      this.#end(running.used, running);
+      this.#end(running.job, running.used, running, true);
       throw error;
     }
     this.#done(running);
@@ -286,10 +361,15 @@ export class StatementRunner {
     running.statement.reset();
     const counts = connection.counts();
     const ended = connection.autocommit;
+    // The statement has succeeded, so it is too late to stop it.
+    if (this.#deps.hasForeignCode === true) connection.onProgress(() => false);
     const state = ended && connection.stateChanged ? finish(connection.readState()) : undefined;
+    // The main thread may yet reject the new schema.
+    const isKept = connection === this.#kept?.connection;
+    if (ended && isKept && view.schemaCookie !== this.#schemaCookie) connection.expireStatistics();
     const written = ended ? view.takeWritten() : undefined;
-    this.#end(running.used, running);
     const { details, job, taken } = running;
+    this.#end(job, running.used, running, running.failure !== undefined);
     this.#deps.post({
       type: 'done',
       id: job.id,
@@ -303,23 +383,33 @@ export class StatementRunner {
       history: connection.history,
       dropReports: connection.dropReports.splice(0),
       insertedTables: [...connection.insertedTables],
+      calls: job.seed?.calls,
       ...this.#endState(),
     });
   }
 
   /** Releases a finished statement, and its connection unless that is still needed. */
-  #end(used: Used, running: RunningStatement | undefined): void {
+  #end(job: Job, used: Used, running: RunningStatement | undefined, hasFailed: boolean): void {
     if (this.#deps.engine.broken) return;
     if (running !== undefined) this.#executions.end(running.statement);
-    const continues = used === this.#transaction && !used.connection.autocommit;
+    const { connection } = used;
+    // As in SQLite, stopping a write ends its transaction. A function may have written in any statement.
+    const isLost =
+      this.#stop !== undefined &&
+      (job.kind === 'write' || connection.counts().totalChanges !== job.counts.totalChanges);
+    const continues = used === this.#transaction && !connection.autocommit && !isLost;
     if (continues && running?.job.kind === 'write')
       this.#keptInsert.offer(running.statement, running.job.sql);
     else running?.statement.finalize();
-    used.connection.checkTransaction(continues ? 'local' : 'none');
+    if (hasFailed && this.#deps.hasForeignCode === true)
+      connection.abandon(continues ? 'statement' : 'transaction');
+    // The statement may have committed a new schema, which is now discarded.
+    if (isLost) connection.expireStatistics();
+    connection.checkTransaction(continues ? 'local' : 'none');
     if (used.isReader || continues) return;
-    this.#defersForeignKeys = used.connection.defersForeignKeys;
+    this.#defersForeignKeys = connection.defersForeignKeys;
     this.#transaction = undefined;
-    discard(used);
+    this.#release(used);
   }
 }
 
@@ -349,12 +439,6 @@ function restoreSession(
   connection.applySettings(state?.settings ?? []);
   // The main thread already knows which tables the replayed statements inserted into.
   connection.insertedTables.clear();
-}
-
-/** Closes a connection and discards its writes. */
-function discard({ connection, view }: Used): void {
-  connection.close();
-  view.dropWritten();
 }
 
 /** Runs incremental work to completion without yielding, since nothing else uses this thread. */

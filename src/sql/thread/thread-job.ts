@@ -20,6 +20,8 @@ export interface JobCalls {
 export class ThreadJob implements ThreadStatement {
   readonly id: number;
   first: LongStatement;
+  /** The next statement of a parked transaction, while it waits for its thread. Set by the pool. */
+  waiting: LongStatement | undefined;
   /** When a thread started the current statement. Set by the pool. */
   beganAt: Instant | undefined;
   stoppedBy: ErrorName | undefined;
@@ -68,6 +70,9 @@ export class ThreadJob implements ThreadStatement {
    * queued.
    */
   begins(): LongStatement {
+    const { waiting } = this;
+    this.waiting = undefined;
+    if (waiting !== undefined) return waiting;
     const { database, isOptimistic } = this.first;
     if (isOptimistic === true) this.first = { ...this.first, version: database.head };
     this.#pin(this.first);

@@ -5,7 +5,7 @@ import type { PageStore } from '../../vfs/page-store.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import { KnownTexts, type Text } from './known-texts.ts';
 import { type FromSqlThread, failure } from './messages.ts';
-import type { SqlThread } from './pooled-thread.ts';
+import type { Lane, SqlThread } from './pooled-thread.ts';
 import { PooledThread } from './pooled-thread.ts';
 import type { LongStatement, SqlThreads, ThreadStatement } from './sql-threads.ts';
 import { ThreadJob } from './thread-job.ts';
@@ -57,6 +57,11 @@ export interface ThreadPoolDependencies {
    * While this returns true, only one statement runs at a time. By default it always returns false.
    */
   readonly isMemoryShort?: () => boolean;
+  /**
+   * What gets a `Lane`. With foreign code, even short transactions are on threads, so there may be
+   * many more of them than threads. The state of C extensions needs a lane for the whole session.
+   */
+  readonly lanes?: 'transactions' | 'sessions' | undefined;
 }
 
 /**
@@ -87,7 +92,8 @@ const memoryRetryMs = 100;
 const reservedShare = 1 / 4;
 
 /**
- * The pool of SQL threads. Each thread runs one statement, or one explicit transaction, at a time.
+ * The pool of SQL threads. Each thread runs one statement at a time. An explicit transaction
+ * occupies its thread until it ends, unless it is parked in a `Lane` between its statements.
  *
  * Threads are started and stopped one at a time, because doing so takes CPU time from the main
  * thread. One spare thread is kept, so that the next long statement does not have to wait for one
@@ -105,6 +111,9 @@ export class ThreadPool implements SqlThreads {
   readonly #threads = new Set<PooledThread>();
   /** The statements waiting for a thread, oldest first. */
   readonly #queue = new Set<ThreadJob>();
+  readonly #lanes = new Map<object, Lane>();
+  /** The sessions that have ended while their last job was still running. */
+  readonly #endedSessions = new WeakSet<object>();
   readonly #numbers = new WeakMap<Database, number>();
   /**
    * The retired threads that have yet to exit. They are terminated one at a time, starting with the
@@ -122,6 +131,7 @@ export class ThreadPool implements SqlThreads {
   #newestIsNext = true;
   #lastDatabase = 0;
   #lastId = 0;
+  #lastLane = 0;
 
   constructor(deps: ThreadPoolDependencies) {
     this.#deps = deps;
@@ -143,7 +153,7 @@ export class ThreadPool implements SqlThreads {
   run(statement: LongStatement): ThreadStatement {
     const job: ThreadJob = new ThreadJob(++this.#lastId, statement, {
       starts: () => this.#starting !== undefined,
-      run: (next) => this.#post(job, next),
+      run: (next) => this.#continue(job, next),
       more: () => void this.#threadOf(job)?.handle.post({ type: 'more', id: job.id }),
       stop: () => this.#stop(job),
       rollBack: () => this.#rollBack(job),
@@ -158,10 +168,22 @@ export class ThreadPool implements SqlThreads {
     return this.#texts.wasLong(statement, minMs);
   }
 
+  get keepsSessions(): boolean {
+    return this.#deps.lanes === 'sessions';
+  }
+
+  endSession(session: object): void {
+    if (this.keepsSessions) this.#endedSessions.add(session);
+    const lane = this.#lanes.get(session);
+    if (lane === undefined || lane.thread.job?.first.session === session) return;
+    this.#closeLane(lane);
+    this.#dispatch();
+  }
+
   /** Frees memory by terminating the idle threads that have run a statement, and waits for them. */
   async retireIdle(): Promise<void> {
     for (const thread of [...this.#threads]) {
-      if (thread.job === undefined && thread.statement !== undefined) this.#retire(thread);
+      if (isVacant(thread) && thread.statement !== undefined) this.#retire(thread);
     }
     this.#dispatch();
     await Promise.all([...this.#retired].map(({ exited }) => exited));
@@ -185,6 +207,8 @@ export class ThreadPool implements SqlThreads {
    */
   #dispatch(arrived?: ThreadJob): void {
     const free = [...this.#threads].filter(({ job, ready }) => ready && job === undefined);
+    if (this.#lanes.size > 0) free.sort((one, other) => one.lanes.size - other.lanes.size);
+    let isSpare = false;
     for (let [thread] = free; thread !== undefined; [thread] = free) {
       if (this.#mustWaitForMemory()) {
         this.#dispatchLater();
@@ -194,20 +218,99 @@ export class ThreadPool implements SqlThreads {
       // statement that may be short: one that was short last time, or the one just submitted. The
       // other queued statements wait for the new thread.
       const isKept = free.length === 1 && this.#starting !== undefined;
-      const job = this.#takeNext(
-        (one) => (!isKept || one.isShort || one === arrived) && !this.#isDelayed(one),
-      );
-      if (job === undefined) break;
+      const candidate = thread;
+      const job = this.#takeNext((one) => {
+        const home = this.#laneOf(one)?.thread;
+        const fits =
+          home === undefined
+            ? (!isKept || one.isShort || one === arrived) && this.#takesNewcomer(candidate)
+            : home === candidate;
+        return fits && !this.#isDelayed(one);
+      });
+      if (job === undefined && this.#lanes.size === 0) break;
       free.shift();
-      thread.idle?.cancel();
-      thread.job = job;
-      this.#post(job, job.begins());
+      if (job === undefined) isSpare ||= isVacant(thread);
+      else this.#assign(job, thread);
     }
-    const isWanted = free.length === 0 && (this.#threads.size > 0 || this.#queue.size > 0);
+    isSpare ||= free.some(isVacant);
+    const isWanted = !isSpare && (this.#threads.size > 0 || this.#queue.size > 0);
     const mayStart = this.#starting === undefined && this.#threads.size < this.#deps.maxThreads;
     if (!isWanted || !mayStart) return;
-    if (this.#deps.hasMemory?.(this.#threads.size) ?? true) this.#start();
+    if (this.#hasMemory()) this.#start();
     else if (this.#queue.size > 0) this.#dispatchLater();
+  }
+
+  #hasMemory(): boolean {
+    return this.#deps.hasMemory?.(this.#threads.size) ?? true;
+  }
+
+  /** Lanes delay each other, so they share a thread only if there can be no further one. */
+  #takesNewcomer({ lanes }: PooledThread): boolean {
+    return lanes.size === 0 || this.#threads.size >= this.#deps.maxThreads || !this.#hasMemory();
+  }
+
+  /** Returns the session or the job itself, if the job runs in a lane. */
+  #ownerOf(job: ThreadJob): object | undefined {
+    const { lanes } = this.#deps;
+    const { session, transaction } = job.first;
+    if (lanes === 'sessions' && session !== undefined) return session;
+    return lanes === undefined || transaction === undefined ? undefined : job;
+  }
+
+  #laneOf(job: ThreadJob): Lane | undefined {
+    const owner = this.#ownerOf(job);
+    return owner && this.#lanes.get(owner);
+  }
+
+  #assign(job: ThreadJob, thread: PooledThread): void {
+    const owner = this.#ownerOf(job);
+    if (owner !== undefined) {
+      const lane = this.#lanes.get(owner) ?? { number: ++this.#lastLane, thread, owner };
+      this.#lanes.set(owner, lane);
+      thread.lanes.add(lane);
+      if (lane.parked !== undefined) {
+        if (thread.spill !== undefined) thread.spareSpills.push(thread.spill);
+        thread.spill = lane.parked.spill;
+        lane.parked = undefined;
+      }
+    }
+    thread.idle?.cancel();
+    thread.job = job;
+    this.#post(job, job.begins());
+  }
+
+  /** Runs the next statement of a transaction. */
+  #continue(job: ThreadJob, next: LongStatement): void {
+    if (this.#laneOf(job) === undefined) {
+      this.#post(job, next);
+      return;
+    }
+    job.waiting = next;
+    job.beganAt = undefined;
+    this.#queue.add(job);
+    this.#dispatch();
+  }
+
+  /** Forgets the transaction that is parked in a lane, if there is one. */
+  #unpark(lane: Lane): void {
+    const { parked, thread } = lane;
+    lane.parked = undefined;
+    if (parked?.spill !== undefined) thread.spareSpills.push(parked.spill);
+    parked?.job.release();
+  }
+
+  #closeLane(lane: Lane): void {
+    const { number, owner, thread } = lane;
+    this.#unpark(lane);
+    this.#lanes.delete(owner);
+    thread.lanes.delete(lane);
+    thread.handle.post({ type: 'close', lane: number });
+    if (thread.job === undefined) this.#free(thread);
+  }
+
+  /** Called when a job in a lane has no transaction left. Closes the lane, unless it is a session's. */
+  #leave(lane: Lane, job: ThreadJob): void {
+    if (lane.owner === job || this.#endedSessions.has(lane.owner)) this.#closeLane(lane);
   }
 
   #mustWaitForMemory(): boolean {
@@ -272,7 +375,7 @@ export class ThreadPool implements SqlThreads {
   }
 
   #post(job: ThreadJob, next: LongStatement): void {
-    const { client, database, version, ...statement } = next;
+    const { client, database, session, version, ...statement } = next;
     const thread = this.#threadOf(job);
     if (thread === undefined) return;
     thread.statement = next;
@@ -284,7 +387,9 @@ export class ThreadPool implements SqlThreads {
     const spill = mayWrite ? this.#spillFor(thread)?.file.descriptor : undefined;
     const changes = { ...thread.takeChanges(this.#deps.store), spill };
     const shared = database.shared(version);
-    const whole = { ...statement, id, stop, changes, database: named, version: shared };
+    const lane = this.#laneOf(job);
+    const place = lane && { lane: lane.number, keepsConnection: lane.owner === session };
+    const whole = { ...statement, ...place, id, stop, changes, database: named, version: shared };
     this.#slices.begin(thread.slice, { client, locks: mayWrite, wasShort });
     thread.handle.post({ type: 'run', job: whole });
   }
@@ -308,7 +413,7 @@ export class ThreadPool implements SqlThreads {
    * it has used it.
    */
   #spillFor(thread: PooledThread): Spill | undefined {
-    thread.spill ??= this.#deps.store.memory.openSpill();
+    thread.spill ??= thread.spareSpills.pop() ?? this.#deps.store.memory.openSpill();
     return thread.spill;
   }
 
@@ -355,9 +460,16 @@ export class ThreadPool implements SqlThreads {
       this.#slices.end(thread.slice);
       thread.spent = message.spent;
       this.#remember(thread, job);
+      const lane = this.#laneOf(job);
       if (!message.open) {
+        if (lane !== undefined) this.#leave(lane, job);
+        if (message.broken === true) this.#loseLanes(thread);
         this.#free(thread);
         job.release();
+      } else if (lane !== undefined) {
+        lane.parked = { job, spill: thread.spill };
+        thread.spill = undefined;
+        this.#free(thread);
       }
     }
     job.onMessage(whole);
@@ -374,6 +486,8 @@ export class ThreadPool implements SqlThreads {
   #free(thread: PooledThread): void {
     thread.job = undefined;
     thread.endedAt = this.#deps.clock.now();
+    thread.idle?.cancel();
+    if (thread.lanes.size > 0) return;
     if (thread.spent) this.#retire(thread);
     else this.#retireLater(thread);
   }
@@ -383,9 +497,9 @@ export class ThreadPool implements SqlThreads {
   }
 
   #retireIfSpare(thread: PooledThread): void {
-    if (thread.job !== undefined) return;
+    if (!isVacant(thread)) return;
     const { clock, waitingThreads = 1 } = this.#deps;
-    const idle = [...this.#threads].filter(({ job }) => job === undefined).length;
+    const idle = [...this.#threads].filter(isVacant).length;
     const mayStay = clock.now() - thread.endedAt < idleMs.some ? waitingThreads : 1;
     if (idle > mayStay || this.#keptSlabs(thread) > maxKeptSlabs) this.#retire(thread);
     else this.#retireLater(thread);
@@ -412,7 +526,6 @@ export class ThreadPool implements SqlThreads {
   #ended(thread: PooledThread): void {
     const { memory } = this.#deps.store;
     memory.eviction.readers.delete(thread.reader);
-    thread.spill?.close();
     thread.markExited();
     if (this.#retired.delete(thread)) {
       const [next] = this.#retired;
@@ -420,15 +533,17 @@ export class ThreadPool implements SqlThreads {
     } else if (this.#threads.has(thread)) {
       // If the thread failed to start, fail one queued statement. Otherwise a server that cannot
       // start threads would retry forever.
-      if (!thread.ready) thread.job = this.#takeNext(() => true);
+      if (!thread.ready) thread.job = this.#takeNext((one) => this.#laneOf(one) === undefined);
       this.#lost(thread, 'engineRestarted');
     }
+    for (const spill of [thread.spill, ...thread.spareSpills]) spill?.close();
     this.#started(thread);
   }
 
   /** Interrupts a job whose `stop` word has been set. */
   #stop(job: ThreadJob): void {
     if (this.#queue.delete(job)) {
+      this.#rollBack(job);
       job.release();
       job.onMessage(failure(job.id, 'interrupted'));
       return;
@@ -452,6 +567,13 @@ export class ThreadPool implements SqlThreads {
   }
 
   #rollBack(job: ThreadJob): void {
+    const lane = this.#laneOf(job);
+    if (lane?.parked?.job === job) {
+      lane.thread.handle.post({ type: 'rollBack', lane: lane.number });
+      this.#unpark(lane);
+      this.#leave(lane, job);
+      this.#dispatch();
+    }
     const thread = this.#threadOf(job);
     if (thread === undefined) return;
     thread.handle.post({ type: 'rollBack' });
@@ -466,11 +588,30 @@ export class ThreadPool implements SqlThreads {
     this.#slices.end(thread.slice);
     this.#threads.delete(thread);
     thread.idle?.cancel();
+    const extension = thread.handle.runningExtension?.();
     thread.handle.terminate();
     thread.job = undefined;
-    if (job === undefined) return;
-    job.release();
-    job.onMessage(failure(job.id, why));
+    this.#loseLanes(thread);
+    job?.release();
+    job?.onMessage(failure(job.id, why, extension));
     this.#dispatch();
   }
+
+  /** Fails the transactions that are parked on a thread that is lost. */
+  #loseLanes(thread: PooledThread): void {
+    const lanes = [...thread.lanes];
+    const jobs = lanes.flatMap(({ parked }) => parked?.job ?? []);
+    thread.lanes.clear();
+    for (const lane of lanes) {
+      this.#lanes.delete(lane.owner);
+      this.#unpark(lane);
+    }
+    for (const job of jobs) this.#queue.delete(job);
+    for (const job of jobs) job.onMessage(failure(job.id, 'engineRestarted'));
+  }
+}
+
+/** Returns true if no session would notice the end of a thread. */
+function isVacant({ job, lanes }: PooledThread): boolean {
+  return job === undefined && lanes.size === 0;
 }

@@ -1,27 +1,20 @@
 // Plan: long, downloads
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { missingTools } from '../../../scripts/build/sqlite-full.mjs';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
-import { noFullEngine } from '../../support/engines.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
+import { build, buildScript, needsCompiler as options } from './c-build.ts';
 
-const script = join(import.meta.dirname, '../../../scripts/sqlite.mjs');
 const source = join(import.meta.dirname, 'sandbox.c');
-const missing = missingTools();
-const options = { skip: noFullEngine || (missing.length > 0 && `no ${missing}`), timeout: 600_000 };
 t.setTimeout(options.timeout);
 const directory = await temporaryDirectory(t);
 const engine = join(directory, 'own.wasm');
 
-const build = (...args: string[]) =>
-  spawnSync(process.execPath, [script, ...args], { encoding: 'utf8' });
-
 t.test('the build names the missing tools', async (t) => {
-  const result = spawnSync('env', ['PATH=/nonexistent', process.execPath, script], {
+  const result = spawnSync('env', ['PATH=/nonexistent', process.execPath, buildScript], {
     encoding: 'utf8',
   });
   t.match(result, { status: 1, stderr: /install cargo, clang-19, lld-19/ });
@@ -37,6 +30,17 @@ t.test('the build gives the same bytes from another directory', options, async (
   t.match(build('--with', copy, '--out', again), { status: 1, stderr: /no entry point/ });
 });
 
+t.test('the build takes include directories', options, async (t) => {
+  const [headers, main] = [join(directory, 'headers'), join(directory, 'main.c')];
+  mkdirSync(headers);
+  writeFileSync(join(headers, 'part.h'), '#define CODE 0');
+  const entry = 'int sqlite3_extension_init(void *db, char **error, void *api) { return CODE; }';
+  writeFileSync(main, `#include "part.h"\n${entry}`);
+  const args = ['--with', main, '--out', join(directory, 'main.wasm')];
+  t.match(build(...args), { status: 1, stderr: /'part\.h' file not found/ });
+  t.match(build(...args, '-I', headers), { status: 0 });
+});
+
 t.test('the extension has no files, and a trap loses no committed row', options, async (t) => {
   const { address, port } = await daemonFor(t, ['--engine', engine]);
   const sql = (text: string) =>
@@ -46,7 +50,6 @@ t.test('the extension has no files, and a trap loses no committed row', options,
   const counting = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 500000)';
   const crashes = [
     ...[1, 2, 3].map((how) => `INSERT INTO t SELECT crash(column1) FROM (VALUES (0), (${how}))`),
-    // This one has moved to an SQL thread by the time it traps.
     `${counting} INSERT INTO t SELECT crash(x = 500000) FROM c`,
   ];
   for (const [before, crash] of crashes.entries()) {

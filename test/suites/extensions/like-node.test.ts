@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { loadEngine } from '../../../src/runtime/sql-threads/engine-loader.ts';
+import { loadEngine, withForeignCode } from '../../../src/runtime/sql-threads/engine-loader.ts';
 import { runOwn } from '../../../src/sql/own-sql.ts';
 import { scratchDatabase } from '../../../src/sql/schema-queries.ts';
 import { definitionsOf } from '../../../src/sql-extensions/user/definitions.ts';
@@ -20,7 +20,7 @@ t.test('functions and aggregates are those of node:sqlite', { skip: node.missing
     outcomes = define(sqlite);
   });
   t.strictSame(outcomes, expected.definitions, `${outcomes.length} definitions`);
-  const engine = loadEngine(usualEngine, {}, undefined, undefined, definitions)();
+  const engine = loadEngine(usualEngine, {}, undefined, undefined, withForeignCode(definitions))();
   const connection = engine.connect(scratchDatabase());
   runOwn(connection, 'BEGIN');
   const answers = ask((sql) => runOwn(connection, sql).map(([value]) => value));

@@ -8,10 +8,10 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
-import { loadEngine } from '../../../src/runtime/sql-threads/engine-loader.ts';
-import { loadExtensions } from '../../../src/runtime/sql-threads/extension-modules.ts';
+import { definitionsOf } from '../../../src/sql-extensions/user/definitions.ts';
 import { Harness } from '../../gateway/harness.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
+import { foreignCode } from '../../support/engines.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { application, noNative, startNative } from './native.ts';
 import { checks, readOf, schema, writeOf } from './workload.ts';
@@ -33,16 +33,18 @@ function turnOf(random): string[] {
 t.test('programs do what they do in SQLite', { skip: noNative, timeout: 3_600_000 }, async (t) => {
   const native = startNative(t);
   const directory = await temporaryDirectory(t);
-  const { definitions } = await loadExtensions([application]);
-  const engineWith = (limits) =>
-    loadEngine('sqlite-full', limits, undefined, undefined, definitions);
-  const engines = { usual: engineWith({}), impatient: engineWith({ stepsPerCheck: 1 }) };
+  const definitions = await definitionsOf((await import(application)).default);
+  const foreign = foreignCode('sqlite-full', definitions);
   const counts = { statements: 0, failures: 0, lostBatches: 0 };
 
   const runProgram = async (seed: number): Promise<string | undefined> => {
     const random = seededRandom(seed);
-    const moving = ['none', 'some', 'all', 'some'][seed % 4];
-    const harness = new Harness({ engines, moving });
+    const moving = ['long', 'some', 'all', 'some'][seed % 4];
+    const harness = new Harness({
+      foreign: seed % 3 === 0 ? { ...foreign, lanes: 'sessions' } : foreign,
+      moving,
+      maxThreads: 2,
+    });
     const { consensus } = harness;
     const openAll = () => Promise.all([1, 2, 3].map(() => harness.open()));
     let sessions = await openAll();

@@ -1,7 +1,7 @@
 // Plan: long
 
 /** `--extension` on the built program, with real threads. */
-import { appendFile, mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { loadSql, sharedSql } from '../../../src/server/load-sql.ts';
@@ -114,14 +114,12 @@ t.test('an index on a replaced function does not count as corruption', async (t)
   });
 });
 
-t.test('slow code moves off the main thread, and can be interrupted', async (t) => {
+t.test('slow code can be interrupted', async (t) => {
   const daemon = await daemonFor(t, [...both, '--statement-timeout', '3s']);
   const open = () => SqlConnection.open(daemon.port, 'app');
   const [a, b] = [await open(), await open()];
   t.teardown(() => [a, b].map((one) => one.close()));
-  const threads = await a.query(`${counting} LIMIT 3) SELECT thread_after(100) FROM c`);
-  t.equal(String(threads), 'other,other,other');
-  t.equal(String(await a.query('SELECT thread_after(0)')), 'other', 'now even before a call');
+  t.equal(String(await a.query('SELECT thread_after(0)')), 'other');
   await Promise.all([
     t.rejects(a.query(`${counting}) SELECT count(thread_after(20)) FROM c`), /time/),
     t.rejects(
@@ -130,16 +128,6 @@ t.test('slow code moves off the main thread, and can be interrupted', async (t) 
     ),
   ]);
   t.strictSame(errorLines(daemon), []);
-});
-
-t.test('a thread refuses to run a module that has changed since the start', async (t) => {
-  const changing = await moduleWith('changing.mjs', source);
-  const { address } = await daemonFor(t, ['--extension', changing]);
-  await appendFile(changing, '// changed');
-  const sql = (text) => dqlited(['sql', 'app', text, '-s', address]);
-  const { err } = await sql(`${counting} LIMIT 3) SELECT thread_after(100) FROM c`);
-  t.match(err, /changing\.mjs cannot be loaded .* has changed\): restart the server/);
-  t.match(await sql(`${counting} LIMIT 500000) SELECT count(*) FROM c`), { out: /500000/ });
 });
 
 t.test('status lists the extensions, and reports members that differ', async (t) => {

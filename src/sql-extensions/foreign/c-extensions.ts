@@ -1,0 +1,67 @@
+import { needsFullEngine } from '../../base/missing-sql.ts';
+import type { CoreConnection, SqlExtensions, SqliteCore } from '../../sql/engines/core.ts';
+import { sqlError } from '../../sql/own-sql.ts';
+import { cStringLength } from '../../vfs/files/linear-memory.ts';
+import { pointerTo } from './callback-pointer.ts';
+import type { ForeignName } from './foreign-names.ts';
+
+/**
+ * Returns `extensions` with those that are compiled into a build of `npm run sqlite`. They are added
+ * last, so that their functions replace ours.
+ * @param report receives what the build's foreign code has registered on each connection
+ */
+export function withCExtensions(
+  extensions: SqlExtensions,
+  report?: (names: ForeignName[], hasState: boolean) => void,
+): SqlExtensions {
+  return {
+    ...extensions,
+    functions(core) {
+      const added = extensions.functions(core);
+      const api = core.build.cExtensions;
+      if (api === undefined) return added;
+      api.dqlited_before_draw(pointerTo(core, 'finish', () => core.beforeDraw()));
+      const definitions = ({ pointer }: CoreConnection): string[] =>
+        report === undefined ? [] : takeText(core, api.dqlited_definitions(pointer)).split('\n');
+      return {
+        addTo(connection) {
+          added?.addTo(connection);
+          const before = new Set(definitions(connection));
+          let message = 0;
+          // An entry point finds the same database on every connection as in the check at startup.
+          connection.file.readOnly = true;
+          connection.file.whileEmpty(() => {
+            message = api.dqlited_add_extensions(connection.pointer);
+          });
+          connection.file.readOnly = false;
+          if (message !== 0) throw sqlError(takeText(core, message));
+          const names = definitions(connection).flatMap((line) => {
+            const one = nameOf(line);
+            return one && (!before.has(line) || needsFullEngine(one.name)) ? [one] : [];
+          });
+          report?.(names, api.dqlited_user_extensions() > 0);
+        },
+      };
+    },
+  };
+}
+
+/** Parses a line of `dqlited_definitions` in sqlite-full/sqlite.c. */
+function nameOf(line: string): ForeignName | undefined {
+  const [, kind, count, flags, name] = /^\S+ (\w+) (-?\d+) (\d+) (.*)$/s.exec(line) ?? [];
+  if (name === undefined) return undefined;
+  return {
+    kind: kind as ForeignName['kind'],
+    name,
+    argumentCount: Number(count),
+    flags: Number(flags),
+  };
+}
+
+/** Decodes and frees a string that SQLite has allocated. */
+function takeText({ build: { memory } }: SqliteCore, pointer: number): string {
+  const { bytes } = memory;
+  const text = Buffer.from(bytes.buffer, pointer, cStringLength(bytes, pointer)).toString();
+  memory.free(pointer);
+  return text;
+}

@@ -1,0 +1,135 @@
+// Plan: long
+
+/** JavaScript extensions that misbehave, or whose files change, on the built program. */
+import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import { builtDqlited } from '../../support/built-program.ts';
+import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { sessionOn } from './sessions.ts';
+
+t.setTimeout(300_000);
+const directory = await temporaryDirectory(t);
+const long = 'SELECT count(*) FROM generate_series(1, 2000000)';
+
+async function fileWith(name: string, content: string): Promise<string> {
+  await writeFile(join(directory, name), content);
+  return join(directory, name);
+}
+
+const unruly = await fileWith(
+  'unruly.mjs',
+  `import { isMainThread } from 'node:worker_threads';
+  if (isMainThread) throw new Error('this is the main thread');
+  let hasThrown = false;
+  export default (sqlite) => {
+    sqlite.function('one', { deterministic: true }, (x) => 1n);
+    sqlite.function('spin', () => { for (;;); });
+    sqlite.collation('spinning', () => { for (;;); });
+    sqlite.function('leave', () => process.exit(1));
+    sqlite.function('throw_later', () => void setImmediate(() => { hasThrown = true; throw new Error('late'); }));
+    sqlite.function('has_thrown', () => BigInt(hasThrown));
+  };`,
+);
+
+for (const threads of ['2', '0']) {
+  t.test(`a module fails only its own statements (--sql-threads ${threads})`, async (t) => {
+    const flags = ['--extension', unruly, '--statement-timeout', '2s', '--sql-threads', threads];
+    const daemon = await daemonFor(t, flags);
+    const [a, b] = [await sessionOn(t, daemon), await sessionOn(t, daemon)];
+    const named = /statement-timeout.* a call to the extension unruly\.mjs did not return/;
+    await a.exec('CREATE TABLE t (n)');
+    const stopped = t.rejects(a.ask('SELECT spin()'), named);
+    await b.exec('INSERT INTO t VALUES (one(0))');
+    await stopped;
+    await t.rejects(a.exec("INSERT INTO t VALUES ('a' < 'b' COLLATE spinning)"), named);
+    await a.exec('BEGIN; INSERT INTO t VALUES (one(0))');
+    await t.rejects(a.ask('SELECT leave()'), /unruly\.mjs cannot call process\.exit/);
+    await a.ask('SELECT throw_later()');
+    while ((await a.ask('SELECT has_thrown()')) === '0');
+    await a.exec('COMMIT');
+    t.equal(await b.ask('SELECT count(*) FROM t'), '2');
+    t.strictSame(errorLines(daemon), []);
+  });
+}
+
+t.test('there may be many more open transactions than threads', async (t) => {
+  const daemon = await daemonFor(t, ['--extension', unruly, '--sql-threads', '2']);
+  const databases = Array.from({ length: 12 }, (_, i) => `db${i}`);
+  const writers = await Promise.all(databases.map((name) => sessionOn(t, daemon, name)));
+  const readers = await Promise.all(databases.map((name) => sessionOn(t, daemon, name)));
+  for (const one of writers) await one.exec('CREATE TABLE t (n); CREATE INDEX i ON t (one(n))');
+  for (const one of readers) await one.exec('BEGIN');
+  for (let round = 0; round < 3; round++) {
+    const insert = (i: number) => `INSERT INTO t SELECT ${i} FROM generate_series(1, 1000)`;
+    for (const one of writers) if (round === 0) await one.exec('BEGIN');
+    await Promise.all(writers.map((one, i) => one.exec(insert(i))));
+    for (const one of readers) t.equal(await one.ask('SELECT count(*), one(0) FROM t'), '0,1');
+  }
+  for (const [i, one] of writers.entries()) await one.exec(i % 2 === 0 ? 'COMMIT' : 'ROLLBACK');
+  for (const [i, one] of readers.entries()) {
+    t.equal(await one.ask('SELECT count(*), one(0) FROM t'), '0,1', 'its snapshot');
+    await one.exec('COMMIT');
+    t.equal(await one.ask('SELECT total(n) FROM t'), String(i % 2 === 0 ? 3000 * i : 0));
+    t.equal(await one.ask('PRAGMA integrity_check'), 'ok');
+  }
+  t.strictSame(errorLines(daemon), []);
+});
+
+const failures = {
+  throws: ["throw new Error('no licence')", /no licence/],
+  exits: ['process.exit(0)', /cannot call process\.exit/],
+  waits: ['await new Promise(() => {})', /never settles/],
+  loops: ['for (;;);', /has not loaded within/],
+} as const;
+
+for (const [name, [code, reason]] of Object.entries(failures)) {
+  t.test(`a module that ${name} on a later thread fails the statements that need it`, async (t) => {
+    const flag = join(directory, `${name}.flag`);
+    const path = await fileWith(
+      `${name}.mjs`,
+      `import { existsSync } from 'node:fs';
+      if (existsSync(${JSON.stringify(flag)})) ${code}
+      export default (sqlite) => sqlite.function('upper', (text) => 'replaced');`,
+    );
+    const flags = ['--extension', path, '--extension', unruly];
+    const daemon = await daemonFor(t, [...flags, '--statement-timeout', '4s']);
+    await writeFile(flag, '');
+    const a = await sessionOn(t, daemon);
+    t.equal(await a.ask(long), '2000000');
+    t.equal(await a.ask('SELECT one(0)'), '1');
+    const { message } = await a.ask("SELECT upper('a')").catch((error) => error);
+    t.match(message, `the extension ${name}.mjs cannot be loaded`);
+    t.match(message, reason);
+    if (name === 'loops') return;
+    const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
+    t.match(await builtDqlited([...start, ...flags]), { code: 2, err: reason }, 'and the start');
+  });
+}
+
+t.test('threads run the modules of the start after the kubelet has replaced them', async (t) => {
+  const mount = join(directory, 'mount');
+  const update = async (version: string): Promise<void> => {
+    await mkdir(join(mount, version), { recursive: true });
+    const files = {
+      'app.mjs': `import { readFileSync } from 'node:fs';
+        import { imported } from './part.mjs';
+        const data = readFileSync(new URL('./data.txt', import.meta.url), 'utf8');
+        export default (sqlite) => sqlite.function('seen', () => ['${version}', imported, data].join());`,
+      'part.mjs': `export const imported = '${version}';`,
+      'data.txt': 'data',
+    };
+    for (const [name, text] of Object.entries(files))
+      await fileWith(`mount/${version}/${name}`, text);
+    await symlink(version, join(mount, 'next'));
+    await rename(join(mount, 'next'), join(mount, 'current'));
+  };
+  await update('first');
+  for (const name of ['app.mjs', 'part.mjs', 'data.txt']) {
+    await symlink(`current/${name}`, join(mount, name));
+  }
+  const daemon = await daemonFor(t, ['--extension', join(mount, 'app.mjs')]);
+  await update('second');
+  await rm(join(mount, 'first'), { recursive: true });
+  t.equal(await (await sessionOn(t, daemon)).ask('SELECT seen()'), 'first,first,data');
+});

@@ -1,0 +1,14 @@
+import type { Test } from 'tap';
+import { SqlConnection } from '../../support/sql-connection.ts';
+
+export const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
+
+/** Opens a connection until the test ends. `ask` runs a query, and returns its values as text. */
+export async function sessionOn(t: Test, { port }: { port: number }, database = 'app') {
+  const connection = await SqlConnection.open(port, database, 120_000);
+  t.teardown(() => connection.close());
+  return {
+    exec: (sql: string) => connection.exec(sql),
+    ask: async (sql: string) => String(await connection.query(sql)),
+  };
+}
