@@ -4,8 +4,6 @@ import {
   type ColumnType,
   type Expectation,
   fits,
-  isAccountingNegative,
-  isBareNegative,
   type Notation,
   type NumberValue,
   notationOf,
@@ -88,10 +86,8 @@ export class CsvColumn {
   /** The first cell that is neither a number nor an identifier made of digits, such as 007. */
   #firstText: string | undefined;
   /** Counts of the non-empty cells, in total and by kind. */
-  readonly #counts = { all: 0, numbers: 0, blobs: 0, negatives: 0, bareNegatives: 0 };
+  readonly #counts = { all: 0, numbers: 0, blobs: 0 };
   readonly #rounded = new Tally();
-  /** Amounts such as (8.50) that were read as negative. */
-  readonly #negated = new Tally();
   readonly #addresses = new Tally();
   readonly #lists = new Tally();
   #zeros = new TrailingZeros();
@@ -139,7 +135,6 @@ export class CsvColumn {
     counts.all++;
     if (withPoint || withComma) {
       counts.numbers++;
-      this.#learnShape(cell);
       this.hasFractions ||= withPoint?.type === 'float' && !Number.isInteger(withPoint.value);
       if (this.#groupCounts.size < 2) this.#groupCounts.add(cell.split(/[.,]/).length);
     } else if (this.#isExact && this.#converts && blobLiteralIn(cell)) counts.blobs++;
@@ -186,19 +181,10 @@ export class CsvColumn {
     return 2 * this.#counts.numbers > this.#counts.all ? this.#firstText : undefined;
   }
 
-  /**
-   * Whether the column's only cells in accounting notation are ones such as (1) or 2019-, which may
-   * be footnotes or ranges, and so stay text.
-   */
-  get hasOnlyBareNegatives(): boolean {
-    const { bareNegatives, negatives } = this.#counts;
-    return !(this.#isNumeric || this.#isTextual) && negatives > 0 && bareNegatives === negatives;
-  }
-
   /** Whether a later cell could change how the cells seen so far are read. */
   get needsFullScan(): boolean {
     const isOpen = this.ambiguous !== undefined && this.hasNumbersWith('.');
-    return this.hasOnlyBareNegatives || (isOpen && this.declared?.kind === 'integer');
+    return isOpen && this.declared?.kind === 'integer';
   }
 
   /** Returns the warnings about the cells that have been read since the last call to `reset`. */
@@ -216,20 +202,11 @@ export class CsvColumn {
         (values) =>
           `${name} may hold lists, which were read as numbers: ${values} (--thousands none keeps them as text)`,
       ),
-      ...this.#negated.warnings(
-        (values) =>
-          `${name} has amounts that were read as negative: ${values} (--no-convert turns this off)`,
-      ),
     ];
     if (declared !== undefined && declared.kind !== 'any') return warnings;
     if (stray !== undefined) {
       warnings.push(
         `${name} has mostly numbers, and is TEXT because of ${shown(stray)} (see --null)`,
-      );
-    }
-    if (this.hasOnlyBareNegatives && this.#firstText === undefined) {
-      warnings.push(
-        `${name} has cells like (1) or 1-, and is TEXT (an INTEGER column reads them as negative numbers)`,
       );
     }
     return warnings;
@@ -239,7 +216,6 @@ export class CsvColumn {
   reset(): void {
     this.declared?.reset();
     this.#rounded.reset();
-    this.#negated.reset();
     this.#addresses.reset();
     this.#lists.reset();
     this.#zeros = new TrailingZeros();
@@ -248,14 +224,13 @@ export class CsvColumn {
   typeWith(mark: DecimalMark): 'INTEGER' | 'REAL' | 'TEXT' | 'BLOB' | 'empty' {
     const { all, blobs } = this.#counts;
     const { type } = this.#readings[mark].kinds;
-    if (this.#isTextual || this.hasOnlyBareNegatives) return 'TEXT';
+    if (this.#isTextual) return 'TEXT';
     if (blobs > 0 && blobs === all) return 'BLOB';
     return type === 'mixed' ? 'TEXT' : type;
   }
 
   hasNumbersWith(mark: DecimalMark): boolean {
     if (this.#isTextual || this.declared?.kind === 'blob') return false;
-    if (this.hasOnlyBareNegatives) return false;
     const { hasText, type } = this.#readings[mark].kinds;
     return this.#isNumeric ? !hasText && type !== 'empty' : type === 'INTEGER' || type === 'REAL';
   }
@@ -339,10 +314,6 @@ export class CsvColumn {
         if (number.isRounded) this.#rounded.add(shown(cell), line);
         if (!isNumeric && ipAddress.test(cell)) this.#addresses.add(shown(cell), line);
         if (!isNumeric && threeDigitList.test(cell)) this.#lists.add(shown(cell), line);
-        if (isAccountingNegative(cell)) {
-          if (!isNumeric && this.#counts.negatives === 0) throw new MisleadingSample();
-          this.#negated.add(shown(cell), line);
-        }
         return number;
       }
       if (!isNumeric || (isSample && isNumberAtAll(cell))) throw new MisleadingSample();
@@ -350,17 +321,7 @@ export class CsvColumn {
     };
   }
 
-  /** Counts the numeric cells that could also be something other than a number. */
-  #learnShape(cell: string): void {
-    const counts = this.#counts;
-    if (isAccountingNegative(cell)) {
-      counts.negatives++;
-      if (isBareNegative(cell)) counts.bareNegatives++;
-    }
-  }
-
   #numberIn(cell: string, { notation }: Reading): NumberValue | undefined {
-    if (!this.#converts && isAccountingNegative(cell)) return undefined;
     const number = numberIn(cell, notation, this.#expectation);
     if (number !== undefined) return number;
     return this.#expectation !== 'nothing' || this.#isExact ? infinities.get(cell) : undefined;

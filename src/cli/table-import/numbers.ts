@@ -31,9 +31,6 @@ const plainFraction = {
 };
 const decimalNumber = /^([-+]?)(?=\.?\d)(\d*)(?:\.(\d+))?(?:e([-+]?\d+))?$/i;
 
-/** Banks and accountants write a negative amount as (8.50) or as 8.50-. */
-const accountingNegative = /^\((.+)\)$|^(.+)[-−]$/;
-
 /**
  * Matches identifiers that look like numbers, such as 007, +49, +1.555.123.456 and 12E3. The match
  * must not depend on the decimal mark, because a cell that is a number with only one of the marks
@@ -102,19 +99,6 @@ export function plainFractionIn(cell: string, mark: DecimalMark): NumberValue | 
   return isHeld ? { type: 'float', value } : undefined;
 }
 
-/** Returns true if a number is written like (8.50) or 8.50-. */
-export function isAccountingNegative(cell: string): boolean {
-  return accountingNegative.test(cell.trim());
-}
-
-/**
- * Returns true for a cell such as (3) or 1995-, which could just as well be a footnote or a date
- * range as a negative amount.
- */
-export function isBareNegative(cell: string): boolean {
-  return /^\s*(?:\(\d+\)|\d+[-−])\s*$/.test(cell);
-}
-
 /**
  * Parses the number in a cell. Notation detection, type inference and conversion all use it.
  * Returns undefined if the cell is not a number, or if SQLite cannot store it.
@@ -127,15 +111,12 @@ export function numberIn(
   const plain = plainIntegerIn(cell) ?? plainFractionIn(cell, mark);
   if (plain !== undefined) return plain;
   const text = cell.trim();
-  const [, bracketed, beforeMinus] = accountingNegative.exec(text) ?? [];
-  const amount = bracketed ?? beforeMinus;
-  const signed = amount === undefined ? text : `-${amount.trim()}`;
-  const parts = spelling.exec(signed)?.groups;
+  const parts = spelling.exec(text)?.groups;
   if (parts === undefined) return undefined;
   const { exponent = '', fraction, sign, whole = '' } = parts;
   const digits = `${whole.replace(/\D/g, '')}${fraction === undefined ? '' : `.${fraction}`}`;
   if (expectation === 'nothing') {
-    if (code.test(signed) || (thousands !== 'space' && spacedCode.test(signed))) return undefined;
+    if (code.test(text) || (thousands !== 'space' && spacedCode.test(text))) return undefined;
     if (significantDigits(digits).length > maxFloatDigits) return undefined;
   }
   const minus = sign === '' || sign === '+' ? '' : '-';

@@ -47,10 +47,7 @@ export function tableOptions(): Option[] {
     new Option('--blobs <ENCODING>', 'the encoding of the values for a BLOB column')
       .choices(blobEncodings)
       .argParser(parserOf(choice(blobEncodings))),
-    new Option(
-      '--no-convert',
-      'store booleans like t, encoded blobs and amounts like (8.50) as written',
-    ),
+    new Option('--no-convert', 'store booleans like t and encoded blobs as written'),
     new Option('--dry-run', 'show the dialect, the column types and the first rows; load nothing'),
   ];
   return options.map((option) =>

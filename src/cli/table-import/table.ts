@@ -30,7 +30,7 @@ export interface TableOptions {
   readonly decimal?: DecimalMark | undefined;
   readonly thousands?: ThousandsMark | undefined;
   readonly blobs?: BlobEncoding | undefined;
-  /** If false, words for booleans, encoded blobs and amounts like (8.50) are stored as written. */
+  /** If false, words for booleans and encoded blobs are stored as written. */
   readonly convert?: boolean | undefined;
   readonly dryRun?: boolean | undefined;
   /** The number of lines below the last row. */

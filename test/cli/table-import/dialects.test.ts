@@ -38,16 +38,14 @@ function randomFile(random) {
   const grouped = (digits) =>
     thousands === 'none' ? digits : digits.replace(/\B(?=(\d{3})+$)/g, thousands);
   const texts = quoting === 'none' ? [...words, '"Open', '"Open'] : [...words, ...breaks];
-  const negative = pick(['-#', '-#', '(#)', '#-']);
-  const signed = (isNegative, amount) => (isNegative ? negative.replace('#', amount) : amount);
+  const signed = (isNegative, amount) => (isNegative ? `-${amount}` : amount);
   // Limit some files to integers below a million. Those have at most one thousands separator, which
   // the importer could also read as a decimal point.
   const maxDigits = pick([5, 8]);
   const kinds = {
     integer: () => {
       const size = random.int(1, 10 ** random.int(1, maxDigits));
-      // As documented, (1) and 1- are numbers only beside an amount such as (1,250).
-      const isNegative = (negative === '-#' || /\D/.test(grouped(String(size)))) && chance(30);
+      const isNegative = chance(30);
       return [BigInt(isNegative ? -size : size), signed(isNegative, grouped(String(size)))];
     },
     real: () => {

@@ -97,7 +97,6 @@ t.test('all columns together show what a point in a number means', async (t) => 
   t.equal(await rowsOf('a\tb\n12.500\t192.168.100.200\n'), '12.5|192.168.100.200');
   t.equal(await rowsOf('a\tb\n12.500\tx\n', { thousands: '.' }), '12500|x');
   t.equal(await rowsOf('a\tb\n1,500\tx\n', { thousands: 'none' }), '1.5|x');
-  t.equal(await rowsOf('a;b;c\n8,50-;(1.200,25);(3)\n'), '-8.5|-1200.25|(3)');
   t.equal(await rowsOf('a\tb\n1 500\tx\n', { thousands: 'space' }), '1500|x');
   t.match(await rowsOf('a\n12.500\n', {}, 'CREATE TABLE t(a INTEGER)'), /--decimal/);
   t.match(
@@ -136,23 +135,18 @@ t.test(
 );
 
 t.test('the sign of a number is no evidence for its decimal mark', async (t) => {
-  for (const amount of ['-1,250', '(1,250)', '1,250-', '+1,250']) {
+  for (const amount of ['-1,250', '+1,250']) {
     const file = `n,a\nx,"${amount}"\ny,950\nz,"12,500"\n`;
     const rows = `x|${amount.startsWith('+') ? 1250 : -1250} / y|950 / z|12500`;
     t.match(await rowsOf(file), /--decimal/, amount);
     t.equal(await rowsOf(file, { thousands: ',' }), rows);
     t.equal(await rowsOf(file, { decimal: '.' }), rows);
   }
-  t.match(await rowsOf('id;a\n1;1.250-\n2;950\n3;12.500\n'), /--decimal/);
-  t.equal(await rowsOf('id;a\n1;1.250-\n2;1.250.000\n'), '1|-1250 / 2|1250000');
-  t.match(await load('a\n(125)\n(9.5)\n'), {
-    rows: [[-125], [-9.5]],
-    said: /read as negative: 2 values, first "\(125\)" in line 2/,
-  });
-  t.match(await load('a\n(1)\n(2)\n'), { rows: [['(1)'], ['(2)']], said: /a has cells like/ });
-  t.equal((await load(`a\n${numbered(20_000, () => '(1)')}(5.5)\n`)).rows[0][0], -1);
-  t.equal((await load(`a\n${numbered(20_000, () => '1999')}2019-\n`)).rows.at(-1)[0], '2019-');
-  t.equal(await rowsOf('a\n1995-\n', {}, 'CREATE TABLE t(a DATE)'), '1995-');
+});
+
+t.test('amounts in accounting notation are text', async (t) => {
+  t.equal(await rowsOf('a;b;c\n8,50-;(1.200,25);(3)\n'), '8,50-|(1.200,25)|(3)');
+  t.match(await rowsOf('a\n(8.50)\n', {}, 'CREATE TABLE t(a REAL)'), /line 2: .* is not a number/);
 });
 
 t.test('a number keeps its digits, or a warning says that it was rounded', async (t) => {

@@ -66,7 +66,6 @@ t.test('conversions are reported, and --no-convert turns them off', async (t) =>
     await dqlited(command(['--no-convert']));
     t.equal(await stored(), "'t','AP8='");
   }
-  t.strictSame((await load('a\n(8.50)\n', { convert: false })).rows, [['(8.50)']]);
   t.match(await dqlited(command(['--no-convert', '--blobs', 'hex'])), { code: 2 });
 });
 
