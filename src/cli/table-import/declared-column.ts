@@ -5,9 +5,8 @@ import { decimalValue, type Expectation } from './numbers.ts';
 import { type BlobEncoding, MisleadingSample, shownValue, type TableOptions } from './table.ts';
 import { Tally } from './tally.ts';
 
-/** Spreadsheets write booleans in the user's language. */
-const trueWords = /^\s*(true|t|yes|y|on|wahr|ja|vrai|oui|verdadero|s[iíì]|vero|waar)\s*$/i;
-const falseWords = /^\s*(false|f|no|n|off|falsch|nein|faux|non|falso|onwaar|nee)\s*$/i;
+const trueWords = /^\s*(true|t|yes|y|on)\s*$/i;
+const falseWords = /^\s*(false|f|no|n|off)\s*$/i;
 /**
  * Matches the values that numeric affinity would alter: it strips the leading zeros from an
  * identifier such as 007, and rounds a long number.

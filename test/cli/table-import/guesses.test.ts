@@ -116,7 +116,7 @@ t.test(
   'values fit the declared type of a column, or the import says that they do not',
   async (t) => {
     const paid = 'CREATE TABLE t(paid BOOLEAN)';
-    t.equal(await rowsOf('paid\nTRUE\nFALSE\nwahr\n1\n', {}, paid), '1 / 0 / 1 / 1');
+    t.equal(await rowsOf('paid\nTRUE\nFALSE\nyes\n1\n', {}, paid), '1 / 0 / 1 / 1');
     t.match(await load('paid\nTRUE\nmaybe\n', {}, paid), {
       said: /paid is declared BOOLEAN.*1 value, first "maybe" in line 3/,
     });
