@@ -1,13 +1,11 @@
 import { type CsvRecord, isFigure, isProse } from './csv-records.ts';
 
-/** Matches the label of a totals row or a closing balance. */
+/**
+ * Matches the label of a totals row or a closing balance. A row can begin with such a word too, so
+ * it is a reason to warn or to ask, but never to skip a line.
+ */
 const totalLabel =
   /^\s*((grand |sub)?totals?|sum|summe|gesamt(summe)?|(closing |ending |final )?balance|(end|schluss)?saldo|(neuer )?kontostand|solde)\s*(:|$|(as of|at|on|am|per|vom|au) )/i;
-/**
- * A looser pattern than `totalLabel`, for lines that follow a blank line. There, the label only has
- * to mention a total or a balance.
- */
-const totalWord = /\b(totals?|balance|solde)\b|summe\b|saldo|kontostand/i;
 /**
  * Matches the start of a remark below a table, other than a total. It also matches Ctrl-Z, with
  * which DOS programs end a file.
@@ -69,12 +67,12 @@ export class FooterJudge {
     if (record.problem !== undefined && !isSetApart) return false;
     const label = labelOf(record);
     const hasFigures = this.#beginsWithFigures();
-    if (isTotal(record) || (remarkLabel.test(label) && !this.#hasLabelledRows)) {
+    if (remarkLabel.test(label) && !this.#hasLabelledRows) {
       if (isSetApart || hasFigures || isProse(record)) return true;
-      return record.cells.length < this.#width && (isTotal(record) || /:\s*$/.test(label));
+      return record.cells.length < this.#width && /:\s*$/.test(label);
     }
     if (this.#rows === 0 || isFigure(label) || !/\p{L}{2}/u.test(label)) return false;
-    if (isSetApart) return isProse(record) || totalWord.test(label);
+    if (isSetApart) return isProse(record);
     // Treat the line as a remark only if it has at least three words. A shorter label such as
     // "Pending" may be a placeholder for the date in a real row.
     return hasFigures && isProse(record) && /^\s*\p{L}\S*(\s+\S+){2}/u.test(label);

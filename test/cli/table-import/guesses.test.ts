@@ -36,14 +36,14 @@ t.test(
   'a bank statement loads without flags, and each of its lines is accounted for',
   async (t) => {
     const table = `Tag;Text;Betrag\n${numbered(7, (i) => `0${i}.01.2026;Kauf;-8,50`)}`;
-    t.match(await load(`Konto Giro\n\n${table}\nKontostand;1.300,00 EUR\n`), {
-      said: /Betrag REAL.*lines 1-2 \(title\).*line 11 \(empty\).*line 12 \(footer\)\n {2}12: Kontostand;1.300,00 EUR\n12 lines: 1 in the header, 7 in 7 rows, 4 skipped/s,
+    t.match(await load(`Konto Giro\n\n${table}\nKontostand:;1.300,00 EUR\n`), {
+      said: /Betrag REAL.*lines 1-2 \(title\).*line 11 \(empty\).*line 12 \(footer\)\n {2}12: Kontostand:;1.300,00 EUR\n12 lines: 1 in the header, 7 in 7 rows, 4 skipped/s,
     });
     for (const title of [
       numbered(300, (i) => `Zeile ${i};Wert, ${i}`),
       '"Giro" Konto\nIBAN;DE12\n',
     ]) {
-      t.match(await load(`${title}${table}Kontostand;1.300,00 EUR`), { said: /loaded 7 rows/ });
+      t.match(await load(`${title}${table}Kontostand:;1.300,00 EUR`), { said: /loaded 7 rows/ });
     }
   },
 );
@@ -330,6 +330,8 @@ t.test('a damaged last row is not a footer', async (t) => {
     'Pending,Coffee,1,2',
     ',Coffee',
     '\nPending,Coffee',
+    'Total,5',
+    '\nAvailable balance,5',
   ]) {
     t.match(await rowsOf(`${dated}${last}\n`), /instead of 3.*--skip-footer 1/, last);
   }
@@ -341,12 +343,7 @@ t.test('a damaged last row is not a footer', async (t) => {
   ]) {
     t.match(await rowsOf(file), /instead of 3.*--skip-footer 1/, file);
   }
-  for (const last of [
-    'End of report',
-    'Total,5',
-    '\nAvailable balance,5',
-    '\nPrices may change, of course',
-  ]) {
+  for (const last of ['End of report', 'Total:,5', '\nPrices may change, of course']) {
     const { said } = await load(`${dated}${last}\n`);
     t.match(said, `: ${last.trim()}\n`);
     t.match(said, 'loaded 2 rows');
