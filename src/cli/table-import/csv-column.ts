@@ -15,6 +15,7 @@ import {
 import {
   type DecimalMark,
   MisleadingSample,
+  namedMarkOf,
   sampleRows,
   shown,
   type TableOptions,
@@ -30,18 +31,9 @@ const infinities: ReadonlyMap<string, NumberValue> = new Map([
   ['Inf', { type: 'float', value: Number.POSITIVE_INFINITY }],
   ['-Inf', { type: 'float', value: Number.NEGATIVE_INFINITY }],
 ]);
-const ipAddress = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.|$)){4}$/;
-const threeDigitList = /^\d{3}(?:,\d{3}){2,}$/;
+/** Matches an IP address, or a list such as 101,102,103. Both look like large numbers. */
+const lookalike = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.|$)){4}$|^\d{3}(?:,\d{3}){2,}$/;
 const currency = /^\s*(?:\p{Sc}|[A-Z]{3})|(?:\p{Sc}|%|[A-Z]{3})\s*$/gu;
-
-/** How a file writes its numbers. */
-export interface NumberStyle {
-  readonly mark: DecimalMark;
-  /** Whether `mark` is only a guess, because no number in the sample had a decimal mark. */
-  readonly isGuess: boolean;
-  /** Whether only the start of the file was examined. */
-  readonly isSample: boolean;
-}
 
 /**
  * Converts a cell to a value. Returns undefined if the column is declared numeric and the cell is
@@ -54,13 +46,22 @@ export type CellReader = (cell: string, isQuoted: boolean, line: number) => Valu
 class Reading {
   readonly notation: Notation;
   readonly kinds = new ValueKinds();
-  /** An example of a number that contains the decimal mark. */
+  /** The mark that can only separate thousands in this reading. */
+  readonly separator: DecimalMark;
+  /** An example of a fraction that is valid only with this decimal mark. */
   fraction: string | undefined;
   /**
    * An example of a number with thousands separators that is valid only with this decimal mark. For
    * the decimal comma, 1.250.000 is such a number.
    */
   grouped: string | undefined;
+  /** An example of a number that may be an IP address or a list. */
+  lookalike: string | undefined;
+  /** An example of any number that contains `separator`. */
+  separated: string | undefined;
+  /** An example of a number that a double would round. */
+  rounded: string | undefined;
+  readonly zeros = new TrailingZeros();
   /** An example of a number or currency amount that parses only with this mark. */
   hint: string | undefined;
   /** The number of cells that parse as numbers or currency amounts. */
@@ -68,6 +69,7 @@ class Reading {
 
   constructor(notation: Notation) {
     this.notation = notation;
+    this.separator = notation.mark === '.' ? ',' : '.';
   }
 }
 
@@ -78,8 +80,10 @@ class Reading {
 export class CsvColumn {
   /** Undefined for a column of a new table. */
   readonly declared: DeclaredColumn | undefined;
-  /** The first cell whose value depends on whether the decimal mark is a point or a comma. */
-  ambiguous: string | undefined;
+  /** Whether the column's declared type calls for numbers. */
+  readonly isNumeric: boolean;
+  /** The first cell like 1.250 and the first like 1,250, whose values depend on the decimal mark. */
+  readonly ambiguous: Partial<Record<DecimalMark, string>> = {};
   /** Whether a cell has a nonzero fraction if its point is a decimal point. */
   hasFractions = false;
   #paddedAmbiguous: string | undefined;
@@ -88,9 +92,6 @@ export class CsvColumn {
   /** Counts of the non-empty cells, in total and by kind. */
   readonly #counts = { all: 0, numbers: 0, blobs: 0 };
   readonly #rounded = new Tally();
-  readonly #addresses = new Tally();
-  readonly #lists = new Tally();
-  #zeros = new TrailingZeros();
   readonly #expectation: Expectation;
   /**
    * How many groups of digits the cells have had so far (1.250.000 has three). Identifiers such as
@@ -98,7 +99,7 @@ export class CsvColumn {
    * counts indicate real numbers.
    */
   readonly #groupCounts = new Set<number>();
-  readonly #isNumeric: boolean;
+  readonly #isMarkNamed: boolean;
   readonly #isTextual: boolean;
   readonly #nullText: string | undefined;
   readonly #converts: boolean;
@@ -112,8 +113,9 @@ export class CsvColumn {
     // For declared types such as DATE or JSON, pass the cells as text and let SQLite's affinity
     // decide what is a number.
     this.#isTextual = kind === 'text' || kind === 'other';
-    this.#isNumeric = !this.#isTextual && kind !== 'blob' && kind !== 'any';
+    this.isNumeric = !this.#isTextual && kind !== 'blob' && kind !== 'any';
     this.#expectation = declared?.expectation ?? 'nothing';
+    this.#isMarkNamed = namedMarkOf(options) !== undefined;
     this.#nullText = options.null;
     this.#isExact = isExact;
     this.#converts = options.convert !== false;
@@ -136,24 +138,32 @@ export class CsvColumn {
     if (withPoint || withComma) {
       counts.numbers++;
       this.hasFractions ||= withPoint?.type === 'float' && !Number.isInteger(withPoint.value);
-      if (this.#groupCounts.size < 2) this.#groupCounts.add(cell.split(/[.,]/).length);
+      if (!this.#groupCounts.has(1) || this.#groupCounts.size < 2) {
+        this.#groupCounts.add(cell.split(/[.,]/).length);
+      }
     } else if (this.#isExact && this.#converts && blobLiteralIn(cell)) counts.blobs++;
     else if (!marks.some((mark) => this.isNumber(cell, mark))) this.#firstText ??= cell;
     this.#learnAmount(cell, withPoint, withComma);
     // Ignore a non-numeric cell in a numeric column, so that it doesn't rule out the notation that
     // the other cells use.
-    if (this.#isNumeric && withPoint === undefined && withComma === undefined) return;
+    if (this.isNumeric && withPoint === undefined && withComma === undefined) return;
     for (const [reading, number, other] of [
       [point, withPoint, withComma],
       [comma, withComma, withPoint],
     ] as const) {
       reading.kinds.add(number ?? { type: 'text', value: cell });
       if (number === undefined) continue;
-      if (cell.includes(reading.notation.mark)) reading.fraction ??= cell;
-      else if (other === undefined && !ipAddress.test(cell)) reading.grouped ??= cell;
+      const { notation, separator } = reading;
+      if (number.isRounded) reading.rounded ??= cell;
+      if (cell.includes(separator)) reading.separated ??= cell;
+      if (plainFractionIn(cell, notation.mark)) reading.zeros.add(cell);
+      if (other !== undefined) continue;
+      if (cell.includes(notation.mark)) reading.fraction ??= cell;
+      else if (lookalike.test(cell)) reading.lookalike ??= cell;
+      else reading.grouped ??= cell;
     }
     if (withPoint && withComma && withPoint.value !== withComma.value) {
-      this.ambiguous ??= cell;
+      this.ambiguous[cell.includes('.') ? '.' : ','] ??= cell;
       if (cell.endsWith('0')) this.#paddedAmbiguous ??= cell;
     }
   }
@@ -165,7 +175,9 @@ export class CsvColumn {
    */
   get likelyThousands(): string | undefined {
     const isOpen = this.hasNumbersWith('.') && this.hasNumbersWith(',');
-    return isOpen && this.#groupCounts.has(1) ? this.#paddedAmbiguous : undefined;
+    return isOpen && !this.#isMarkNamed && this.#groupCounts.has(1)
+      ? this.#paddedAmbiguous
+      : undefined;
   }
 
   /**
@@ -183,32 +195,49 @@ export class CsvColumn {
 
   /** Whether a later cell could change how the cells seen so far are read. */
   get needsFullScan(): boolean {
-    const isOpen = this.ambiguous !== undefined && this.hasNumbersWith('.');
-    return isOpen && this.declared?.kind === 'integer';
+    const isProven = this.#isMarkNamed || marks.some((mark) => this.proofOf(mark));
+    const isAmbiguous = (this.ambiguous['.'] ?? this.ambiguous[',']) !== undefined;
+    return marks.some(
+      (mark) => this.hasNumbersWith(mark) && ((isAmbiguous && !isProven) || this.#doubtWith(mark)),
+    );
+  }
+
+  /**
+   * If the cells could be stored as numbers, but only on a guess or with a loss, returns the reason.
+   * An existing column's numeric type settles the question.
+   */
+  #doubtWith(mark: DecimalMark): string | undefined {
+    const reading = this.#readings[mark];
+    const { kinds, notation, rounded, zeros } = reading;
+    if (this.isNumeric || this.#isTextual || kinds.hasText) return undefined;
+    if (rounded) return `${shown(rounded)} has more digits than SQLite stores in a number`;
+    const unproven = this.#isMarkNamed
+      ? !(reading.fraction ?? reading.grouped) && reading.lookalike
+      : !this.proofOf(mark) && reading.separated;
+    if (unproven && notation.thousands === undefined) {
+      return `${shown(unproven)} may be a list, an address or an identifier (see --thousands)`;
+    }
+    if (mark === '.' && this.likelyThousands) {
+      return `${shown(this.likelyThousands)} may be a fraction or have a thousands separator (see --decimal)`;
+    }
+    const version = zeros.significant;
+    return (
+      version && `${shown(version)} may be a version or a code (a REAL column takes it as a number)`
+    );
   }
 
   /** Returns the warnings about the cells that have been read since the last call to `reset`. */
-  warnings(name: string): string[] {
+  warnings(name: string, mark: DecimalMark): string[] {
     const { declared, stray } = this;
-    const warnings = [
-      ...(declared?.warnings ?? []),
-      ...roundingWarnings(name, this.#rounded),
-      ...this.#zeros.warnings(name),
-      ...this.#addresses.warnings(
-        (values) =>
-          `${name} may hold IP addresses: the points were read as thousands marks in ${values} (a TEXT column keeps them)`,
-      ),
-      ...this.#lists.warnings(
-        (values) =>
-          `${name} may hold lists, which were read as numbers: ${values} (--thousands none keeps them as text)`,
-      ),
-    ];
+    const warnings = [...(declared?.warnings ?? []), ...roundingWarnings(name, this.#rounded)];
     if (declared !== undefined && declared.kind !== 'any') return warnings;
     if (stray !== undefined) {
       warnings.push(
         `${name} has mostly numbers, and is TEXT because of ${shown(stray)} (see --null)`,
       );
     }
+    const doubt = this.#doubtWith(this.#readings[mark].kinds.hasText ? ',' : mark);
+    if (doubt !== undefined) warnings.push(`${name} is TEXT, because ${doubt}`);
     return warnings;
   }
 
@@ -216,15 +245,12 @@ export class CsvColumn {
   reset(): void {
     this.declared?.reset();
     this.#rounded.reset();
-    this.#addresses.reset();
-    this.#lists.reset();
-    this.#zeros = new TrailingZeros();
   }
 
   typeWith(mark: DecimalMark): 'INTEGER' | 'REAL' | 'TEXT' | 'BLOB' | 'empty' {
     const { all, blobs } = this.#counts;
     const { type } = this.#readings[mark].kinds;
-    if (this.#isTextual) return 'TEXT';
+    if (this.#isTextual || this.#doubtWith(mark)) return 'TEXT';
     if (blobs > 0 && blobs === all) return 'BLOB';
     return type === 'mixed' ? 'TEXT' : type;
   }
@@ -232,7 +258,7 @@ export class CsvColumn {
   hasNumbersWith(mark: DecimalMark): boolean {
     if (this.#isTextual || this.declared?.kind === 'blob') return false;
     const { hasText, type } = this.#readings[mark].kinds;
-    return this.#isNumeric ? !hasText && type !== 'empty' : type === 'INTEGER' || type === 'REAL';
+    return !hasText && type !== 'empty' && (this.isNumeric || type !== 'mixed');
   }
 
   /**
@@ -243,7 +269,8 @@ export class CsvColumn {
     if (!this.hasNumbersWith(mark) || this.hasNumbersWith(mark === '.' ? ',' : '.'))
       return undefined;
     const { fraction, grouped } = this.#readings[mark];
-    return fraction ?? (this.#isNumeric || this.#groupCounts.size > 1 ? grouped : undefined);
+    const mayBeIdentifier = mark === ',' && !this.isNumeric && this.#groupCounts.size === 1;
+    return fraction ?? (mayBeIdentifier ? undefined : grouped);
   }
 
   /**
@@ -258,11 +285,12 @@ export class CsvColumn {
   /**
    * Returns the converter for this column's cells. An empty cell becomes an empty string in a text
    * column, and NULL elsewhere.
+   * @param isSample whether only the start of the file was examined
    */
-  reader(style: NumberStyle): CellReader {
+  reader(mark: DecimalMark, isSample: boolean): CellReader {
     const [nullText, isExact] = [this.#nullText, this.#isExact];
     const kind = this.declared?.isUnencoded ? 'any' : this.declared?.kind;
-    const type = this.typeWith(style.mark);
+    const type = this.typeWith(mark);
     const isNull = (cell: string, isQuoted: boolean): boolean =>
       cell === nullText && !(isExact && isQuoted);
     if (kind === 'blob' || kind === 'other') {
@@ -270,18 +298,18 @@ export class CsvColumn {
       return (cell, isQuoted) =>
         isNull(cell, isQuoted) || (!isExact && isBlank(cell)) ? nullValue : textValue(cell);
     }
-    if (type === 'BLOB' || (type === 'TEXT' && !this.#isNumeric)) {
+    if (type === 'BLOB' || (type === 'TEXT' && !this.isNumeric)) {
       const takesBlobs = isExact && this.#converts && (type === 'BLOB' || kind === 'any');
       return (cell, isQuoted) => {
         if (isNull(cell, isQuoted)) return nullValue;
         const blob = takesBlobs ? blobLiteralIn(cell) : undefined;
-        if (blob === undefined && type === 'BLOB' && style.isSample && cell.trim() !== '') {
+        if (blob === undefined && type === 'BLOB' && isSample && cell.trim() !== '') {
           throw new MisleadingSample();
         }
         return blob ?? textValue(cell);
       };
     }
-    const readNumber = this.#numberReader(style, type);
+    const readNumber = this.#numberReader(mark, isSample, type);
     // In an export, a blank cell that is not NULL is a string, if the column can hold one.
     const keepsBlanks = isExact && (kind === undefined ? type === 'empty' : kind === 'any');
     return (cell, isQuoted, line) => {
@@ -292,28 +320,35 @@ export class CsvColumn {
   }
 
   #numberReader(
-    { isGuess, isSample, mark }: NumberStyle,
+    mark: DecimalMark,
+    isSample: boolean,
     type: ColumnType,
   ): (cell: string, line: number) => Value | undefined {
-    const isNumeric = this.#isNumeric;
+    const isNumeric = this.isNumeric;
     const reading = this.#readings[mark];
     const takesOnlyNumbers = this.declared?.kind === 'integer' || this.declared?.kind === 'real';
     const takesIntegers = isNumeric || type !== 'empty';
-    const takesFractions = !isGuess && type === 'REAL';
+    const isProven = this.#isMarkNamed || this.proofOf(mark) !== undefined;
+    const takesFractions = isProven && type === 'REAL';
+    const watchesZeros = isSample && !isNumeric;
+    // Beyond the sample, these marks are new evidence, which the whole file must be checked for.
+    const unseen = marks.filter((one) => (one === mark ? !isProven : !reading.separated));
     const isNumberAtAll = (cell: string): boolean =>
       marks.some((one) => this.#numberIn(cell, this.#readings[one]));
     return (cell, line) => {
       const plain =
         (takesFractions && plainFractionIn(cell, mark)) || (takesIntegers && plainIntegerIn(cell));
-      if (plain && !isNumeric && plain.type === 'float') this.#zeros.add(cell, line);
+      if (plain && watchesZeros && plain.type === 'float') {
+        reading.zeros.add(cell);
+        if (reading.zeros.significant) throw new MisleadingSample();
+      }
       if (plain) return plain;
       if (cell.trim() === '') return nullValue;
-      if (isGuess && /[.,]/.test(cell) && isNumberAtAll(cell)) throw new MisleadingSample();
+      const isNews = isSample && unseen.some((one) => cell.includes(one));
+      if (isNews && isNumberAtAll(cell)) throw new MisleadingSample();
       const number = this.#numberIn(cell, reading);
-      if (number !== undefined && (isNumeric || fits(type, number))) {
+      if (number !== undefined && (isNumeric || (fits(type, number) && !number.isRounded))) {
         if (number.isRounded) this.#rounded.add(shown(cell), line);
-        if (!isNumeric && ipAddress.test(cell)) this.#addresses.add(shown(cell), line);
-        if (!isNumeric && threeDigitList.test(cell)) this.#lists.add(shown(cell), line);
         return number;
       }
       if (!isNumeric || (isSample && isNumberAtAll(cell))) throw new MisleadingSample();
@@ -341,6 +376,6 @@ export class CsvColumn {
     }
     point.amounts += Number(hasPoint);
     comma.amounts += Number(hasComma);
-    if (hasPoint !== hasComma && !ipAddress.test(cell)) (hasPoint ? point : comma).hint ??= cell;
+    if (hasPoint !== hasComma && !lookalike.test(cell)) (hasPoint ? point : comma).hint ??= cell;
   }
 }

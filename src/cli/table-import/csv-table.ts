@@ -4,7 +4,7 @@ import { type CellReader, CsvColumn } from './csv-column.ts';
 import { describeDelimiter, detectLayout } from './csv-layout.ts';
 import { type CsvRecord, isFigure, readLines } from './csv-records.ts';
 import { CsvRows } from './csv-rows.ts';
-import { decimalMarkOf, decimalMarkWarnings } from './decimal-mark.ts';
+import { decimalMarksOf } from './decimal-mark.ts';
 import { DeclaredColumn } from './declared-column.ts';
 import {
   distinctNames,
@@ -60,19 +60,18 @@ export async function csvTable(
   const isSample = !(await scan(file, columns, extent));
   if (isSample && columns.some((column) => column.needsFullScan)) throw new MisleadingSample();
   const newNames = distinctNames(columns.map((_, i) => names[i] ?? ''));
-  let mark: DecimalMark | undefined;
+  let marks: readonly (DecimalMark | undefined)[];
   try {
-    mark = decimalMarkOf(source.name, columns, layout.delimiter, options);
-    if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, mark ?? '.');
+    marks = decimalMarksOf(source.name, columns, layout.delimiter, options);
+    if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, marks);
     if (!existing && options.skip === undefined) refuseSecondHeader(file, columns);
   } catch (error) {
     throw isSample ? new MisleadingSample() : error;
   }
-  const style = { mark: mark ?? '.', isGuess: isSample && mark === undefined, isSample };
   const declaredColumns = columns.flatMap(({ declared }) => declared ?? []);
   for (const declared of declaredColumns) declared.decide(source.name, 'csv', isSample);
   const described = columns.map((column, i): DescribedColumn => {
-    const type = column.typeWith(style.mark);
+    const type = column.typeWith(marks[i] ?? '.');
     const isUnused =
       targets?.[i]?.isGenerated ??
       (file.header !== undefined && type === 'empty' && !names[i]?.trim());
@@ -84,20 +83,19 @@ export async function csvTable(
       name,
       type: type === 'empty' ? 'TEXT' : type,
       isUnused,
-      read: column.reader(style),
+      read: column.reader(marks[i] ?? '.', isSample),
       declared,
     };
   });
   let pass = file.pass();
   return {
     columns: described.filter(({ isUnused }) => !isUnused),
-    findings: [...findingsOf(file, mark), ...declaredColumns.flatMap(({ findings }) => findings)],
+    findings: [...findingsOf(file, marks), ...declaredColumns.flatMap(({ findings }) => findings)],
     firstConvertedIn: (line) => declaredColumns.flatMap((one) => one.firstConvertedIn(line)),
     report: () => [
       ...(existing?.generatedWarnings(described.map(({ name }) => name)) ?? []),
       ...(existing ? [] : renameWarnings(names, newNames)),
-      ...described.flatMap(({ name }, i) => columns[i]?.warnings(name) ?? []),
-      ...decimalMarkWarnings(columns, mark, options),
+      ...described.flatMap(({ name }, i) => columns[i]?.warnings(name, marks[i] ?? '.') ?? []),
       ...pass.warnings,
       ...pass.account.report(),
     ],
@@ -171,11 +169,13 @@ async function scan(
 function refuseRowAsHeader(
   { first: { cells }, location, second }: CsvRows,
   columns: readonly CsvColumn[],
-  mark: DecimalMark,
+  marks: readonly (DecimalMark | undefined)[],
 ): void {
-  const isNumber = cells.flatMap((name, i) =>
-    name.trim() !== '' && columns[i]?.hasNumbersWith(mark) ? columns[i].isNumber(name, mark) : [],
-  );
+  const isNumber = cells.flatMap((name, i) => {
+    const mark = marks[i] ?? '.';
+    if (name.trim() === '' || !columns[i]?.hasNumbersWith(mark)) return [];
+    return columns[i].isNumber(name, '.') || columns[i].isNumber(name, ',');
+  });
   const overFigures = cells.filter((name, i) => name.trim() !== '' && isFigure(second?.cells[i]));
   const signs = isNumber.length > 0 ? isNumber : overFigures.map(isFigure);
   if (signs.length === 0 || signs.includes(false)) return;
@@ -233,12 +233,16 @@ function valuesOf(
   return { rows: records.map(valuesIn), lineOf: (row) => lines[row] ?? 0 };
 }
 
-function findingsOf({ header, layout }: CsvRows, mark: DecimalMark | undefined): string[] {
+function findingsOf(
+  { header, layout }: CsvRows,
+  marks: readonly (DecimalMark | undefined)[],
+): string[] {
   const { quote } = layout;
   return [
     describeDelimiter(layout),
     ...(quote === '"' ? [] : [quote === undefined ? 'no quoting' : `quoted with ${quote}`]),
-    ...(mark === undefined ? [] : [mark === ',' ? 'decimal commas' : 'decimal points']),
+    ...(marks.includes('.') ? ['decimal points'] : []),
+    ...(marks.includes(',') ? ['decimal commas'] : []),
     header === undefined ? 'no header' : `header in line ${header.line}`,
   ];
 }

@@ -45,6 +45,8 @@ interface TargetColumn {
   readonly column: number;
   readonly type: ColumnType;
   readonly declared: DeclaredColumn | undefined;
+  /** Whether this is a new column that is TEXT because a double would round one of its numbers. */
+  readonly hasRounded: boolean;
   readonly rounded: Tally;
 }
 
@@ -106,6 +108,7 @@ export async function jsonTable(
         column: columns.indexOf(names[i] ?? ''),
         type: types[i] ?? 'mixed',
         declared: declared.get(key),
+        hasRounded: !existing && kinds.get(key)?.hasRounded === true,
         rounded: new Tally(),
       },
     ]),
@@ -149,9 +152,11 @@ function valuesOf(
       if (target?.column === -1) continue;
       // When a JSON number goes into a text column, pass its original digits as a string. If SQLite
       // converted the number to text, it might round it.
-      const isDigits = member instanceof LosslessNumber && target?.declared?.kind === 'text';
-      const expectation = target?.declared?.expectation ?? 'nothing';
-      const value = isDigits ? textValue(member.value) : valueOfMember(member, expectation);
+      const kind = target?.declared?.kind;
+      let value = valueOfMember(member, target?.declared?.expectation ?? 'nothing');
+      const isRounded = value !== undefined && 'isRounded' in value;
+      const isText = kind === 'text' || target?.hasRounded || (isRounded && kind === 'any');
+      if (isText && member instanceof LosslessNumber) value = textValue(member.value);
       if (value === undefined) {
         throw badLine(
           file,
@@ -159,7 +164,9 @@ function valuesOf(
           `${shown(key)} has the value ${written(member)}, ${typeof member === 'string' ? 'which contains half a character' : 'a number that is too large'}`,
         );
       }
-      if (target === undefined || !fits(target.type, value)) throw new MisleadingSample();
+      if (target === undefined) throw new MisleadingSample();
+      const isMisfit = !fits(target.type, value) || (isRounded && kind === undefined);
+      if (isMisfit && !target.hasRounded) throw new MisleadingSample();
       if (values[target.column] !== undefined)
         throw badLine(
           file,

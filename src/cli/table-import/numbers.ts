@@ -29,7 +29,7 @@ const plainFraction = {
   '.': /^-?(?:0|[1-9]\d*)\.\d+$/,
   ',': /^-?(?:0|[1-9]\d*),\d+$/,
 };
-const decimalNumber = /^([-+]?)(?=\.?\d)(\d*)(?:\.(\d+))?(?:e([-+]?\d+))?$/i;
+const decimalNumber = /^([-+]?)(?=\.?\d)(\d*)(?:\.(\d*))?(?:e([-+]?\d+))?$/i;
 
 /**
  * Matches identifiers that look like numbers, such as 007, +49, +1.555.123.456 and 12E3. The match
@@ -62,8 +62,9 @@ export function notationOf(mark: DecimalMark, thousands: ThousandsMark | undefin
   // In Indian notation, the groups above the thousands have two digits.
   const indian = thousands === ',' ? '|[1-9]\\d?(?:,\\d\\d)+,\\d{3}' : '';
   const whole = `\\d*|[1-9]\\d{0,2}(?<group>${group})\\d{3}(?:\\k<group>\\d{3})*${indian}`;
+  const fraction = mark === '.' ? '\\d*' : '\\d+';
   const spelling = new RegExp(
-    `^(?<sign>[-+−]?)(?<whole>${whole})(?:[${mark}](?<fraction>\\d+))?(?<exponent>e[-+]?\\d+)?$`,
+    `^(?<sign>[-+−]?)(?<whole>${whole})(?:[${mark}](?<fraction>${fraction}))?(?<exponent>e[-+]?\\d+)?$`,
     'i',
   );
   return { mark, thousands, spelling };
@@ -110,7 +111,8 @@ export function numberIn(
 ): NumberValue | undefined {
   const plain = plainIntegerIn(cell) ?? plainFractionIn(cell, mark);
   if (plain !== undefined) return plain;
-  const text = cell.trim();
+  // A number such as 5. has the same value in any notation, so it is no evidence of the mark.
+  const text = cell.trim().replace(/^([-+−]?\d+)\.$/, `$1${mark}0`);
   const parts = spelling.exec(text)?.groups;
   if (parts === undefined) return undefined;
   const { exponent = '', fraction, sign, whole = '' } = parts;
@@ -176,8 +178,11 @@ export class ValueKinds {
   #hasLongInteger = false;
   hasFloat = false;
   hasText = false;
+  /** Whether a number has more digits than a double can hold. */
+  hasRounded = false;
 
   add(value: Value): void {
+    this.hasRounded ||= 'isRounded' in value;
     if (value.type === 'integer') {
       this.#hasInteger = true;
       this.#hasLongInteger ||= isLong(value.value);
@@ -188,6 +193,7 @@ export class ValueKinds {
   /** The inferred type, or `mixed` if no single type fits all values. */
   get type(): ColumnType {
     const hasNumber = this.#hasInteger || this.hasFloat;
+    if (this.hasRounded) return 'TEXT';
     if (this.hasText) return hasNumber ? 'mixed' : 'TEXT';
     if (this.hasFloat) return this.#hasLongInteger ? 'mixed' : 'REAL';
     return hasNumber ? 'INTEGER' : 'empty';

@@ -42,6 +42,12 @@ export interface TableOptions {
   readonly null?: string | undefined;
 }
 
+/** Returns the decimal mark that the options state or imply. */
+export function namedMarkOf({ decimal, thousands }: TableOptions): DecimalMark | undefined {
+  if (decimal === undefined && thousands === '.') return ',';
+  return decimal ?? (thousands === ',' ? '.' : undefined);
+}
+
 /** The maximum row length, in characters, so that an unclosed quote cannot exhaust memory. */
 export const maxRowLength = 16 * 1024 ** 2;
 

@@ -98,11 +98,20 @@ function randomFile(random) {
     '--header': { header: true },
   };
   const rows = cells.map((row) => row.map(([value]) => value));
-  // As documented, the importer reads the dot in 12.500 as a decimal point unless another cell
-  // shows it to be a thousands separator (by containing a comma or two dots). If no cell does, pass
-  // the separator explicitly.
-  const written = cells.flatMap((row) => row.filter(([value]) => typeof value !== 'string'));
-  const lacksEvidence = thousands === '.' && !written.some(([, cell]) => /,|\..*\./.test(cell));
+  // As documented, the importer reads the dot in 12.500 as a decimal point, and keeps 1.250.000 as
+  // text, unless the same column shows that dots separate thousands. If an integer column may not,
+  // pass the separator explicitly.
+  const lacksEvidence =
+    thousands === '.' &&
+    types.some((type, i) => {
+      const dots = new Set(
+        cells
+          .map((row) => row[i][1])
+          .filter(Boolean)
+          .map((cell) => cell.split('.').length - 1),
+      );
+      return type === 'integer' && (dots.has(2) ? dots.size === 1 : dots.has(1));
+    });
   const given = {
     ...(lacksEvidence && { thousands }),
     ...(encoding === 'windows-1252' && { encoding }),

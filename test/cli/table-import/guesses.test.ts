@@ -90,26 +90,39 @@ t.test('quoted cells keep their line ends, also after a space', async (t) => {
   t.equal(await rowsOf('id,note\r1,"a\nb\nc"\r2,d\r'), '1|a\nb\nc / 2|d');
 });
 
-t.test('all columns together show what a point in a number means', async (t) => {
+t.test('only a flag or its own column makes a mark a thousands separator', async (t) => {
   const towns = 'Stadt\tEinwohner\tBetriebe\nAburg\t1.250.000\t12.500\nCdorf\t950\t12\n';
-  t.equal(await rowsOf(towns), 'Aburg|1250000|12500 / Cdorf|950|12');
+  t.match(await rowsOf(towns), /"12.500" beside "1.250.000".*--decimal/);
+  t.equal(await rowsOf(towns, { decimal: ',' }), 'Aburg|1250000|12500 / Cdorf|950|12');
+  t.equal(await rowsOf('a\tb\n1.250.000\tx\n12.500\ty\n'), '1250000|x / 12500|y');
+  t.equal(await rowsOf('a,b\n"1,250",x\n"12,500.25",y\n'), '1250|x / 12500.25|y');
+  const fuel = 'lat;diesel\n52.520008;1,759\n50.937531;1,689\n';
+  for (const schema of ['', 'CREATE TABLE t(lat REAL, diesel REAL)']) {
+    t.match(await rowsOf(fuel, {}, schema), /"1,759".*--thousands none/);
+    t.equal(await rowsOf(fuel, { thousands: 'none' }, schema), '52.520008|1.759 / 50.937531|1.689');
+    t.match(await rowsOf('lat;diesel\n52.520;5,50\n', {}, schema), /"52.520" beside "5,50"/);
+    t.equal(await rowsOf('lat;diesel\n52,52;1,759\n', {}, schema), '52.52|1.759');
+  }
+  t.match(await rowsOf('floors\tweight\n1,2\t1.250\n3\t2.500\n'), /"1.250" beside "1,2"/);
+  t.match(await rowsOf('floors\trent\n1,2\t1,250\n'), /"1,250".*--decimal/);
+  t.match(await rowsOf('price,weight\n2.5,"1,250"\n'), /"1,250".*--decimal/);
+  t.equal(await rowsOf('price,floors\n2.5,"1,2"\n'), '2.5|1,2');
   t.match(await rowsOf('a\tb\n12.500\t3,50 €\n'), /"12.500" beside "3,50 €".*--decimal/);
   t.equal(await rowsOf('a\tb\n12.500\t192.168.100.200\n'), '12.5|192.168.100.200');
   t.equal(await rowsOf('a\tb\n12.500\tx\n', { thousands: '.' }), '12500|x');
   t.equal(await rowsOf('a\tb\n1,500\tx\n', { thousands: 'none' }), '1.5|x');
   t.equal(await rowsOf('a\tb\n1 500\tx\n', { thousands: 'space' }), '1500|x');
   t.match(await rowsOf('a\n12.500\n', {}, 'CREATE TABLE t(a INTEGER)'), /--decimal/);
-  t.match(
-    await rowsOf('tags,kg\n"1,2",1.250\n"3,10",2.500\n'),
-    /"1.250" and like "1,2".*--decimal/,
-  );
+  t.match(await rowsOf('tags,kg\n"1,2",1.250\n"3,10",2.500\n'), /"1.250" beside "1,2".*--decimal/);
   t.match(await rowsOf('item,kg\na,1.250\nb,"2,5"\n'), /"1.250" and like "2,5".*--decimal/);
   t.match(await load('a;b\n3.5;x\n2,5;y\n', { decimal: ',' }, 'CREATE TABLE t(a DECIMAL, b)'), {
     said: /a is declared DECIMAL.*"3.5"/,
   });
   t.equal(await rowsOf('a;b\n1.200;3,5\n', {}, 'CREATE TABLE t(a DATE, b REAL)'), '1.2|3.5');
-  const late = await load(`a\tb\n${numbered(20_000, () => '12.500\t1')}1.200\t1.250.000\n`);
+  const late = await load(`a\tb\n${numbered(20_000, () => '12.500\t1')}1.250.000\t1\n`);
   t.equal(late.rows[0][0], 12_500n);
+  const lateFuel = `lat;diesel\n${numbered(20_000, () => '52.5;2')}52.5;1,759\n`;
+  t.match(await rowsOf(lateFuel), /"1,759".*--decimal/);
 });
 
 t.test(
@@ -167,7 +180,6 @@ t.test('a number keeps its digits, or a warning says that it was rounded', async
     }
   }
   t.strictSame((await load('v\n9007199254740993.0\n')).rows, [[9007199254740993n]]);
-  t.match((await load('v\n12345678901234567.89\n')).said, /rounded 1 value/);
 });
 
 t.test('a table is never skipped as the title or the footer of another', async (t) => {
@@ -373,22 +385,13 @@ t.test('a first table is not a title, but the summary of an account is', async (
   }
 });
 
-t.test('renamed columns and lost trailing zeros get a warning', async (t) => {
+t.test('renamed columns get a warning', async (t) => {
   t.match(
     (await load('a,b,A\nx,y,z\n')).said,
     /"A" appears more than once: column 3 is called A_2/,
   );
   t.match((await load('{"a":1,"A":2}')).said, /column 2 is called A_2/);
   t.notMatch((await load(' a ,,b\nx,y,z\n')).said, /more than once/);
-  for (const other of ['1.1', '1.9']) {
-    t.match(
-      (await load(`v\n${other}\n1.10\n`)).said,
-      /"1.10" in line 3 was loaded as the number 1.1/,
-    );
-  }
-  for (const cells of ['1.10\n2.25\n3', '1.0\n2.25', '-1.5\n2.50']) {
-    t.notMatch((await load(`v\n${cells}\n`)).said, /versions/, cells);
-  }
 });
 
 t.test('a header with unnamed columns is not skipped as a title', async (t) => {
@@ -402,14 +405,76 @@ t.test('a header with unnamed columns is not skipped as a title', async (t) => {
   }
 });
 
-t.test('lost trailing zeros are reported with decimal commas, too', async (t) => {
-  const { said } = await load('id,tags\n1,"1,2"\n2,"5,10"\n3,"5,1"\n');
-  t.match(said, /"5,10" in line 3 was loaded as the number 5.1/);
+t.test('a new column is TEXT if a number would change one of its values', async (t) => {
+  const column = async (cells, options) => {
+    const { error, rows, said } = await load(`v\tw\n${cells.join('\tx\n')}\tx\n`, options);
+    return { error, values: rows?.map(([value]) => value), said };
+  };
+  for (const cells of [
+    ['3.9', '3.10', '3.1'],
+    ['1,2', '5,10'],
+    ['0.1', '12345678901234567.89'],
+    ['10', '2.500'],
+    ['201,202', '101,102,103'],
+    ['192.168.100.200', '10.100.200.100'],
+    ['123.456.789', '987.654.321'],
+  ]) {
+    const { said, values } = await column(cells);
+    t.strictSame(values, cells);
+    t.match(said, /v TEXT.*v is TEXT, because "/s);
+    const late = [...Array(20_000).fill(cells[0]), ...cells];
+    t.strictSame((await column(late)).values, late, 'also beyond the sample');
+  }
+  for (const [cells, values, options] of [
+    [
+      ['1.10', '2.25', '3'],
+      [1.1, 2.25, 3],
+    ],
+    [
+      ['-1.5', '2.50'],
+      [-1.5, 2.5],
+    ],
+    [
+      ['10.000', '2.500'],
+      [10, 2.5],
+    ],
+    [
+      ['331,893,745', '83,240,525'],
+      [331893745n, 83240525n],
+    ],
+    [['10', '2.500'], [10n, 2500n], { thousands: '.' }],
+    [['10', '2.500'], [10, 2.5], { decimal: '.' }],
+    [['101,102,103'], [101102103n], { thousands: ',' }],
+    [['10.100.200.100'], ['10.100.200.100'], { decimal: ',' }],
+  ]) {
+    t.strictSame((await column(cells, options)).values, values);
+  }
+  t.match(await rowsOf('v\n10\n2.500\n', {}, 'CREATE TABLE t(v REAL)'), /"2.500".*--decimal/);
+  t.equal(await rowsOf('v\n3.9\n3.10\n', {}, 'CREATE TABLE t(v REAL)'), '3.9 / 3.1');
+  for (const count of [1, 20_000]) {
+    const json = `${numbered(count, () => '{"v":0.10}')}{"v":12345678901234567.89}`;
+    const { rows, said } = await load(json);
+    t.strictSame([rows[0], rows.at(-1)], [['0.10'], ['12345678901234567.89']]);
+    t.match(said, '(v TEXT)');
+  }
+  const untyped = await load('{"v":12345678901234567.89}', {}, 'CREATE TABLE t(v)');
+  t.strictSame(untyped.rows, [['12345678901234567.89']]);
 });
 
-t.test('IP addresses that are read as numbers get a warning', async (t) => {
-  const { said } = await load('ip;v\n192.168.100.200;1,5\n10.100.200.100;2,5\n');
-  t.match(said, /may hold IP addresses.*2 values, first "192.168.100.200" in line 2/);
+t.test('a number may end with a point', async (t) => {
+  const file = 'n,r\n1.,-1670.\n25.,2.5\n3,1.E-05\n';
+  const { rows } = await load(file, {}, 'CREATE TABLE t(n INTEGER, r REAL)');
+  t.strictSame(rows, [
+    [1n, -1670],
+    [25n, 2.5],
+    [3n, 0.00001],
+  ]);
+  t.strictSame((await load(file)).rows, [
+    [1, -1670],
+    [25, 2.5],
+    [3, 0.00001],
+  ]);
+  t.strictSame((await load('a;b;c;d\n5.;2,5;007.;.\n')).rows, [[5, 2.5, '007.', '.']]);
 });
 
 t.test('a repeated header and shifted cells are loaded with a warning', async (t) => {
@@ -444,15 +509,6 @@ t.test('a byte order mark overrules --encoding, and invalid bytes are named by l
   for (const end of ['\xe9\nx\n', '\xe2\x82']) {
     const damaged = Buffer.concat([valid, Buffer.from(end, 'latin1')]);
     t.match(await rowsOf(damaged), /line 30002: the text is not in utf-8.*--encoding/);
-  }
-});
-
-t.test('a point that may separate thousands gets a warning beside whole numbers', async (t) => {
-  const text = 'sku\tcount\nA\t10\nB\t2.500\n';
-  t.match((await load(text)).said, /"2.500" was read with a decimal point.*--thousands \./);
-  t.equal(await rowsOf(text, { thousands: '.' }), 'A|10 / B|2500');
-  for (const other of ['n\n10.000\n2.500\n', 'n\n10\n2.125\n', 'n,m\n10,0.5\n2.500,1\n']) {
-    t.notMatch((await load(other)).said, /--thousands/, other);
   }
 });
 

@@ -1,9 +1,7 @@
 // Plan: long
 
-import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import t from 'tap';
-import { builtRelease } from '../../support/built-release.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { importerFor } from './importer.ts';
 
@@ -18,7 +16,7 @@ async function prepare(file, columns) {
   await exec(`DROP TABLE IF EXISTS t; ${columns ? `CREATE TABLE t (${columns})` : ''}`);
 }
 
-/** Each entry has a file, the rows that 0.2.0 stores, and optionally a table's columns and flags. */
+/** Each entry has a file, its rows, and optionally a table's columns and flags. */
 const files = [
   ['id,name,deleted_at\n1,Ann,\n2,Bob, \n', "1,'Ann',null 2,'Bob',null"],
   ['show,years\nA,1999\nB,2019-\n', "'A','1999' 'B','2019-'"],
@@ -34,23 +32,13 @@ const files = [
   ['n,ok\n1,\n2,Y\n3,N\n', "1,null 2,'Y' 3,'N'", "n, ok BOOLEAN CHECK (ok IN ('Y', 'N'))"],
   ['{"ok":"t"}', "'t'", "ok BOOL CONSTRAINT flag CHECK (ok GLOB '[tf]')"],
   ['h,n\nd41d8cd9,12\n,345\n', "'d41d8cd9',12 '',345", 'h BLOB, n BLOB'],
-  ['a,n\nx,"101,102,103"\ny,"1,250"\n', "'x',101102103 'y',1250"],
 ];
 
-t.test('files that 0.2.0 loads correctly give the same rows', async (t) => {
+t.test('ordinary files load without a question', async (t) => {
   for (const [file, rows, columns, flags = []] of files) {
     await prepare(file, columns);
     const { code, err } = await dqlited(command(flags));
     t.equal(code === 0 ? shown(await select('SELECT * FROM t')) : err, rows, file);
-  }
-});
-
-t.test('0.2.0 itself stores the expected rows', async (t) => {
-  const program = builtRelease('e44ef18a');
-  for (const [file, rows, columns, flags = []] of files) {
-    await prepare(file, columns);
-    execFileSync(program, command(flags), { stdio: 'pipe' });
-    t.equal(shown(await select('SELECT * FROM t')), rows, file);
   }
 });
 
@@ -78,12 +66,4 @@ t.test('only the column whose constraint rejects converted values stays as writt
   t.match((await into('a,b\nY,Y\n', 'a BOOL, b BOOL, CHECK (NOT (a AND b))')).error, /CHECK/);
   t.match((await into('a\nY\nyes\n', 'a BOOL UNIQUE')).error, /line 3: UNIQUE/);
   t.match((await into('a\nY\nno\n', "a BOOL CHECK (a IN ('Y', 'N'))")).error, /line 3: CHECK/);
-});
-
-t.test('lists and IP addresses that are read as numbers are reported', async (t) => {
-  const rooms = 'id,rooms\n1,"101,102,103"\n2,"201,202"\n';
-  t.match((await load(rooms)).said, /may hold lists.*--thousands none/);
-  t.equal((await load(rooms, { thousands: 'none' })).rows[0][1], '101,102,103');
-  t.equal((await load(rooms)).rows[0][1], 101102103n);
-  t.match((await load('ip;v\n10.100.200.100;2,5\n')).said, /may hold IP addresses/);
 });
