@@ -3,7 +3,7 @@ import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { FeedDirectory } from './feed-directory.ts';
 import type { FeedLog, Range } from './feed-log.ts';
-import { type Outcome, type Piece, requestFormats, supportOf } from './pieces.ts';
+import { keepsFeeds, type Outcome, type Piece } from './pieces.ts';
 import { DamagedFeedError, decodeRecords } from './record.ts';
 import type { Segment } from './segment.ts';
 
@@ -13,11 +13,6 @@ export interface BackfillDependencies {
   readonly dial: Dial;
   readonly directory: Pick<FeedDirectory, 'newSegment'>;
   readonly historyOf: (database: string) => Promise<string>;
-  /**
-   * Called before storing a copied record that is in format 2, the newer record format, so that
-   * this server can switch to that format.
-   */
-  readonly onFormat2: () => void;
   /** Called after gaps have been at least partly filled. */
   readonly onFilled: () => void;
 }
@@ -127,14 +122,12 @@ export class Backfill {
 
   /** Copies the newest part of the gap from another server, at most one segment at a time. */
   async #copy(connection: Connection, log: FeedLog, gap: Range): Promise<Outcome> {
-    const { directory, historyOf, onFormat2 } = this.#deps;
+    const { directory, historyOf } = this.#deps;
     const history = await historyOf(log.database);
-    const support = await supportOf(connection, this.#within(responseTimeoutMs));
-    if (support === 'none') return 'lacking';
-    const format = requestFormats[support === 'older' ? 1 : 2];
+    if (!(await keepsFeeds(connection, this.#within(responseTimeoutMs)))) return 'lacking';
     const ask = (segment: number, offset: number): Promise<Piece> => {
       const position = { filename: log.database, history, index: gap.to, segment, offset };
-      const request = { kind: 'changes', format, ...position } as const;
+      const request = { kind: 'changes', format: 2n, ...position } as const;
       return connection.ask(request, 'changes', this.#within(responseTimeoutMs));
     };
     const first = await ask(0, 0);
@@ -142,7 +135,7 @@ export class Backfill {
     const from = Math.max(first.from, gap.from);
     const copy = directory.newSegment({ from, to: gap.to, mark: first.mark });
     try {
-      for (let piece = first, offset = 0; await copyPiece(piece, copy, onFormat2); ) {
+      for (let piece = first, offset = 0; await copyPiece(piece, copy); ) {
         offset += piece.records.length;
         piece = await ask(first.segment, offset);
         if (piece.segment !== first.segment) await copy.remove();
@@ -166,15 +159,10 @@ export class Backfill {
  * Appends the received records that fall within the index range of the segment `copy`. Returns true
  * if more records may follow.
  */
-async function copyPiece(
-  { records: bytes }: Piece,
-  copy: Segment,
-  onFormat2: () => void,
-): Promise<boolean> {
+async function copyPiece({ records: bytes }: Piece, copy: Segment): Promise<boolean> {
   const records = decodeRecords(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
   for (const record of records) {
     if (record.index > copy.to) return false;
-    if (record.format === 2) onFormat2();
     if (record.index > copy.from) await copy.append(record);
     else [copy.mark, copy.lastMark] = [record.mark, record.mark];
   }

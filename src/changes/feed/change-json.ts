@@ -9,7 +9,6 @@ import {
   type SchemaChange,
   type SqlValue,
 } from '../diff/change.ts';
-import type { StoredFormat } from './record.ts';
 import { blobMark, rawTextMark } from './value-marks.ts';
 
 /** The final event in a database's feed. */
@@ -22,9 +21,12 @@ export interface DatabaseDrop {
 /** One element of `changes` in a line of the feed. */
 export type FeedEvent = Change | DatabaseDrop;
 
-/** Serializes an event as it is stored in a record. */
-export function eventJson(event: Exclude<FeedEvent, OmittedRows>, format: StoredFormat): Text {
-  const valueJson = format === 1 ? plainJson : markedJson;
+/** Serializes an event. A record stores it with marked values (see value-marks.ts). */
+export function eventJson(
+  event: Exclude<FeedEvent, OmittedRows>,
+  values: 'plain' | 'marked',
+): Text {
+  const valueJson = values === 'plain' ? plainJson : markedJson;
   if (!('type' in event)) return rowJson(event, valueJson);
   return event.type === 'database'
     ? escapedBreaks(JSON.stringify(event))

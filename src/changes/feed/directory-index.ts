@@ -12,7 +12,7 @@ import type { SegmentState } from './segment.ts';
  *   1, 2, ...     the segment files (see record.ts)
  *   index.json    { "format": 1 or 2, "checksum": CRC-32 of the JSON text of `feeds`, "feeds": [StoredFeed, ...] }
  *
- * Format 2 means that existing records may be in format 2, and that all new ones will be.
+ * In format 1, which is only read, all records are in format 1. In format 2, they may be in either.
  *
  * The index is replaced before each snapshot and checkpoint, once all data that it references is
  * durable. On startup, unreferenced files are deleted, and later commits are recorded again as the
@@ -85,10 +85,9 @@ export function* encodeFeeds(feeds: Iterable<StoredFeed>): Work<EncodedFeeds> {
 /** Replaces the index, and resolves once it is durable. */
 export async function writeIndex(
   directory: string,
-  format: StoredFormat,
   { checksum, pieces }: EncodedFeeds,
 ): Promise<void> {
-  const head = Buffer.from(`{"format":${format},"checksum":${checksum},"feeds":`);
+  const head = Buffer.from(`{"format":2,"checksum":${checksum},"feeds":`);
   await replace(join(directory, indexName), Buffer.concat([head, ...pieces, Buffer.from('}\n')]));
   await new NodeDisk().syncDirectory(directory);
 }

@@ -11,7 +11,7 @@ import {
   type StoredFeed,
   writeIndex,
 } from './directory-index.ts';
-import { DamagedFeedError, type StoredFormat } from './record.ts';
+import { DamagedFeedError } from './record.ts';
 import { Segment, type SegmentDirectory, type SegmentState } from './segment.ts';
 
 /** A feed whose segments are open. */
@@ -31,11 +31,6 @@ const queueCount = 3;
  */
 export class FeedDirectory implements SegmentDirectory {
   readonly onFailure: SegmentDirectory['onFailure'];
-  /**
-   * The record format that index.json declares. Undefined while the directory has no feeds and no
-   * format has been chosen.
-   */
-  format: StoredFormat | undefined;
   readonly #directory: string;
   readonly #path: string;
   readonly #queues: Promise<void>[] = [];
@@ -102,7 +97,6 @@ export class FeedDirectory implements SegmentDirectory {
     if (stored !== undefined) unused.delete(indexName);
     for (const name of unused) await rm(join(this.#path, name), { recursive: true, force: true });
     this.#hasFeeds = feeds.length > 0;
-    if (this.#hasFeeds) this.format = stored?.format;
     return feeds;
   }
 
@@ -123,7 +117,7 @@ export class FeedDirectory implements SegmentDirectory {
     for (const { synced } of syncing) await synced;
     const encoded = await inSlices(encodeFeeds(withoutLost(syncing)));
     await this.create();
-    await writeIndex(this.#path, this.format ?? 1, encoded);
+    await writeIndex(this.#path, encoded);
     if (!this.#hasFeeds) await new NodeDisk().syncDirectory(this.#directory);
     this.#hasFeeds = feeds.length > 0;
   }

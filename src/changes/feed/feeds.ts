@@ -15,8 +15,7 @@ import { expire, maxFallbackBytes, type Retention, segmentLimits } from './expir
 import { Feed } from './feed.ts';
 import { FeedDirectory, type OpenFeed } from './feed-directory.ts';
 import { FeedLog } from './feed-log.ts';
-import { FormatChoice } from './format-choice.ts';
-import { noPiece, type Piece, pieceOf, requestFormats } from './pieces.ts';
+import { noPiece, type Piece, pieceOf } from './pieces.ts';
 
 export interface FeedsDependencies extends Pick<BackfillDependencies, 'dial' | 'others'> {
   /** The data directory. */
@@ -41,7 +40,6 @@ const upkeepMs = 500;
  */
 export class Feeds implements CommitSubscriber {
   readonly backfill: Backfill;
-  readonly choice: FormatChoice;
   readonly #deps: FeedsDependencies;
   readonly #directory: FeedDirectory;
   readonly #feeds = new Map<string, Feed>();
@@ -69,20 +67,11 @@ export class Feeds implements CommitSubscriber {
   private constructor(deps: FeedsDependencies, directory: FeedDirectory) {
     this.#deps = deps;
     this.#directory = directory;
-    const onUpgrade = (): void => {
-      directory.format = 2;
-      void this.#save();
-    };
-    this.choice = new FormatChoice(
-      { dial: deps.dial, others: deps.others, onUpgrade },
-      directory.format,
-    );
     this.backfill = new Backfill({
       dial: deps.dial,
       others: deps.others,
       directory: this.#directory,
       historyOf: (database) => this.historyOf(database),
-      onFormat2: () => this.choice.upgrade(),
       onFilled: () => void this.#save(),
     });
   }
@@ -103,13 +92,8 @@ export class Feeds implements CommitSubscriber {
 
   /** Serves a backfill request from another server that has a gap in its feed. */
   async piece(question: RequestOf<'changes'>): Promise<Piece> {
-    const { filename, format, history, index } = question;
-    const isUpgraded = this.choice.format === 2;
-    if (filename === '') return noPiece(isUpgraded ? 'upgraded' : 'ready');
-    // The requesting server reads only record format 1 (it may have been downgraded to release
-    // 0.2.0), while this server writes format 2. Respond as if this server did not have the
-    // records.
-    if (isUpgraded && format === requestFormats[1]) return noPiece('lacking');
+    const { filename, history, index } = question;
+    if (filename === '') return noPiece('upgraded');
     if (this.#deps.machine.appliedIndex < index) return noPiece('behind');
     // The two servers disagree on the hash of the cluster and database names. This may be
     // temporary, because a new member can receive its snapshot before it learns the cluster name,
@@ -190,7 +174,7 @@ export class Feeds implements CommitSubscriber {
   /** Resolves once all file writes have finished. Call this after Raft has stopped. */
   async stop(): Promise<void> {
     clearInterval(this.#upkeep);
-    await Promise.all([this.backfill.stop(), this.choice.settled()]);
+    await this.backfill.stop();
     for (const { recorder } of this.#feeds.values()) await recorder.stop();
     await this.#save();
   }
@@ -230,7 +214,6 @@ export class Feeds implements CommitSubscriber {
       log: new FeedLog(this.#directory, segmentLimits(retention), stored),
       machine,
       schemaQueries,
-      choice: this.choice,
       maxFallbackBytes: maxFallbackBytes(retention),
       onFailure: rateLimited((index: number, err: unknown) =>
         logger.error({ err, database, index }, 'cannot compute the changes of a commit'),
@@ -248,7 +231,6 @@ export class Feeds implements CommitSubscriber {
     // Wait until the databases have been restored, because until then we cannot tell which feeds
     // are enabled.
     if (!machine.follows && machine.leadingTerm === undefined) return;
-    if (feeds.some(({ isOn }) => isOn)) this.choice.keepAsking();
     const logs = feeds.filter(({ state }) => state !== 'resuming').map(({ log }) => log);
     expire(logs, retention, Date.now());
     for (const feed of feeds) if (this.#isObsolete(feed)) this.#forget(feed);

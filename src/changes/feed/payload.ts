@@ -18,7 +18,7 @@ import { renderValues, type ValueFormat, withoutLineBreaks } from './value-marks
  * In format 2, the label is a `Scope` as JSON, and values carry type marks (see value-marks.ts). An
  * empty run is a placeholder for rows that were too large to store, so its readers must start over.
  *
- * In format 1, the label is a NUL-separated list of table names: two for a renamed table or a
+ * In format 1, which is only read, the label is a NUL-separated list of table names: two for a renamed table or a
  * shadow table, and none for a database-level event. There are no type marks and no fallbacks.
  */
 
@@ -62,12 +62,9 @@ export type Shortfall = 'untyped' | 'renamed';
  * Encodes events into payloads, one for each line of the feed. The last payload is returned, and
  * all earlier ones are yielded.
  */
-export function* payloadsOf(
-  events: Iterable<FeedEvent | Wait>,
-  format: StoredFormat,
-): Generator<Buffer | Step, Buffer> {
+export function* payloadsOf(events: Iterable<FeedEvent | Wait>): Generator<Buffer | Step, Buffer> {
   let payload = new PayloadWriter();
-  const labelOf = format === 1 ? namesOf : scopeLabels();
+  const labelOf = scopeLabels();
   for (const event of events) {
     if (event === undefined || event instanceof Promise) {
       yield event ?? searchWork;
@@ -82,7 +79,7 @@ export function* payloadsOf(
       continue;
     }
     payload.beginEvent(labelOf(event));
-    const json = eventJson(event, format);
+    const json = eventJson(event, 'marked');
     for (const piece of typeof json === 'string' ? [json] : json) {
       payload.write(piece);
       yield stepWork + piece.length;
@@ -147,16 +144,6 @@ function scopeLabels(): (event: FeedEvent) => string {
     last = scope;
     return label;
   };
-}
-
-/** Returns an event's format 1 label: the names of the tables that it concerns. */
-function namesOf(event: FeedEvent): string {
-  if (!('table' in event)) return '';
-  const oldName = 'type' in event ? event.oldName : undefined;
-  if (oldName !== undefined) return `${event.table}\0${oldName}`;
-  // A table name may be empty. Use a NUL in that case, because an empty label denotes a
-  // database-level event.
-  return (event.scope?.tables.join('\0') ?? event.table) || '\0';
 }
 
 class PayloadWriter {

@@ -16,12 +16,6 @@ export type Piece = ResponseOf<'changes'>;
  */
 export type Outcome = 'found' | 'expired' | 'lacking' | 'behind';
 
-/**
- * The values of a backfill request's `format` field, keyed by the newest record format that the
- * requesting server can read.
- */
-export const requestFormats = { 1: 0n, 2: 2n } as const;
-
 /** The subset of `Feed` that is needed to serve backfill requests. */
 interface PieceSource {
   readonly log: FeedLog;
@@ -31,37 +25,27 @@ interface PieceSource {
 }
 
 /**
- * The feed formats that a server supports:
- * - `none`: no feeds at all (C servers and releases before 0.2.0).
- * - `older`: format 1 only.
- * - `ready`: format 2 as well.
- * - `upgraded`: it already writes format 2.
- */
-export type Support = 'none' | 'older' | 'ready' | 'upgraded';
-
-/**
- * Probes which feed formats a server supports, with a backfill request that names no database. The
- * request's `format` field must be 0, because C dqlite interprets this request type as DESCRIBE,
- * which allows no other value.
+ * Checks whether a server keeps feeds, with a backfill request that names no database. The request's
+ * `format` field must be 0, because C dqlite interprets this request type as DESCRIBE, which allows
+ * no other value.
  * @throws ClientError
  */
-export async function supportOf(connection: Connection, signal: AbortSignal): Promise<Support> {
+export async function keepsFeeds(connection: Connection, signal: AbortSignal): Promise<boolean> {
   const nowhere = { filename: '', history: '', index: 0, segment: 0, offset: 0 };
   try {
-    const request = { kind: 'changes', format: requestFormats[1], ...nowhere } as const;
-    const { outcome } = await connection.ask(request, 'changes', signal);
-    return outcome === 'ready' || outcome === 'upgraded' ? outcome : 'older';
+    await connection.ask({ kind: 'changes', format: 0n, ...nowhere }, 'changes', signal);
+    return true;
   } catch (error) {
-    if (error instanceof ClientError && ['protocol', 'refused'].includes(error.code)) return 'none';
+    if (error instanceof ClientError && ['protocol', 'refused'].includes(error.code)) return false;
     throw error;
   }
 }
 
 /**
  * Builds a backfill response that carries no records.
- * @param outcome `ready` and `upgraded` are used only in response to a probe (see `supportOf`)
+ * @param outcome `upgraded` is the response to `keepsFeeds`
  */
-export function noPiece(outcome: Exclude<Outcome, 'found'> | 'ready' | 'upgraded'): Piece {
+export function noPiece(outcome: Exclude<Outcome, 'found'> | 'upgraded'): Piece {
   return { kind: 'changes', outcome, segment: 0, from: 0, mark: 0, records: Buffer.alloc(0) };
 }
 

@@ -226,7 +226,7 @@ export class FeedReader {
   async #sendRows({ image, withSchema }: InitialRows): Promise<void> {
     const { feed, format, signal } = this.#deps;
     const content = contentOf(image, feed.schemaQueries, format.isWanted);
-    const payloads = payloadsOf(withSchema ? content : withoutSchema(content), 2);
+    const payloads = payloadsOf(withSchema ? content : withoutSchema(content));
     for (let step = payloads.next(); ; step = payloads.next()) {
       if (step.done === true) return this.#sendLine(this.#cursor, step.value);
       const { value } = step;

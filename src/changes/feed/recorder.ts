@@ -6,15 +6,12 @@ import type { SchemaQueries } from '../diff/table-definition.ts';
 import type { FeedEvent } from './change-json.ts';
 import { markOf } from './cursor.ts';
 import type { FeedLog } from './feed-log.ts';
-import type { FormatChoice } from './format-choice.ts';
 import { payloadsOf, type Step } from './payload.ts';
-import type { StoredFormat } from './record.ts';
 import { recordersTurn } from './recorders-turn.ts';
 
 export interface RecorderDependencies {
   readonly log: FeedLog;
   readonly schemaQueries: SchemaQueries;
-  readonly choice: Pick<FormatChoice, 'ask' | 'format'>;
   /**
    * The per-commit size limit for the table contents that are stored when a table is renamed.
    * Readers that subscribe only to the new name need these rows.
@@ -99,7 +96,7 @@ export class Recorder {
 
   /** Records a commit that consists only of `event`. */
   recordEvent(entry: EntryTime, event: FeedEvent): void {
-    this.#add(this.#write(entry, () => [event]));
+    this.#add(this.#write(entry, [event]));
   }
 
   /**
@@ -157,30 +154,19 @@ export class Recorder {
     const before = this.#base;
     if (before !== undefined) {
       const changed = image.changedSince(before.version);
-      yield* this.#write(entry, (format) =>
-        this.#finder.between(
-          before,
-          image,
-          changed,
-          format === 1 ? undefined : this.#deps.maxFallbackBytes,
-        ),
-      );
+      const { maxFallbackBytes } = this.#deps;
+      yield* this.#write(entry, this.#finder.between(before, image, changed, maxFallbackBytes));
     }
     this.#rebase(image);
   }
 
-  *#write(
-    { index, time }: EntryTime,
-    eventsIn: (format: StoredFormat) => Iterable<FeedEvent | Wait>,
-  ): Job {
-    const { choice, log, onFailure, onProgress } = this.#deps;
+  *#write({ index, time }: EntryTime, events: Iterable<FeedEvent | Wait>): Job {
+    const { log, onFailure, onProgress } = this.#deps;
     const mark = markOf(index, time);
     // Fall back to the local time, because entries proposed by a C dqlite leader have no timestamp.
     const timeMs = time || Date.now();
     try {
-      while (choice.format === undefined) yield choice.ask();
-      const { format } = choice;
-      const payloads = payloadsOf(eventsIn(format), format);
+      const payloads = payloadsOf(events);
       for (let isFirst = true, isLast = false; !isLast; ) {
         const { done = false, value } = payloads.next();
         if (!(value instanceof Uint8Array)) {
@@ -194,7 +180,7 @@ export class Recorder {
           mark,
           isFirst,
           isLast,
-          format,
+          format: 2,
           payload: value,
         });
         isFirst = false;

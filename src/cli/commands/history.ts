@@ -161,7 +161,7 @@ function showRows(
     for (const change of shownChanges(queries, effect)) {
       if (!isWanted(change.table)) continue;
       const line: Text = json
-        ? enclosed(opening, eventJson(change, 1), '}\n')
+        ? enclosed(opening, eventJson(change, 'plain'), '}\n')
         : `${escaped('type' in change ? schemaLine(change) : rowLine(change))}\n`;
       await writeText(target, line);
     }

@@ -18,7 +18,7 @@ t.test('the index is encoded one feed at a time, to the same text as in one piec
   const directory = await temporaryDirectory(t);
   for (const feeds of [0, 1, 300].map(feedsOf)) {
     t.equal([...encodeFeeds(feeds)].length, feeds.length);
-    await writeIndex(directory, 2, await inSlices(encodeFeeds(feeds)));
+    await writeIndex(directory, await inSlices(encodeFeeds(feeds)));
     const whole = JSON.stringify({ format: 2, checksum: crc32(JSON.stringify(feeds)), feeds });
     t.equal(await readFile(join(directory, 'index.json'), 'utf8'), `${whole}\n`);
     t.same(await readIndex(directory), { format: 2, feeds });

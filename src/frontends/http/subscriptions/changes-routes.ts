@@ -71,12 +71,6 @@ async function follow(
   await untilCurrent(shared, 0, signal);
   const history = await feeds.historyOf(name);
   if (after !== undefined && after.history !== history) throw new FeedEnd('foreign');
-  const isTypable = values !== 'typed' || !feeds.of(name)?.isOn || (await feeds.choice.ask()) === 2;
-  if (!isTypable) {
-    const message =
-      'format=typed begins once every member of the cluster is known to run release 0.3.0 or later';
-    throw new HttpError(503, 'BUSY', message);
-  }
   // There must be no `await` between the last check of this condition and pinning the database
   // version, or the state machine could change in between.
   while (machine.restoring || machine.appliedIndex < (after?.index ?? 0)) {
