@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { applyPatch, type PatchPiece, patchFormatQuery } from '../../../src/base/row-patch.ts';
+import { applyPatch, type PatchPiece } from '../../../src/base/row-patch.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { fromWire } from './conversions.ts';
 import { asDeclared } from './declared-types.ts';
@@ -50,7 +50,7 @@ export async function* resultTables(
   statement: BoundSql,
 ): AsyncGenerator<LiveTable> {
   let given: LiveTable<JsonValue> | undefined;
-  for await (const lazy of newestResults(source, statement, patchFormatQuery, tableAfter)) {
+  for await (const lazy of newestResults(source, statement, 'format=patch', tableAfter)) {
     const table = lazy();
     // After a reconnect, the server resends the full result, which the caller may already have.
     if (isDeepStrictEqual(table, given)) continue;

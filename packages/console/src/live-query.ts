@@ -1,4 +1,4 @@
-import { applyPatch, type PatchPiece, patchFormatQuery } from '../../../src/base/row-patch.ts';
+import { applyPatch, type PatchPiece } from '../../../src/base/row-patch.ts';
 import { failureOf, noResponse, RequestFailed } from './api.ts';
 import type { Cell, Statement } from './sql.ts';
 
@@ -32,7 +32,7 @@ export async function* liveRows(
   const ended = new AbortController();
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
-    const path = `/db/${encodeURIComponent(database)}/live?${patchFormatQuery}&heartbeat=${heartbeatMs}ms`;
+    const path = `/db/${encodeURIComponent(database)}/live?format=patch&heartbeat=${heartbeatMs}ms`;
     const response = await fetch(path, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },

@@ -88,16 +88,11 @@ function inUrl(exchange: Exchange): Bound {
   return { sql: sqlText(sql), values: valuesInUrl(exchange), named: noNames };
 }
 
-/**
- * Parses the `format` query parameter. Clients that want patches may send it twice, as
- * `format=typed&format=patch`, to stay compatible with older servers (see `patchFormatQuery`).
- */
+/** Parses the `format` query parameter. If it is repeated, the last value applies. */
 function formatOf({ query }: Exchange): { format: ResultFormat; takesPatches: boolean } {
-  const [first = 'json', second] = query.getAll('format').map((name) => name.toLowerCase());
-  if (first === 'patch' || (first === 'typed' && second === 'patch')) {
-    return { format: 'typed', takesPatches: true };
-  }
-  const format = resultFormats.find((name) => name === first);
+  const given = query.getAll('format').at(-1)?.toLowerCase() ?? 'json';
+  if (given === 'patch') return { format: 'typed', takesPatches: true };
+  const format = resultFormats.find((name) => name === given);
   if (format !== undefined) return { format, takesPatches: false };
   throw malformed(`"format" of a live query is one of ${resultFormats.join(', ')}, patch`);
 }
