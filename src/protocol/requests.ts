@@ -357,7 +357,7 @@ export const requestTable = {
   changes: {
     type: 18,
     schemas: [changesSchema],
-    doc: 'Sent by a server to fetch change-feed records that it lacks. It asks for the segment that contains entry `index`, starting at `offset` if that segment is `segment`. `format` is 2 if both servers support format 2 of the records, and 0 otherwise.',
+    doc: 'Sent by a server to fetch change-feed records that it lacks. It asks for the segment that contains entry `index`, starting at `offset` if that segment is `segment`. `format` is 2. A request with format 0 and an empty filename asks whether the server keeps feeds.',
     fields: {
       format: uint64,
       filename: nameText,

@@ -226,7 +226,7 @@ export const responseTable = {
   changes: {
     type: 10,
     schemas: [extensionSchema + 3],
-    doc: 'Answers CHANGES. `outcome` is `found`, `expired`, `lacking` or `behind`. For a request with an empty filename, it is `ready` if the server supports format 2, and `upgraded` if it already writes that format.',
+    doc: 'Answers CHANGES. `outcome` is `found`, `expired`, `lacking` or `behind`. For a request with an empty filename, it is `upgraded`.',
     fields: { outcome: text, segment: count64, from: count64, mark: count64, records: blob },
   },
   ...pageResponseTable,
