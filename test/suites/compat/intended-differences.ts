@@ -59,6 +59,8 @@ const reasons = {
     'A rejected statement does not leave the write lock held, and the next write succeeds.',
   earlyStepDown:
     'A leader without a majority steps down within one election timeout, before a transfer to a dead server times out. A C server needs up to two election timeouts.',
+  notResent:
+    'A write whose outcome is unknown fails with a code on which go-dqlite does not send it again.',
   checkedMembership: 'An impossible membership request gets an error that gives the reason.',
   everyMemberNames:
     'Standbys and spares report the leader just as voters do, because a client may not know any other server.',
@@ -268,6 +270,12 @@ const membership: readonly IntendedDifference[] = [
 ];
 
 const severalServers: readonly IntendedDifference[] = [
+  {
+    file: '09-write-quorum-loss',
+    case: 'write in flight when quorum is lost',
+    ours: 'FAILURE 10 "the statement may have been executed, check the data before you retry it: leadership lost"',
+    why: 'notResent',
+  },
   {
     file: '08-cluster',
     case: 'leader at standby',

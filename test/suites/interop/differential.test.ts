@@ -78,10 +78,15 @@ async function play(port: number, database: string, steps: readonly Step[]): Pro
     wires.push(wire);
   }
   const responses: string[] = [];
-  for (const { connection, message } of steps) {
+  for (const { connection, message, text } of steps) {
     const wire = wires[connection];
     wire?.send(message);
     responses.push(wire === undefined ? '' : await responseOf(wire));
+    // Only dqlited aborts the transaction of a failed script, so roll it back on both servers.
+    if (/^(BEGIN|SAVEPOINT a);/.test(text) && responses.at(-1)?.startsWith('FAILURE')) {
+      wire?.send(request.execSql('ROLLBACK'));
+      await wire?.receive();
+    }
   }
   for (const wire of wires) wire.destroy();
   return responses;

@@ -67,6 +67,9 @@ func main() {
 // The error code with which a server of 1.11 refuses writes during a transfer of the leadership.
 const handingOver = 7
 
+// The error code with which dqlited reports that a write may have been executed.
+const outcomeUnknown = 10
+
 // write inserts a row. The driver may repeat the request, so the statement must not insert the row twice.
 func write(db *sql.DB, n int, result *report) {
 	query := "INSERT INTO load (n, at) VALUES (?, ?) ON CONFLICT DO NOTHING"
@@ -75,6 +78,9 @@ func write(db *sql.DB, n int, result *report) {
 		var answer driver.Error
 		if errors.As(err, &answer) && answer.Code == handingOver {
 			result.Repeated++
+			continue
+		}
+		if answer.Code == outcomeUnknown {
 			continue
 		}
 		if err != nil {

@@ -1,6 +1,8 @@
 // Runs the workload with go-dqlite 3, and prints its report: main ADDRESS DATABASE [CERTIFICATES]
 //
 // CERTIFICATES is a directory with tls.crt, tls.key and ca.crt. With it the program speaks TLS.
+//
+// `main write ARGUMENTS` runs workload.Write instead.
 package main
 
 import (
@@ -15,25 +17,40 @@ import (
 )
 
 func main() {
+	if os.Args[1] == "write" {
+		workload.Write(os.Args[2:], func(addresses []string, database string) *sql.DB {
+			return open(addresses, database, client.DefaultDialFunc)
+		})
+		return
+	}
 	address, database := os.Args[1], os.Args[2]
 	ctx := context.Background()
 
-	store := client.NewInmemNodeStore()
-	must(store.Set(ctx, []client.NodeInfo{{Address: address}}))
 	dial := client.DefaultDialFunc
 	if len(os.Args) > 3 {
 		dial = client.DialFuncWithTLS(dial, workload.TLSConfig(os.Args[3]))
 	}
-	dqlite, err := driver.New(store, driver.WithDialFunc(dial))
-	must(err)
-	sql.Register("dqlite-under-test", dqlite)
-	db, err := sql.Open("dqlite-under-test", database)
-	must(err)
+	db := open([]string{address}, database, dial)
 	defer db.Close()
 
 	report := workload.Run(db, workload.Driver{ErrorCode: errorCode, Parameters: 300})
 	report["client"] = cluster(ctx, address, database, dial)
 	report.Print()
+}
+
+func open(addresses []string, database string, dial client.DialFunc) *sql.DB {
+	nodes := make([]client.NodeInfo, len(addresses))
+	for i, address := range addresses {
+		nodes[i].Address = address
+	}
+	store := client.NewInmemNodeStore()
+	must(store.Set(context.Background(), nodes))
+	dqlite, err := driver.New(store, driver.WithDialFunc(dial))
+	must(err)
+	sql.Register("dqlite-under-test", dqlite)
+	db, err := sql.Open("dqlite-under-test", database)
+	must(err)
+	return db
 }
 
 func errorCode(err error) (int, bool) {
