@@ -351,6 +351,12 @@ const ownErrors = {
     message: 'NAME is not authorized to act as a server',
     doc: 'Requests between servers, such as CONNECT, require `server` rights in the access file. The server closes the connection.',
   },
+  memberNeedsCertificate: {
+    wire: 23,
+    message:
+      'this server requires logins, so it admits no member without a certificate: give all servers certificates (`dqlited cert init`), or start them with --insecure',
+    doc: 'A member receives all data. Under `--tls optional`, the request must come with a credential.',
+  },
   noDescriptors: {
     wire: 14,
     message: 'too many connections: the server is at its limit on open files',

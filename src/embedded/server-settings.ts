@@ -102,7 +102,7 @@ export interface ServerSettings {
    */
   readonly maxWrongPasswords?: number;
   /**
-   * Serve the dqlite protocol to other machines without TLS, giving them full access.
+   * Serve other machines and admit members without TLS, giving them full access.
    * Use it only on a trusted network. Over HTTP, other machines can still reach only the metrics and health endpoints.
    * Default: `false`
    */

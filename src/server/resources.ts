@@ -3,7 +3,11 @@ import { withNewAddress } from '../cluster/forming/own-entry.ts';
 import { listeningAddress } from '../cluster/forming/own-name.ts';
 import { getCertificate } from '../cluster/members/get-certificate.ts';
 import { checkOwnAddress } from '../cluster/members/own-address.ts';
-import { type PortProtection, protectPort } from '../cluster/members/port-protection.ts';
+import {
+  checkMembership,
+  type PortProtection,
+  protectPort,
+} from '../cluster/members/port-protection.ts';
 import { Listener } from '../frontends/dqlite/listener.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
 import { DescriptorBudget } from '../runtime/process/descriptor-budget.ts';
@@ -83,9 +87,7 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
     await getCertificate(config, async (address) => listener.open(await check(address)), logger);
     tls = await openTls(config, access.audit, logger);
     httpTls = await openHttpTls(config, access.audit, logger);
-    const protect = (listen: string, isNew: boolean) =>
-      protectPort({ config, listen, directory, isNew, logger });
-    let protection: PortProtection | undefined;
+    await checkMembership(config, access);
     // The address cannot change once other servers know it, so verify that it is usable before
     // storing it.
     const identity = await establishPinnedIdentity(
@@ -94,12 +96,12 @@ export async function openResources(deps: DaemonDependencies): Promise<Resources
       disk.disk,
       async (address) => {
         const listen = await check(address);
-        protection = await protect(listen, true);
+        protectPort(config, listen);
         await listener.open(listen);
       },
     );
     const listen = await listenFor(identity.address);
-    protection ??= await protect(listen, false);
+    const protection = protectPort(config, listen);
     const connect: Dial = tls?.dial ?? connectTo;
     const dial = Object.assign(connect.bind(undefined), connect, { avoidsRelays: true });
     return {

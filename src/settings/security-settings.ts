@@ -63,7 +63,7 @@ export const securitySettings = {
     fallback: false,
     group: 'security',
     shares: 'nothing',
-    doc: 'Serve the dqlite protocol to other machines without TLS, giving them full access',
+    doc: 'Serve other machines and admit members without TLS, giving them full access',
     note: 'Use it only on a trusted network. Over HTTP, other machines can still reach only the metrics and health endpoints.',
   }),
 } as const;

@@ -8,7 +8,6 @@ import { headOf, headOfDatabase } from '../../protocol/snapshot-content.ts';
 import type { Persist } from '../../raft/events.ts';
 import type { Entry, SnapshotMeta, Vote } from '../../raft/types.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
-import { markRestored } from '../../storage/directory/app-files.ts';
 import { generatedServerId, isFresh, newClusterName } from '../../storage/directory/bootstrap.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
@@ -35,7 +34,6 @@ export async function fillDataDirectory(
     await mustBeFresh(directory.path);
     const id = generatedServerId(address, process.hrtime.bigint());
     const servers = [{ id, address, role: 'voter' }] as const;
-    await markRestored(directory.path);
     await directory.writeIdentity({ id, address });
     await directory.writeFounding({
       cluster: descendantName(newClusterName(), archive),

@@ -9,7 +9,7 @@ import {
 } from '../../settings/options.ts';
 import { defaultOf } from '../../settings/options-docs.ts';
 import { settingGroups } from '../../settings/setting-row.ts';
-import { print, type Terminal } from '../output/terminal.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
 
 /**
  * Adds `dqlited start`. Its options are generated from the settings table in
@@ -22,7 +22,7 @@ export function addStartCommand(program: Command, terminal: Terminal, version: s
     .addHelpText(
       'after',
       `
-Every option can also be set in an environment variable (DQLITED_DATA_DIR=…) or in the --config file
+Every setting can also be set in an environment variable (DQLITED_DATA_DIR=…) or in the --config file
 (data-dir: …). The command line overrides the environment, which overrides the file.
 
 Examples:
@@ -31,13 +31,21 @@ Examples:
     (the same command on all three machines)`,
     );
   for (const name of settingNames) command.addOption(optionOf(name));
-  command.action(async () => {
+  command.option(
+    '--dry-run',
+    'check that the settings are valid and allow the port to open, and exit; the server may be running',
+  );
+  command.action(async ({ dryRun }: { readonly dryRun?: boolean }) => {
     const given = settingNames.filter((name) => command.getOptionValueSource(name) === 'cli');
     const flags = Object.fromEntries(
       given.map((name) => [name, String(command.getOptionValue(name))]),
     );
     const config = loadConfig(flags, terminal.environment);
     // Imported lazily, so that the other commands start faster.
+    if (dryRun === true) {
+      await (await import('../../server/check-start.ts')).checkStart(config);
+      return say(terminal, 'the settings are valid');
+    }
     const { runDaemon } = await import('../../server/run-daemon.ts');
     await runDaemon(config, {
       environment: terminal.environment,

@@ -1,10 +1,8 @@
 import { isLocal } from '../../base/address.ts';
-import type { Logger } from '../../base/logger.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
 import type { Config } from '../../settings/config.ts';
 import { tlsFilesOf } from '../../settings/tls-files.ts';
-import { isRestored } from '../../storage/directory/app-files.ts';
-import type { DataDirectory } from '../../storage/directory/directory.ts';
+import { isJoining, readCluster } from '../../storage/directory/app-files.ts';
 
 /**
  * How this server's port is protected. `this machine` means that it is unreachable from other
@@ -12,42 +10,43 @@ import type { DataDirectory } from '../../storage/directory/directory.ts';
  */
 export type PortProtection = 'TLS' | 'TLS or plain text' | 'this machine' | 'nobody checked';
 
-export interface PortProtectionDependencies {
-  readonly config: Config;
-  /** The address on which this server listens, with its name resolved. */
-  readonly listen: string;
-  readonly directory: Pick<DataDirectory, 'hasServedTls' | 'markTls' | 'path'>;
-  /** Whether the data directory is empty, meaning that the server has never served clients. */
-  readonly isNew: boolean;
-  readonly logger: Logger;
-}
-
 const solutions =
-  'create certificates with `dqlited cert init` and pass --tls-dir, or pass --insecure if only trusted machines can reach this network';
+  'create certificates with `dqlited cert init` and pass --tls-dir, or pass --insecure (`insecure: true` in the configuration file)';
 
 /**
- * Refuses to serve other machines without TLS unless the operator has opted in. A server that has
- * always served plaintext only logs a warning, so that an upgrade does not take it down.
+ * Refuses to serve other machines without TLS unless the operator has opted in.
+ * @param listen the address on which this server listens, with its name resolved
  * @throws StartFailure with a message that lists the remedies
  */
-export async function protectPort(deps: PortProtectionDependencies): Promise<PortProtection> {
-  const { config, directory, isNew, listen, logger } = deps;
+export function protectPort(config: Config, listen: string): PortProtection {
   if (tlsFilesOf(config) !== undefined) {
-    if (config.tls === 'optional') return 'TLS or plain text';
-    await directory.markTls();
-    return 'TLS';
+    return config.tls === 'optional' ? 'TLS or plain text' : 'TLS';
   }
   if (isLocal(listen)) return 'this machine';
   if (config.insecure) return 'nobody checked';
-  const danger = `anyone who can reach ${listen} may read and change everything`;
-  if (isNew || (await isRestored(directory.path))) {
-    throw new StartFailure(`without TLS, ${danger}: ${solutions}`);
-  }
-  if (await directory.hasServedTls()) {
-    throw new StartFailure(
-      `this server had TLS before, and has no certificate now, so ${danger}: ${solutions}`,
-    );
-  }
-  logger.warn({ listen }, `${danger}: ${solutions}`);
-  return 'nobody checked';
+  throw new StartFailure(
+    `without TLS, anyone who can reach ${listen} may read and change everything: ${solutions} if only trusted machines can reach this network`,
+  );
+}
+
+/**
+ * Refuses to start a member that would turn the other members away, and so run cut off.
+ * @throws StartFailure with a message that lists the remedies
+ */
+export async function checkMembership(
+  config: Config,
+  access: { readonly admitsAnonymousMembers: boolean },
+): Promise<void> {
+  if (tlsFilesOf(config) !== undefined || access.admitsAnonymousMembers) return;
+  if (!(await hasOtherMembers(config))) return;
+  const entry = config.access === undefined ? '' : ' and put `nobody: server` in the access file';
+  throw new StartFailure(
+    `this server requires logins, but without TLS the members of its cluster have no credentials: ${solutions}${entry}, which lets anyone who can reach the port join and read everything`,
+  );
+}
+
+async function hasOtherMembers({ bootstrap, cluster = [], dataDir, join }: Config) {
+  if (join !== undefined || cluster.length > 1 || (await isJoining(dataDir))) return true;
+  const members = await readCluster(dataDir);
+  return members === undefined ? !bootstrap : members.length > 1;
 }

@@ -90,6 +90,8 @@ export interface Rights {
   readonly changesCluster: boolean;
   /** Whether the client may connect as a cluster member. */
   readonly speaksRaft: boolean;
+  /** Set if a server that this client added to the cluster would not have to prove who it is. */
+  readonly addsNoMembers?: boolean;
   /** Returns the client's access to a database. As in requests, the name is decoded as Latin-1. */
   rightTo(database: string): DatabaseRight | undefined;
   /**
@@ -235,7 +237,8 @@ export function concernsOpenDatabase({ kind }: Request): boolean {
 
 /**
  * Checks that a client is allowed to send this request, regardless of which database it has open.
- * @throws DqliteError `mayNotEnter`, `mayNotOpen`, `mayNotChangeCluster`, `mayNotSpeakRaft`
+ * @throws DqliteError `mayNotEnter`, `mayNotOpen`, `mayNotChangeCluster`, `mayNotSpeakRaft`,
+ * `memberNeedsCertificate`
  */
 export function checkRequest(identity: Identity, request: Request): void {
   const { name, rights } = identity;
@@ -245,6 +248,9 @@ export function checkRequest(identity: Identity, request: Request): void {
   if (need === 'cluster' && !rights.changesCluster) {
     const isSetting = request.kind === 'changeSetting';
     throw DqliteError.refusal(isSetting ? 'mayNotChangeSettings' : 'mayNotChangeCluster', name);
+  }
+  if (rights.addsNoMembers === true && (request.kind === 'add' || request.kind === 'join')) {
+    throw DqliteError.of('memberNeedsCertificate');
   }
   if (need === 'raft' && !rights.speaksRaft) throw DqliteError.refusal('mayNotSpeakRaft', name);
   if (need === 'database') checkDatabase(identity, 'filename' in request ? request.filename : '');
@@ -284,6 +290,7 @@ export const accessErrors: ReadonlySet<DqliteError['code']> = new Set([
     'mayNotChangeCluster',
     'mayNotChangeSettings',
     'mayNotSpeakRaft',
+    'memberNeedsCertificate',
     'mayNotCommitPages',
   ] as const),
 ]);

@@ -11,6 +11,7 @@ import type { Audit } from '../../observe/audit.ts';
 import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import { type AccessEntries, parseAccessFile } from './access-file.ts';
 import type { Lockout } from './lockout.ts';
+import type { MemberPolicy } from './member-policy.ts';
 import { type LoginAttempt, PasswordChecks, type PasswordVerdict } from './password-checks.ts';
 import type { PasswordHash } from './password-hash.ts';
 import { PasswordThread } from './password-thread.ts';
@@ -39,6 +40,7 @@ export interface AccessDependencies {
   readonly audit: Audit;
   readonly lockout: Lockout;
   readonly logger: Logger;
+  readonly policy?: MemberPolicy;
 }
 
 /**
@@ -51,6 +53,7 @@ export class Access {
   readonly #logger: Logger;
   readonly #audit: Audit;
   readonly #lockout: Lockout;
+  readonly #policy: MemberPolicy | undefined;
   readonly #passwordThread = new PasswordThread();
   readonly #passwords = new PasswordChecks(this.#passwordThread.compare);
   readonly #watch: FileWatcher;
@@ -62,7 +65,7 @@ export class Access {
 
   /** @throws UsageError if the file is unreadable or invalid */
   static async open(path: string, deps: AccessDependencies): Promise<Access> {
-    return new Access(path, await readEntries(path), deps);
+    return new Access(path, await readEntries(path, deps.policy), deps);
   }
 
   private constructor(path: string, entries: AccessEntries, deps: AccessDependencies) {
@@ -71,6 +74,7 @@ export class Access {
     this.#audit = deps.audit;
     this.#lockout = deps.lockout;
     this.#logger = deps.logger;
+    this.#policy = deps.policy;
     this.#watch = new FileWatcher([path], () => void this.reload());
   }
 
@@ -138,7 +142,7 @@ export class Access {
 
   async #reload(): Promise<void> {
     try {
-      const entries = await readEntries(this.#path);
+      const entries = await readEntries(this.#path, this.#policy);
       const changes = changesBetween(this.#entries, entries);
       if (changes === undefined) return;
       this.#entries = entries;
@@ -190,13 +194,19 @@ class NamedIdentity implements Identity {
   }
 }
 
-async function readEntries(path: string): Promise<AccessEntries> {
+async function readEntries(
+  path: string,
+  policy: MemberPolicy = (_, rights) => rights,
+): Promise<AccessEntries> {
   const text = await readFile(path)
     .then(textOfFile)
     .catch((error: NodeJS.ErrnoException) => {
       throw new UsageError(`cannot read the access file: ${error.message}: see --access`);
     });
-  return parseAccessFile(text, path);
+  const entries = [...parseAccessFile(text, path)];
+  return new Map(
+    entries.map(([name, entry]) => [name, { ...entry, rights: policy(name, entry.rights) }]),
+  );
 }
 
 /**

@@ -18,12 +18,13 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Access, AccessDependencies } from './access.ts';
 import { Lockout } from './lockout.ts';
+import { type MemberPolicy, type MemberSettings, memberPolicy } from './member-policy.ts';
 import type { Tokens } from './tokens.ts';
 
 /** The identity of the application in which this server is embedded. */
 const application: Identity = { name: 'application', proof: 'same process', rights: undefined };
 
-export interface AccessSettings {
+export interface AccessSettings extends MemberSettings {
   /** The path of the access file, if any. */
   readonly access: string | undefined;
   /** The files with the public keys that verify tokens, if any. */
@@ -42,6 +43,8 @@ export class ClientAccess {
   /** Undefined without an access file, in which case every admitted client has full permissions. */
   readonly #access: Access | undefined;
   readonly #tokens: Tokens | undefined;
+  /** What a plaintext connection may do without a token, if there are keys but no access file. */
+  readonly #plaintextRights: Rights;
   /**
    * The peer connections that are served on the main thread, each mapped to the name in its
    * certificate.
@@ -52,22 +55,15 @@ export class ClientAccess {
    * Reads the access file and the token keys, if configured. The code for each is loaded on demand.
    * @throws UsageError if a file is unreadable or invalid
    */
-  static async open(
-    {
-      access: path,
-      jwtAudience: audiences = [],
-      jwtKeyFile: paths,
-      maxWrongPasswords,
-    }: AccessSettings,
-    logger: Logger,
-  ): Promise<ClientAccess> {
+  static async open(settings: AccessSettings, logger: Logger): Promise<ClientAccess> {
+    const { access: path, jwtAudience: audiences = [], jwtKeyFile: paths } = settings;
     const audit = new Audit(logger);
     const lockout = new Lockout({
       clock: nodeClock,
-      maxWrongPasswords,
+      maxWrongPasswords: settings.maxWrongPasswords,
       onLocked: (client) => audit.record('locked out', { client }),
     });
-    const deps = { audit, lockout, logger };
+    const deps = { audit, lockout, logger, policy: memberPolicy(settings) };
     const tokens =
       paths && (await (await import('./tokens.ts')).Tokens.open({ paths, audiences }, deps));
     if (path === undefined) return new ClientAccess(undefined, tokens, deps);
@@ -83,10 +79,11 @@ export class ClientAccess {
   private constructor(
     access: Access | undefined,
     tokens: Tokens | undefined,
-    { audit, lockout }: AccessDependencies,
+    { audit, lockout, policy }: AccessDependencies & { readonly policy: MemberPolicy },
   ) {
     this.#access = access;
     this.#tokens = tokens;
+    this.#plaintextRights = policy(anybody.name, serverRights);
     this.audit = audit;
     this.lockout = lockout;
     access?.changes.add(() => {
@@ -110,6 +107,12 @@ export class ClientAccess {
   /** Whether a client without a certificate can authenticate, by password or by token. */
   get takesLogins(): boolean {
     return this.isRestricted || this.takesTokens;
+  }
+
+  /** Whether a server without a certificate may connect as a member. */
+  get admitsAnonymousMembers(): boolean {
+    if (!this.takesLogins) return true;
+    return this.serverNames?.includes(anybody.name) ?? this.#plaintextRights.speaksRaft;
   }
 
   /** Identifies the client of a new connection. Call it once per connection. */
@@ -138,11 +141,12 @@ export class ClientAccess {
   /**
    * Returns a client's permissions when there is no access file. Once token keys are configured,
    * access to data requires a credential. Without TLS, however, peers have no credential and are
-   * indistinguishable from clients, so plaintext connections are given the permissions of a server.
+   * indistinguishable from clients, so plaintext connections are given the permissions of a server,
+   * as far as `memberPolicy` allows.
    */
   #rightsWithoutFile(proof: Identity['proof'], usesTls: boolean): Rights | undefined {
     if (!this.takesTokens || proof === 'certificate') return undefined;
-    return usesTls ? noRights : serverRights;
+    return usesTls ? noRights : this.#plaintextRights;
   }
 
   /**

@@ -18,9 +18,6 @@ import { NodeDisk, touch } from '../disk/node-disk.ts';
  * dqlited adds these files:
  *
  *   founding.json  the cluster's name, and how it was bootstrapped
- *   only-tls       an empty marker: this server has used TLS, and must not drop it by accident
- *   restored       an empty marker: `dqlited restore` created this directory, so its server
- *                  requires TLS or --insecure, like a new one
  *   renew          the id of a server whose databases have diverged, and will be fetched from
  *                  the other members at its next startup
  *
@@ -39,8 +36,6 @@ const infoName = 'info.yaml';
 const clusterName = 'cluster.yaml';
 const joinName = 'join';
 const foundingName = 'founding.json';
-const onlyTlsName = 'only-tls';
-const restoredName = 'restored';
 const renewName = 'renew';
 const serverInfoName = 'server-info';
 
@@ -143,26 +138,6 @@ export async function writeFoundingFile(directory: string, founding: Founding): 
 /** Returns whether this server is waiting to be added to a cluster. */
 export function isJoining(directory: string): Promise<boolean> {
   return exists(join(directory, joinName));
-}
-
-/** Returns whether this server has ever served with TLS. */
-export function hasServedTls(directory: string): Promise<boolean> {
-  return exists(join(directory, onlyTlsName));
-}
-
-/** Records that this server serves with TLS. */
-export function markTls(directory: string): Promise<void> {
-  return touch(join(directory, onlyTlsName));
-}
-
-/** Returns whether this directory was restored from an archive. */
-export function isRestored(directory: string): Promise<boolean> {
-  return exists(join(directory, restoredName));
-}
-
-/** Records that this directory was restored from an archive. */
-export function markRestored(directory: string): Promise<void> {
-  return touch(join(directory, restoredName));
 }
 
 /**

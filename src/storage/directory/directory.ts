@@ -5,11 +5,9 @@ import type { Server } from '../../protocol/log.ts';
 import type { Founding } from '../../protocol/report.ts';
 import { createDirectory } from '../disk/create-directory.ts';
 import {
-  hasServedTls,
   type Identity,
   isJoining,
   markJoining,
-  markTls,
   markWrong,
   readCluster,
   readFoundingFile,
@@ -93,15 +91,6 @@ export class DataDirectory {
 
   markJoining(joining: boolean): Promise<void> {
     return markJoining(this.path, joining);
-  }
-
-  /** Returns whether this server has ever served with TLS. */
-  hasServedTls(): Promise<boolean> {
-    return hasServedTls(this.path);
-  }
-
-  markTls(): Promise<void> {
-    return markTls(this.path);
   }
 
   /**

@@ -1,71 +1,68 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import t from 'tap';
 import { protectPort } from '../../../src/cluster/members/port-protection.ts';
 import { loadConfig } from '../../../src/settings/config.ts';
+import { dqlited } from '../../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort } from '../../support/server-process.ts';
+import { TokenSigner } from '../../support/tokens.ts';
 
 const files = { tlsCert: 'tls.crt', tlsKey: 'tls.key', tlsCa: 'ca.crt' };
-const solutions = { message: /`dqlited cert init`.*--insecure/ };
+const solutions = /`dqlited cert init`.*--insecure/;
+const decide = (flags: Record<string, string>, listen = '10.0.0.1:9001') =>
+  protectPort(loadConfig(flags, {}), listen);
+const dryRun = (directory: string, ...flags: string[]) =>
+  dqlited(['start', '--dry-run', '--data-dir', directory, ...flags]);
 
-/**
- * Runs `protectPort` for a server. Also returns whether it warned, and whether it recorded that the
- * server has used TLS.
- */
-async function decide(
-  flags: Record<string, string>,
-  { listen = '10.0.0.1:9001', isNew = false, hadTls = false },
-) {
-  const seen = { warned: false, marked: false };
-  const protection = await protectPort({
-    config: loadConfig(flags, {}),
-    listen,
-    isNew,
-    directory: {
-      path: '/nonexistent',
-      hasServedTls: async () => hadTls,
-      markTls: async () => {
-        seen.marked = true;
-      },
-    },
-    logger: { warn: () => (seen.warned = true) } as never,
-  });
-  return { protection, ...seen };
-}
-
-t.test('without TLS a new server serves only its own machine', async (t) => {
+t.test('without TLS a server serves only its own machine', async (t) => {
   for (const listen of ['127.0.0.1:9001', '[::1]:9001', 'localhost:9001', '@name']) {
-    t.match(await decide({}, { listen, isNew: true }), { protection: 'this machine' }, listen);
+    t.equal(decide({}, listen), 'this machine', listen);
   }
   for (const listen of ['10.0.0.1:9001', '0.0.0.0:9001', '[::]:9001', 'no.such.host.invalid:1']) {
-    await t.rejects(decide({}, { listen, isNew: true }), solutions, listen);
+    t.throws(() => decide({}, listen), solutions, listen);
   }
-  t.match(await decide({ insecure: 'true' }, { isNew: true }), { protection: 'nobody checked' });
+  t.equal(decide({ insecure: 'true' }), 'nobody checked');
+  t.equal(decide(files), 'TLS');
+  t.equal(decide({ ...files, tls: 'optional' }), 'TLS or plain text');
 });
 
-t.test('a server that has always served in plain text continues with a warning', async (t) => {
-  t.match(await decide({}, {}), { protection: 'nobody checked', warned: true });
+t.test('a directory that has been used needs --insecure like an empty one', async (t) => {
+  const port = await freePort();
+  const open = ['--listen', `0.0.0.0:${port}`];
+  const directory = await temporaryDirectory(t);
+  await t.rejects(startDaemon({ directory, port, flags: open }), solutions);
+  const daemon = await startDaemon({ directory, port });
+  t.teardown(() => daemon.kill());
+  t.match(await dryRun(directory), { code: 0 }, 'a dry run works beside the server');
+  t.match(await dryRun(directory, ...open), { code: 1, err: solutions });
+  t.match(await dryRun(directory, ...open, '--insecure'), { code: 0 });
+  await daemon.stop();
+  await t.rejects(startDaemon({ directory, port, flags: open }), solutions);
 });
 
-t.test('a server that had TLS does not lose it by mistake', async (t) => {
-  t.match(await decide(files, {}), { protection: 'TLS', marked: true });
-  const optional = { ...files, tls: 'optional' };
-  t.match(await decide(optional, {}), { protection: 'TLS or plain text', marked: false });
-  await t.rejects(decide({}, { hadTls: true }), solutions);
-  const insecure = await decide({ insecure: 'true' }, { hadTls: true });
-  t.match(insecure, { protection: 'nobody checked', warned: false });
+t.test('a dry run judges the address that the directory has stored', async (t) => {
+  const directory = await temporaryDirectory(t);
+  writeFileSync(join(directory, 'info.yaml'), 'ID: 1\nAddress: 10.0.0.1:9001\nRole: 0\n');
+  t.match(await dryRun(directory), { code: 1, err: /can reach 10\.0\.0\.1:9001/ });
 });
 
-t.test(
-  'the server refuses to start, and a directory of an older version still works',
-  async (t) => {
-    const port = await freePort();
-    const open = ['--listen', `0.0.0.0:${port}`];
-    const directory = await temporaryDirectory(t);
-    await t.rejects(startDaemon({ directory, port, flags: open }), solutions);
-    const insecure = await startDaemon({ directory, port, flags: [...open, '--insecure'] });
-    await insecure.stop();
-    const daemon = await startDaemon({ directory, port, flags: open });
-    t.teardown(() => daemon.kill());
-    t.match(daemon.log(), /anyone who can reach 0\.0\.0\.0:\d+ may read and change everything/);
-  },
-);
+t.test('a member that requires logins must be able to admit the others', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const keys = new TokenSigner().flagsWith(join(directory, 'key'));
+  const accessWith = (entry: string): string[] => {
+    writeFileSync(join(directory, 'access'), entry);
+    return ['--access', join(directory, 'access')];
+  };
+  const data = join(directory, 'data');
+  const refused = { code: 1, err: /members of its cluster have no credentials.*--insecure/ };
+  const list = ['--address', '127.0.0.1:1', '--cluster', '127.0.0.1:1,127.0.0.1:2'];
+  for (const member of [['--join', '127.0.0.1:1'], list, ['--no-bootstrap']]) {
+    t.match(await dryRun(data, ...keys, ...member), refused, member.join(' '));
+    t.match(await dryRun(data, ...keys, ...member, '--insecure'), { code: 0 });
+  }
+  t.match(await dryRun(data, ...keys), { code: 0 }, 'a standalone server needs no flag');
+  t.match(await dryRun(data, ...list, ...accessWith('ops: admin'), '--insecure'), refused);
+  t.match(await dryRun(data, ...list, ...accessWith('nobody: server')), refused);
+  t.match(await dryRun(data, ...list, ...accessWith('nobody: server'), '--insecure'), { code: 0 });
+});

@@ -26,7 +26,12 @@ t.setTimeout(600_000);
 const directory = await temporaryDirectory(t);
 const signer = new TokenSigner();
 const keyFile = join(directory, 'keys.pub');
-const flags = [...signer.flagsWith(keyFile), '--jwt-audience', 'db,https://db.example.com'];
+const flags = [
+  ...signer.flagsWith(keyFile),
+  '--insecure',
+  '--jwt-audience',
+  'db,https://db.example.com',
+];
 const clock = new StoppableClock();
 const { preload } = clock;
 const leader = await startDaemon({ directory: await temporaryDirectory(t), flags, preload });
@@ -375,7 +380,12 @@ t.test('a leader of a release without tokens gives their holders no rights', ciO
   });
   t.teardown(() => old.kill());
   await sql(undefined, 'app', 'CREATE TABLE t (v)', old);
-  const joining = [...signer.flagsWith(join(directory, 'old.pub')), '--join', old.address];
+  const joining = [
+    ...signer.flagsWith(join(directory, 'old.pub')),
+    '--insecure',
+    '--join',
+    old.address,
+  ];
   const young = await startDaemon({
     directory: await temporaryDirectory(t),
     id: 2,

@@ -30,11 +30,10 @@ t.test(
   async (t) => {
     if (java.missing !== undefined) return;
     const signer = new TokenSigner();
-    const cluster = await TestCluster.of(
-      t,
-      3,
-      signer.flagsWith(join(await temporaryDirectory(t), 'jwt.pub')),
-    );
+    const cluster = await TestCluster.of(t, 3, [
+      ...signer.flagsWith(join(await temporaryDirectory(t), 'jwt.pub')),
+      '--insecure',
+    ]);
     const paths = ['/app', '/db/app/', ''];
     const urls = cluster.addresses.map((address, i) => `http://${address}${paths[i]}`);
     const args = [...java.args, join(source, 'Browse.java'), signer.token(), ...urls];

@@ -176,7 +176,7 @@ t.test('statement statistics on three servers', async (t) => {
 t.test('a tenant sees and resets only its own databases', async (t) => {
   const signer = new TokenSigner();
   const flags = signer.flagsWith(join(await temporaryDirectory(t), 'key.pem'));
-  const cluster = await TestCluster.empty(t, flags);
+  const cluster = await TestCluster.empty(t, [...flags, '--insecure']);
   const [first, second] = [await cluster.add(), await cluster.add()];
   const tenant = signer.token({ p: { rw: { ns: ['mine'] }, ro: { ns: ['shared'] } } });
   for (const name of ['mine', 'shared', 'theirs']) {

@@ -84,6 +84,25 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
     },
   );
 
+  await t.test('leaves the old server running if the new one would not start', async (t) => {
+    const pid = 'systemctl show --value --property=MainPID dqlited';
+    const before = await run(pid);
+    await run('echo "listen: 0.0.0.0:9001" >> /etc/dqlited/dqlited.yaml');
+    const refused = await machine.run('dpkg --install dqlited_1.0.1_*.deb 2>&1');
+    t.match(refused, { code: 1, output: /--insecure[\s\S]*old server keeps running/ });
+    t.equal(await run(pid), before);
+    t.equal(await run(rows), 'text\nkept');
+
+    const dropIn = '/run/systemd/system/dqlited.service.d';
+    await run(
+      `mkdir -p ${dropIn}; printf '[Service]\\nEnvironment=DQLITED_LISTEN=127.0.0.1:9001\\n' > ${dropIn}/local.conf`,
+    );
+    t.match(await machine.run('dpkg --configure dqlited'), { code: 0 });
+    t.not(await run(pid), before);
+    t.equal(await run(rows), 'text\nkept');
+    await run(`rm -r ${dropIn}; sed -i /^listen:/d /etc/dqlited/dqlited.yaml`);
+  });
+
   await t.test(
     'keeps the data when it is removed, and deletes them when it is purged',
     async (t) => {
