@@ -1,13 +1,14 @@
 import { Failure } from '../base/errors.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 
-/** A row of `operationTable`. The HTTP front end's `Route` explains the first four fields. */
+/** A row of `operationTable`. The HTTP front end's `Route` explains the first five fields. */
 export interface OperationRow<Given extends unknown[] = unknown[], Result = unknown> {
   /** Defaults to GET. */
   readonly method?: 'POST' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly needs: 'nothing' | 'login' | 'admin';
   readonly isDiagnostic?: true;
+  readonly wantsIdentity?: true;
   /** Set if the request contains a secret, which the CLI must not send without TLS. */
   readonly needsTls?: true;
   /** The media type of a result that is sent as text. Other results are sent as JSON. */

@@ -57,7 +57,15 @@ export const operationTable = {
     encode: (isLocal) => (isLocal ? { query: 'local' } : {}),
     serve: (run, { query }) => run(query.has('local')),
   }),
-  metrics: operation<string>({ path: '/metrics', needs: 'nothing', textType: prometheusText }),
+  /** Returns the metrics, which name only the databases that `sees` selects. */
+  metrics: operation<string, [sees?: DatabaseFilter]>({
+    path: '/metrics',
+    needs: 'nothing',
+    wantsIdentity: true,
+    textType: prometheusText,
+    encode: () => ({}),
+    serve: (run, { identity }) => run((name) => sees(identity, name)),
+  }),
   /** Issues a token with which a new server can join the cluster. See `dqlited cluster invite`. */
   invite: operation<InvitationMade, [request: InvitationRequest, by?: string]>({
     method: 'POST',

@@ -287,7 +287,7 @@ export class ServerOperations implements Operations {
     return { metricsText, ProcessMeter };
   }
 
-  async metrics(): Promise<string> {
+  async metrics(sees: (database: string) => boolean = () => true): Promise<string> {
     const { access, directory } = this.#modules.resources;
     const { gateway, sql } = this.#modules;
     const { raft, store } = this.#modules.replication;
@@ -307,6 +307,7 @@ export class ServerOperations implements Operations {
       requestsUnderWay: gateway.busySessionCount,
       subscriptions: this.#modules.subscriptions.counts,
       databases: await this.databases(),
+      sees,
       clientBytes: gateway.shared.clientMemory.heldBytes,
       pageBytes: store.memory.residentPages * pageBytes,
       sqlThreads: sql.threads.size,

@@ -251,7 +251,8 @@ export class HttpServer {
       }
       const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
       // Routes that need no login run under an identity that cannot open databases.
-      const identity = sender === undefined ? unauthenticated : await login.identify(sender);
+      let identity = sender === undefined ? unauthenticated : await login.identify(sender);
+      if (route.wantsIdentity) identity = (await login.tryToIdentify(request, origin)) ?? identity;
       if (route.needs === 'admin' && identity.rights?.changesCluster === false) {
         throw new HttpError(403, 'NOT_ALLOWED', `${identity.name} may not change the cluster`);
       }

@@ -88,6 +88,16 @@ export class HttpLogin {
     return identity;
   }
 
+  /** Like `identify`, but returns undefined for a client that would be refused. */
+  async tryToIdentify(request: RequestHead, origin: ClientOrigin): Promise<Identity | undefined> {
+    try {
+      return await this.identify(this.senderOf(request, origin));
+    } catch (error) {
+      if (error instanceof HttpError) return undefined;
+      throw error;
+    }
+  }
+
   async #logIn(credential: string, { address }: Sender): Promise<Identity | undefined> {
     try {
       return await this.#access.logIn(loginIn(credential), address);

@@ -47,7 +47,15 @@ export function operationsRoutes(operations: Operations, address: string): reado
 }
 
 function routeOf(row: OperationRow, run: Run<unknown[], unknown>, address: string): Route {
-  const { isDiagnostic = false, method = 'GET', needs, path, serve, textType } = row;
+  const {
+    isDiagnostic = false,
+    method = 'GET',
+    needs,
+    path,
+    serve,
+    textType,
+    wantsIdentity = false,
+  } = row;
   const handle = async (exchange: Exchange): Promise<void> => {
     try {
       const result = await (serve?.(run, exchange, address) ?? run());
@@ -58,7 +66,7 @@ function routeOf(row: OperationRow, run: Run<unknown[], unknown>, address: strin
       throw error;
     }
   };
-  return { method, path, needs, isDiagnostic, handle };
+  return { method, path, needs, isDiagnostic, wantsIdentity, handle };
 }
 
 /**

@@ -31,6 +31,8 @@ export interface Route {
    * requires a user who may change the cluster.
    */
   readonly needs: 'nothing' | 'login' | 'admin';
+  /** If true, a route that needs `nothing` still learns who the client is, if it can log in. */
+  readonly wantsIdentity?: boolean;
   /**
    * If true, a request may start on the fast path (see `FastConnection`). This affects only speed.
    * It suits routes that usually read a short body and respond with `Exchange.send`.

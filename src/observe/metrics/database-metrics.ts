@@ -12,8 +12,8 @@ const maxNamed = 200;
  * Returns the databases that get their own labeled metrics, at most `maxNamed` of them. The oldest
  * databases are chosen, so that the selection does not change as new ones are created.
  */
-function named({ databases }: Sample): readonly DatabaseStatus[] {
-  return databases.slice(0, maxNamed);
+function named({ databases, sees }: Sample): readonly DatabaseStatus[] {
+  return databases.filter(({ name }) => sees(name)).slice(0, maxNamed);
 }
 
 export const databaseMetrics: readonly Metric[] = [
@@ -26,7 +26,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_size_bytes',
     type: 'gauge',
-    help: `Size of a database. This metric and the next three cover the first ${maxNamed} databases`,
+    help: `Size of a database. This metric and the next three cover the first ${maxNamed} databases that the client may read`,
     read: (sample) =>
       named(sample).map(({ name, sizeBytes }) => ({
         labels: { database: name },

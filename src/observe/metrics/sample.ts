@@ -22,6 +22,8 @@ export interface Sample {
   readonly requestsUnderWay: number;
   readonly subscriptions: SubscriptionCounts;
   readonly databases: readonly DatabaseStatus[];
+  /** Returns true if the client may learn the name of this database. */
+  readonly sees: (database: string) => boolean;
   /** The memory used by the messages and prepared statements of all clients. */
   readonly clientBytes: number;
   /**

@@ -51,6 +51,18 @@ for (const database of ['app', 'default', 'other']) {
   await sql(full, database, "CREATE TABLE t (v); INSERT INTO t VALUES ('a secret row')");
 }
 
+t.test('the metrics name only the databases that the client may read', async (t) => {
+  const namedFor = async (token: string | undefined) => {
+    const { body, status } = await ask(`http://${leader.address}/metrics`, { token });
+    t.match([status, body], [200, /^dqlited_databases 3$/m]);
+    return [...new Set(body.match(/(?<=database=")\w+/g))].sort();
+  };
+  t.strictSame(await namedFor(undefined), []);
+  t.strictSame(await namedFor(new TokenSigner().token()), [], 'a forged token');
+  t.strictSame(await namedFor(signer.token({ p: { ro: { ns: ['other'] } } })), ['other']);
+  t.strictSame(await namedFor(full), ['app', 'default', 'other']);
+});
+
 t.test('every route answers each kind of token as it should', async (t) => {
   const only = (right: string, ...ns: string[]) => signer.token({ p: { [right]: { ns } } });
   const tokens = {

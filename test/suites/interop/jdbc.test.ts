@@ -34,6 +34,10 @@ t.test(
       ...signer.flagsWith(join(await temporaryDirectory(t), 'jwt.pub')),
       '--insecure',
     ]);
+    await fetch(`http://${cluster.addresses[0]}/v1/namespaces/default/create`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${signer.token()}` },
+    });
     const paths = ['/app', '/db/app/', ''];
     const urls = cluster.addresses.map((address, i) => `http://${address}${paths[i]}`);
     const args = [...java.args, join(source, 'Browse.java'), signer.token(), ...urls];

@@ -9,6 +9,7 @@ import { type Result, resultOf } from './result.ts';
 
 /** The clauses of the rule of `foreign-keys auto`, by the names under which the model omits them. */
 export const clauses = {
+  refusals: 'a drop outside a transaction spares other tables',
   keeps: 'the drop of a copied table keeps the child rows',
   reads: 'a copy reads the table',
   fills: 'a copy fills a table',
