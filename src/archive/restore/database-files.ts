@@ -1,6 +1,5 @@
 import {
   closeSync,
-  fsyncSync,
   mkdirSync,
   mkdtempSync,
   openSync,
@@ -17,6 +16,7 @@ import { fastestCrc } from '../../storage/disk/fastest-crc.ts';
 import { claimedPageCount, isDeletion } from '../../vfs/page-one.ts';
 import { type DatabaseDigest, digestOf } from '../format/page-digests.ts';
 import { DirtyPages, type PageSink } from './dirty-pages.ts';
+import { blankFreePages, finishFile } from './finish-file.ts';
 import { PartsFile } from './parts-file.ts';
 import type { ReplayedDatabase } from './replay.ts';
 import type { RestoreSpace } from './restore-space.ts';
@@ -175,15 +175,12 @@ export class DatabaseFile {
     }
   }
 
-  /**
-   * Turns the file into a standalone database that needs no WAL, and fsyncs it. Header bytes 18 and
-   * 19 hold the journal mode, where 1 means rollback journal.
-   */
+  /** Makes the file a standalone database that holds no deleted values. */
   finish(): void {
     this.dropParts();
     this.#whileOpen((file) => {
-      writeAll(file, [Buffer.from([1, 1])], 18);
-      fsyncSync(file);
+      blankFreePages(file, this.#pageCount);
+      finishFile(file);
     });
   }
 

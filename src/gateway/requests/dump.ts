@@ -6,6 +6,7 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import { responseTable } from '../../protocol/responses.ts';
 import { padded, wordBytes } from '../../protocol/words.ts';
 import { sliceOf } from '../../replica/snapshot-writer.ts';
+import { unusedPages } from '../../vfs/free-pages.ts';
 import type { Image } from '../../vfs/versions/image.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -64,7 +65,7 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
   const image = replica.database.pinCommitted();
   try {
     writeHead(session, filename, image, digest !== undefined);
-    yield* sendPages(session, image, digest);
+    yield* sendPages(session, withoutDeletedValues(image), digest);
   } catch (error) {
     // An error cannot be sent in the middle of a message, so close the connection instead.
     if (error instanceof DqliteError) session.end();
@@ -73,6 +74,15 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
     image.release();
   }
   writeTail(session, filename);
+}
+
+function withoutDeletedValues(image: Image): Image {
+  const unused = unusedPages(image.pageCount, (number, page) => image.copyPage(number, page, 0));
+  const copyPage: Image['copyPage'] = (number, target, offset) => {
+    if (unused.has(number)) target.fill(0, offset, offset + pageBytes);
+    else image.copyPage(number, target, offset);
+  };
+  return { ...image, copyPage };
 }
 
 function* sendPages(session: Session, image: Image, digest: PagesDigest | undefined): Steps {

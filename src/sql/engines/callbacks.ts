@@ -40,8 +40,8 @@ export function callbacksFor(
   placeholder: PlaceholderModule,
 ) {
   const callbacks = {
-    xOpen: (_vfs, _name, file, flags, flagsTarget) => {
-      const code = vfs.open(file, flags);
+    xOpen: (_vfs, name, file, flags, flagsTarget) => {
+      const code = vfs.open(name, file, flags);
       // SQLite calls xClose only if the file's methods pointer is set.
       memory.writeInt32(file, code === resultCode.ok ? ioMethods : 0);
       if (flagsTarget !== 0) memory.writeInt32(flagsTarget, flags);

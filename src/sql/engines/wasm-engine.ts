@@ -149,6 +149,7 @@ function settingsFor(build: SqliteBuild, cachePages: number, hasLongStatements: 
     'PRAGMA temp_store=FILE',
     `PRAGMA cache_size=${cachePages}`,
     'PRAGMA foreign_keys=ON',
+    'PRAGMA secure_delete=ON',
     // Release the 88 KB that SQLite allocated for the page cache before its size was set. An idle
     // connection does not need that memory.
     'PRAGMA shrink_memory',

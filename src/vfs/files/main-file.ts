@@ -297,6 +297,16 @@ export class MainFile {
     return resultCode.full;
   }
 
+  /** Returns a page as it was before the open write transaction, if that can be read. */
+  originalPage(number: number): Uint8Array | undefined {
+    return this.#lost() ? undefined : this.#transaction?.originalPage(number);
+  }
+
+  /** True if the open transaction was dropped when leadership was lost. */
+  get isLost(): boolean {
+    return this.#lost();
+  }
+
   /**
    * Returns the reason why a write was rejected since the last call, such as an exceeded size
    * limit, or undefined if none was. The stored reason is then cleared.
@@ -350,6 +360,10 @@ export class MainFile {
     if (this.#lost()) return resultCode.leadershipLost;
     if (this.#transaction === undefined) return resultCode.ok;
     if (this.#isConcurrent) return resultCode.busySnapshot;
+    if (!this.#transaction.storeBlankPagesInUse()) {
+      this.#refusal = this.#transaction.refusal;
+      return resultCode.full;
+    }
     this.#transaction.complete = true;
     this.#transaction.annotation = this.annotator?.annotate();
     if (this.#transaction.changedPages === 0) this.#keepNote(this.#transaction);

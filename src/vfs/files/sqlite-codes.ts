@@ -31,7 +31,12 @@ export const resultCode = {
 export const lockLevel = { none: 0, shared: 1, reserved: 2, pending: 3, exclusive: 4 } as const;
 
 /** Flags that SQLite passes to xOpen. */
-export const openFlag = { readWrite: 0x2, create: 0x4, mainDatabase: 0x100 } as const;
+export const openFlag = {
+  readWrite: 0x2,
+  create: 0x4,
+  mainDatabase: 0x100,
+  mainJournal: 0x800,
+} as const;
 
 /** Opcodes for xFileControl. */
 export const fileControl = {
@@ -43,3 +48,6 @@ export const fileControl = {
 
 /** The xDeviceCharacteristics flag for a file system that can write several pages atomically. */
 export const batchAtomic = 0x4000;
+
+/** SQLITE_IOCAP_SAFE_APPEND: a file never grows before the appended data is in it. */
+export const safeAppend = 0x200;

@@ -1,8 +1,9 @@
 import { assert } from '../../base/assert.ts';
+import { JournalFile } from './journal-file.ts';
 import { type LinearMemory, latin1At } from './linear-memory.ts';
 import { MainFile } from './main-file.ts';
 import type { PagedDatabase } from './paged-database.ts';
-import { fileControl, openFlag, resultCode } from './sqlite-codes.ts';
+import { fileControl, openFlag, resultCode, safeAppend } from './sqlite-codes.ts';
 import { TemporaryFile } from './temporary-file.ts';
 import type { TemporarySpace } from './temporary-space.ts';
 
@@ -32,8 +33,8 @@ export type PragmaHandler = (file: MainFile, name: string) => PragmaResult | und
  * returns an SQLite result code. Pointers are addresses in the engine's memory, and `file` is the
  * address of the `sqlite3_file` structure.
  *
- * The main database of an SQL connection is a `MainFile`, backed by the page store. Every other
- * file is a `TemporaryFile`.
+ * The main database of an SQL connection is a `MainFile`, backed by the page store. Its
+ * journal is a `JournalFile`, and every other file is a `TemporaryFile`.
  */
 export class Vfs {
   readonly temporarySpace: TemporarySpace;
@@ -41,7 +42,9 @@ export class Vfs {
   readonly deviceCharacteristics: number;
   onPragma: PragmaHandler | undefined;
   readonly #mainFiles = new Map<number, MainFile>();
-  readonly #temporaryFiles = new Map<number, TemporaryFile>();
+  readonly #temporaryFiles = new Map<number, TemporaryFile | JournalFile>();
+  /** The address of each main file's name. */
+  readonly #names = new WeakMap<MainFile, number>();
   #memory: LinearMemory | undefined;
   /** The database for which SQLite is currently opening a connection, if any. */
   #opening: PagedDatabase | undefined;
@@ -50,7 +53,8 @@ export class Vfs {
 
   constructor(temporarySpace: TemporarySpace, deviceCharacteristics: number) {
     this.temporarySpace = temporarySpace;
-    this.deviceCharacteristics = deviceCharacteristics;
+    // Without this flag, SQLite adds a header to the journal whenever it spills its small cache.
+    this.deviceCharacteristics = deviceCharacteristics | safeAppend;
   }
 
   /** Sets the engine's memory. Must be called once, before SQLite calls any method. */
@@ -90,9 +94,11 @@ export class Vfs {
     this.#temporaryFiles.clear();
   }
 
-  open(file: number, flags: number): number {
+  open(name: number, file: number, flags: number): number {
     if ((flags & openFlag.mainDatabase) === 0) {
-      this.#temporaryFiles.set(file, new TemporaryFile(this.temporarySpace));
+      const stored = new TemporaryFile(this.temporarySpace);
+      const main = (flags & openFlag.mainJournal) === 0 ? undefined : this.#ownerOf(name);
+      this.#temporaryFiles.set(file, main === undefined ? stored : new JournalFile(main, stored));
       return resultCode.ok;
     }
     // Reject a main database that the server did not ask for. SQLite opens one only to ATTACH a
@@ -101,7 +107,20 @@ export class Vfs {
     this.#opened = new MainFile(this.#opening);
     this.#opening = undefined;
     this.#mainFiles.set(file, this.#opened);
+    this.#names.set(this.#opened, name);
     return resultCode.ok;
+  }
+
+  /**
+   * Finds a journal's main file the way `sqlite3_filename_database` does, which not every build
+   * exports: the journal's name follows the database's, which follows four zeros.
+   */
+  #ownerOf(journalName: number): MainFile | undefined {
+    const memory = this.#attached();
+    let name = journalName;
+    while (memory.readUint32(name - 4) !== 0) name--;
+    for (const main of this.#mainFiles.values()) if (this.#names.get(main) === name) return main;
+    return undefined;
   }
 
   /**
@@ -205,7 +224,7 @@ export class Vfs {
     return result.code;
   }
 
-  #file(file: number): MainFile | TemporaryFile {
+  #file(file: number): MainFile | TemporaryFile | JournalFile {
     const found = this.#mainFiles.get(file) ?? this.#temporaryFiles.get(file);
     assert(found !== undefined, 'SQLite uses files that it has opened');
     return found;

@@ -2,15 +2,26 @@ import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
 import type { Annotation } from '../../protocol/annotation.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import { LostPageError } from '../backing/page-source.ts';
 import type {
   PagedDatabase,
   SpeculativeTransaction,
   WriteRefusal,
 } from '../files/paged-database.ts';
-import { claimedPageCount, freezeCounters, isUntouched, stampWalFormat } from '../page-one.ts';
+import { blankPage, PageSet } from '../free-pages.ts';
+import {
+  claimedPageCount,
+  freePages,
+  freezeCounters,
+  isUntouched,
+  stampWalFormat,
+} from '../page-one.ts';
 import { type PageCapacity, refusalOfChange, refusalOfGrowth } from '../page-store.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from './version.ts';
+
+/** A transaction overwrites this many of the pages that it frees. See free-pages.ts. */
+export const maxOverwrittenPages = 32;
 
 /**
  * Collects the pages that a transaction changes. When the transaction ends, they are either
@@ -38,16 +49,22 @@ export class WriteTransaction {
   /** Set when the transaction commits. */
   annotation: Annotation | undefined;
   readonly #capacity: PageCapacity;
+  readonly #originalCount: number;
   readonly #database: PagedDatabase;
   readonly #memory: PageMemory;
   /** Maps page numbers to slots. */
   #slots = new Map<number, number>();
+  /** How many pages of zeros SQLite has written over pages of `base`. */
+  #blankWrites = 0;
+  /** Those of them beyond `maxOverwrittenPages`, which have no slot. */
+  #blanked: PageSet | undefined;
 
   constructor(database: PagedDatabase, base: Version) {
     this.#database = database;
     this.#memory = database.store.memory;
     this.base = base;
     this.pageCount = base.pageCount;
+    this.#originalCount = base.pageCount;
     this.#capacity = database.capacity;
   }
 
@@ -62,7 +79,19 @@ export class WriteTransaction {
    */
   page(number: number): Uint8Array | undefined {
     const slot = this.#slots.get(number);
-    return slot === undefined ? undefined : this.#memory.page(slot);
+    if (slot !== undefined) return this.#memory.page(slot);
+    return this.#blanked?.has(number) ? blankPage : undefined;
+  }
+
+  /** Returns a page as it was before this transaction, or undefined if it is missing or lost. */
+  originalPage(number: number): Uint8Array | undefined {
+    if (number < 1 || number > this.base.pageCount) return undefined;
+    try {
+      return this.#database.page(number, this.base);
+    } catch (error) {
+      if (error instanceof LostPageError) return undefined;
+      throw error;
+    }
   }
 
   /**
@@ -70,6 +99,38 @@ export class WriteTransaction {
    * exceed a limit.
    */
   write(number: number, source: Uint8Array, pointer: number): boolean {
+    const isOld = number <= Math.min(this.pageCount, this.#originalCount);
+    const isBlank =
+      isOld &&
+      source[pointer] === 0 &&
+      Buffer.compare(source.subarray(pointer, pointer + pageBytes), blankPage) === 0;
+    if (!isBlank || ++this.#blankWrites <= maxOverwrittenPages)
+      return this.#store(number, source, pointer);
+    this.#discard(number);
+    this.#blanked ??= new PageSet(this.#originalCount);
+    this.#blanked.add(number);
+    return true;
+  }
+
+  /**
+   * Call this before the transaction commits. It stores the pages of zeros that are not free, such as
+   * the end of a `zeroblob`. Returns false like `write`.
+   */
+  storeBlankPagesInUse(): boolean {
+    const blanked = this.#blanked;
+    if (blanked === undefined) return true;
+    const inUse = blanked.copy();
+    for (const leaves of freePages((number) => this.page(number) ?? this.originalPage(number))) {
+      for (const number of leaves) inUse.delete(number);
+      if (inUse.size === 0) return true;
+    }
+    for (const number of inUse) {
+      if (number <= this.pageCount && !this.#store(number, blankPage, 0)) return false;
+    }
+    return true;
+  }
+
+  #store(number: number, source: Uint8Array, pointer: number): boolean {
     let slot = this.#slots.get(number);
     if (slot === undefined) {
       this.refusal = this.#refusalOf(number);
@@ -79,6 +140,7 @@ export class WriteTransaction {
       if (this.refusal !== undefined) return false;
       slot = this.#memory.take();
       this.#slots.set(number, slot);
+      this.#blanked?.delete(number);
     }
     const page = this.#memory.pageForOverwrite(slot);
     copyBytes(source, page, 0, pointer, pointer + pageBytes);

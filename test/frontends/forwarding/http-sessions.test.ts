@@ -42,7 +42,7 @@ t.test('no setting of a request reaches the next one', async (t) => {
     read_uncommitted: 1,
     recursive_triggers: 1,
     reverse_unordered_selects: 1,
-    secure_delete: 1,
+    secure_delete: 0,
     synchronous: 2,
     temp_store: 2,
     trusted_schema: 0,

@@ -1,11 +1,12 @@
 // Plan: long
 
 import { execFile } from 'node:child_process';
-import { mkdirSync, readdirSync, rmSync, statfsSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { startDaemon } from '../../support/daemon.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { fill, smallFileSystem } from '../../support/small-file-system.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
@@ -16,8 +17,8 @@ t.setTimeout(240_000);
  * Starts a server on a small file system, creates a table `t`, and waits until the server has
  * preallocated both of its spare log segments.
  */
-async function serverFor(t: Test, flags: readonly string[] = []) {
-  const place = await smallFileSystem(t, 64);
+async function serverFor(t: Test, flags: readonly string[] = [], mebibytes = 64) {
+  const place = await smallFileSystem(t, mebibytes);
   if (place === undefined) return undefined;
   const directory = join(place, 'data');
   mkdirSync(directory);
@@ -63,6 +64,28 @@ t.test(
     reader.close();
   },
 );
+
+t.test('a large DROP works on a nearly full disk and under a memory limit', async (t) => {
+  const megabytes = numberSetting('DROPPED_MEGABYTES', 40);
+  const server = await serverFor(t, ['--memory-limit', '320MiB'], 64 + 6 * megabytes);
+  if (server === undefined) return;
+  const { daemon, filler, post } = server;
+  const secrets =
+    "INSERT INTO t SELECT replace(hex(zeroblob(1660)), '00', 'SECRET') FROM generate_series(1, 1000)";
+  for (let filled = 0; filled < megabytes; filled += 10)
+    t.match(await post(secrets), { status: 200 });
+  fill(filler);
+  // This leaves room for the spare segments. A snapshot may take that room for a while.
+  truncateSync(filler, statSync(filler).size - 17 * 1024 ** 2);
+  await until(
+    async () => (await post('DROP TABLE t')).status === 200,
+    () => 'the table is dropped',
+  );
+  const response = await fetch(`http://${daemon.address}/v1/namespaces/app/file`);
+  const file = Buffer.from(await response.arrayBuffer());
+  t.ok(file.length > megabytes * 1e6);
+  t.notOk(file.includes('SECRET'));
+});
 
 t.test(
   'a statement that is larger than the free space is refused, and others continue',

@@ -23,6 +23,7 @@ function open(path) {
   });
   // The settings with which C dqlite opens a connection.
   database.exec('PRAGMA synchronous=OFF; PRAGMA journal_mode=WAL; PRAGMA foreign_keys=ON');
+  database.exec('PRAGMA secure_delete=ON');
   return database;
 }
 

@@ -1,4 +1,5 @@
-import { closeSync, fsyncSync, openSync, readSync, truncateSync } from 'node:fs';
+import { closeSync, openSync, readSync, truncateSync } from 'node:fs';
+import { blankFreePages, finishFile } from '../../../archive/restore/finish-file.ts';
 import { PartsFile } from '../../../archive/restore/parts-file.ts';
 import { writeAll } from '../../../archive/restore/write-all.ts';
 import { WireError } from '../../../base/errors.ts';
@@ -128,8 +129,11 @@ export class AssembledDatabase {
   /** Turns the file into a standalone database with a rollback journal, and fsyncs it. */
   finish(): void {
     this.#whileOpen((file) => {
-      writeAll(file, [Buffer.from([1, 1])], 18);
-      fsyncSync(file);
+      // The freelist of a damaged database may be outdated, and list pages that are in use.
+      const isWhole =
+        this.pagesThatAre('lost').length + this.pagesThatAre('unverified').length === 0;
+      if (isWhole) blankFreePages(file, this.#pageCount);
+      finishFile(file);
     });
   }
 
