@@ -19,9 +19,6 @@ export type NextRestart = {
  */
 const maxLag = 1000;
 
-/** The first release that can read page deltas. */
-const deltasSince = '0.4.0-0';
-
 /**
  * Picks the next server in a rolling restart, and decides whether it is safe to restart it now.
  * @param to the version that all servers are to run, which may be older than theirs
@@ -35,34 +32,11 @@ export function nextRestart(
   if (to === undefined)
     return finished(overview, installed) ?? restartOf(overview, nextOf(overview));
   const { leader, members } = overview;
-  const leaderLast = (some: readonly MemberOverview[]): MemberOverview | undefined =>
-    some.find(({ id }) => id !== leader?.id) ?? some[0];
-  const next = leaderLast(members.filter(({ answers, version }) => answers && version !== to));
+  const others = members.filter(({ answers, version }) => answers && version !== to);
+  const next = others.find(({ id }) => id !== leader?.id) ?? others[0];
   if (next === undefined) {
     const obstacle = obstacleOf(overview, undefined);
     return { safe: obstacle === undefined, next, reason: obstacle ?? `all servers run ${to}` };
-  }
-  if (compareVersions(to, deltasSince) < 0) {
-    const on = leaderLast(members.filter(({ deltas }) => deltas?.isOn));
-    if (on !== undefined) {
-      const { next, reason, safe } = restartOf(overview, on);
-      // Both kinds of step are "not safe", so only the reason tells the operator to wait.
-      if (obstacleOf(overview, undefined) !== undefined) return { safe: false, next, reason };
-      const first = `${to} cannot read page deltas: first restart ${on.address} on its current version with --page-deltas off`;
-      return { safe: false, next, reason: safe ? first : `${first}; note that ${reason}` };
-    }
-    const storing = members.find(({ deltas }) => deltas?.areStored);
-    if (storing !== undefined) {
-      const old = members.find(({ answers, deltas }) => answers && deltas === undefined);
-      const hint =
-        old &&
-        `. If ${old.address} writes the archive, stop it until then, because its release cannot add a snapshot on request`;
-      const reason = `${storing.address} still stores page deltas, and removes them once its data directory and the archive, if any, have new snapshots: check again in a moment${hint ?? ''}`;
-      return { safe: false, next: { id: next.id, address: next.address }, reason };
-    }
-    const restart = restartOf(overview, next, to);
-    const keep = `keep the newer program, because ${to} cannot restore archived page deltas`;
-    return restart.safe ? { ...restart, reason: `${restart.reason}; ${keep}` } : restart;
   }
   return restartOf(overview, next, to);
 }

@@ -195,9 +195,7 @@ export class Daemon {
       store,
       fatal: deps.fatal,
     });
-    this.#deltas = new PageDeltas(deps, resources, replication, (request) =>
-      this.#operations.backupSnapshot(request),
-    );
+    this.#deltas = new PageDeltas(deps, resources, replication);
     const subscriptions = new Subscriptions({
       limit: config.maxSubscriptions,
       following: new PromptFollowing({

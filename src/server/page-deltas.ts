@@ -1,10 +1,7 @@
-import { randomUUID } from 'node:crypto';
 import { reportIfSupported } from '../admin/member-reports.ts';
 import type { Timer } from '../base/clock.ts';
-import type { Index } from '../base/ids.ts';
 import { markDamaged } from '../cluster/members/divergence.ts';
 import { MismatchRepair } from '../cluster/members/mismatch-repair.ts';
-import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import type { Report } from '../protocol/report.ts';
 import { coarseClock } from '../runtime/process/node-clock.ts';
 import { markUnadmitted } from '../storage/directory/unadmitted.ts';
@@ -14,20 +11,11 @@ import type { Resources } from './resources.ts';
 
 const tickMs = 1000;
 
-type BackupSnapshot = (request: SnapshotRequest) => Promise<SnapshotProgress>;
-
-/**
- * Runs the background tasks of page deltas: repairing a mismatch and, with --page-deltas off,
- * removing them from the data directory.
- */
+/** Repairs this server in the background if a page delta does not match its pages. */
 export class PageDeltas {
   readonly #deps: DaemonDependencies;
   readonly #replication: Replication;
-  readonly #backupSnapshot: BackupSnapshot;
   readonly #repair: MismatchRepair;
-  /** The archive has a snapshot of all entries up to this one. */
-  #archivedIndex: number;
-  #archiveRequest: { readonly id: string; readonly index: Index } | undefined;
   #timer: Timer | undefined;
   #isStopped = false;
 
@@ -35,14 +23,11 @@ export class PageDeltas {
     deps: DaemonDependencies,
     { dial, directory, disk, identity }: Resources,
     replication: Replication,
-    backupSnapshot: BackupSnapshot,
   ) {
-    const { config, logger } = deps;
+    const { logger } = deps;
     const { machine, raft } = replication;
     this.#deps = deps;
     this.#replication = replication;
-    this.#backupSnapshot = backupSnapshot;
-    this.#archivedIndex = config.backupTo === undefined ? Number.MAX_SAFE_INTEGER : 0;
     this.#repair = new MismatchRepair({
       self: identity.id,
       members: () => raft.consensus.latest.configuration.servers,
@@ -74,31 +59,13 @@ export class PageDeltas {
   }
 
   async #tick(): Promise<void> {
-    const { config, fatal } = this.#deps;
+    const { fatal } = this.#deps;
     const { mismatchIndex } = this.#replication.machine;
     try {
       if (mismatchIndex !== undefined) await this.#repair.attempt(mismatchIndex);
-      else if (config.pageDeltas === 'off') await this.#removeDeltas();
     } catch (error) {
       if (!this.#isStopped) fatal(error);
     }
     if (!this.#isStopped) this.#timer = coarseClock.after(tickMs, () => void this.#tick());
-  }
-
-  /**
-   * Takes the next step toward a data directory without deltas. That includes a snapshot in the
-   * archive, from which an older release can restore.
-   */
-  async #removeDeltas(): Promise<void> {
-    const { machine, raft } = this.#replication;
-    if (machine.appliedIndex === 0) return;
-    const state = await raft.removeDeltas(machine.appliedIndex, this.#archivedIndex as Index);
-    if (state !== 'unread') return;
-    this.#archiveRequest ??= { id: randomUUID(), index: machine.appliedIndex };
-    const { id, index } = this.#archiveRequest;
-    const progress = await this.#backupSnapshot({ id, acknowledges: false }).catch(() => undefined);
-    if (progress?.state !== 'done' || progress.isMisplaced) return;
-    this.#archivedIndex = index;
-    this.#archiveRequest = undefined;
   }
 }

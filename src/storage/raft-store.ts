@@ -21,7 +21,7 @@ import { crc } from './disk/crc.ts';
 import { Space } from './disk/space.ts';
 import { StallMonitor } from './disk/stall-monitor.ts';
 import { DiskFullError, RestartNeededError } from './errors.ts';
-import { DeltaMarker, type DeltaRemoval } from './log/delta-marker.ts';
+import { DeltaMarker } from './log/delta-marker.ts';
 import { EntryReader } from './log/entry-reader.ts';
 import { type OpenedSegment, Segments } from './log/segments.ts';
 import { WriteQueue } from './log/write-queue.ts';
@@ -56,8 +56,6 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
   readonly #entries: EntryReader;
   readonly #note: AppendNote | undefined;
   readonly #deltas: DeltaMarker;
-  /** The last delta as of the previous call to `removeDeltas`. */
-  #seenDelta: Index | undefined;
   #closed = false;
   #metadata: Metadata = noMetadata;
   #segments: Segments | undefined;
@@ -107,7 +105,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
       this.#pace.startsWith(this.#checkpoint.sizeBytes, behind);
       this.#options.logger.info({ index }, 'the databases come from the checkpoint');
     }
-    this.#deltas.found(found.names, (found.log.next - 1) as Index);
+    this.#deltas.found(found.names);
     this.#metadata = found.metadata ?? noMetadata;
     this.#segments = new Segments({
       ...defaults,
@@ -175,40 +173,7 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
 
   /** Whether the log may contain deltas. */
   get hasDeltas(): boolean {
-    return this.#segments === undefined || this.#deltas.lastIndex !== undefined;
-  }
-
-  /**
-   * Takes the next step toward a log without deltas. Call this periodically, and request a snapshot
-   * whenever it returns `needsSnapshot`.
-   * @param read the log's reader needs no entry up to this one
-   * @param onRemoved called with the last entry that has been removed
-   */
-  async removeDeltas(
-    applied: Index,
-    read: Index,
-    onRemoved: (index: Index) => void,
-  ): Promise<DeltaRemoval> {
-    const last = this.#deltas.lastIndex;
-    if (last === undefined) return 'removed';
-    const isQuiet = last === this.#seenDelta;
-    this.#seenDelta = last;
-    if (!isQuiet || applied < last || this.isWritingSnapshot || this.space.lacking) {
-      return 'waiting';
-    }
-    let end = last;
-    await this.#queue.between(async () => {
-      end = await this.#log().endOfSegmentWith(last);
-    });
-    if (applied < end) return 'waiting';
-    if (!this.#snapshots.requireCover(end)) return 'needsSnapshot';
-    if (read < Math.max(last, end)) return 'unread';
-    if (!(await this.#snapshots.removeLogUpTo(end))) return 'needsSnapshot';
-    onRemoved(Math.max(last, end) as Index);
-    await this.#queue.between(async () => {
-      if (this.#deltas.lastIndex === last) await this.#deltas.remove();
-    });
-    return this.hasDeltas ? 'waiting' : 'removed';
+    return this.#segments === undefined || this.#deltas.exists;
   }
 
   /**
@@ -313,12 +278,9 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     if (this.#note && (snapshot || truncateFrom !== undefined)) await this.#note.clear();
     if (snapshot) await this.#snapshots.install(snapshot);
     if (truncateFrom !== undefined) await this.#log().truncate(truncateFrom);
-    if (truncateFrom !== undefined) this.#deltas.recordTruncation(truncateFrom);
-    if (snapshot) this.#deltas.recordTruncation((snapshot.meta.index + 1) as Index);
     if (this.#deltas.isNeededFor(entries)) {
       await this.space.retryWhileFull(() => this.#deltas.create());
     }
-    this.#deltas.recordAppend(entries);
     this.#snapshots.recordAppend(entries);
     if (entries.length > 0) await this.#log().append(entries);
     const last = entries.at(-1);

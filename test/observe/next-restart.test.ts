@@ -206,32 +206,3 @@ t.test('an upgrade is complete when a sound cluster runs the installed version',
   t.match(advise('1.10.0', [member(1)], 0), { safe: false });
   t.end();
 });
-
-t.test('a downgrade past page deltas waits until no server writes or stores them', (t) => {
-  const advise = (to: string, ...states: Partial<MemberOverview>[]) => {
-    const members = states.map((state, at) => member(at + 1, { version: '0.4.0', ...state }));
-    const leader = { id: 1n, address: address(1) };
-    const { next, reason, safe } = nextRestart(
-      { cluster: 'a', leader, members, survives: 1, advice: [] },
-      to,
-    );
-    return `${safe} ${next?.id} ${reason}`;
-  };
-  const on = { deltas: { isOn: true, areStored: true } };
-  const off = { deltas: { isOn: false, areStored: true } };
-  const clean = { deltas: { isOn: false, areStored: false } };
-  const old = { version: '0.3.0' };
-  t.match(advise('0.3.0', on, clean, on), /^false 3 .* --page-deltas off$/);
-  const restarting = { answers: false, version: undefined };
-  t.match(advise('0.3.0', on, restarting, on), /^false 3 10.0.0.2:9001 is not responding[^;]*$/);
-  t.match(advise('0.3.0', off, clean, clean), /^false 2 10.0.0.1:9001 still stores page deltas/);
-  t.match(advise('0.3.0', off, old, clean), /If 10.0.0.2:9001 writes the archive, stop it/);
-  t.match(
-    advise('0.3.0', clean, old, clean),
-    /^true 3 restart .* with 0.3.0.*keep the newer program/,
-  );
-  t.match(advise('0.3.0', clean, old, old), /^true 1 /);
-  t.equal(advise('0.3.0', old, old, old), 'true undefined all servers run 0.3.0');
-  t.match(advise('0.5.0', on, on, on), /^true 2 /);
-  t.end();
-});

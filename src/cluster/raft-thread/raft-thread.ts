@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Worker } from 'node:worker_threads';
 import { needsRestart } from '../../base/errors.ts';
-import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Milestone } from '../../protocol/milestones.ts';
 import type { Transition } from '../../raft/events.ts';
@@ -13,7 +12,6 @@ import { Channel } from '../../runtime/rpc/channel.ts';
 import { unpackError } from '../../runtime/rpc/packed-error.ts';
 import type { Remote } from '../../runtime/rpc/remote.ts';
 import type { CompactionGoal, CompactionStep } from '../../storage/compaction.ts';
-import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
 import type { CheckpointedMachine } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { RaftConsensus } from '../consensus/raft-consensus.ts';
@@ -225,11 +223,6 @@ export class RaftThread {
   /** Takes a step of a compaction (see `compactStep`), and requests the snapshots that it needs. */
   compact(goal: CompactionGoal): Promise<CompactionStep> {
     return this.#thread.call('compact', goal);
-  }
-
-  /** See `DiskRaftStore.removeDeltas`. */
-  removeDeltas(applied: Index, read: Index): Promise<DeltaRemoval> {
-    return this.#thread.call('removeDeltas', applied, read);
   }
 
   /** Requests another attempt at a checkpoint that could not be written. */

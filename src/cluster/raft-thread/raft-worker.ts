@@ -1,7 +1,7 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
 import { loadHashing } from '../../base/hashing.ts';
-import type { Index, ServerId } from '../../base/ids.ts';
+import type { ServerId } from '../../base/ids.ts';
 import { openTrace } from '../../observe/trace-writer.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { Milestone } from '../../protocol/milestones.ts';
@@ -29,7 +29,6 @@ import {
 } from '../../storage/directory/commit-note.ts';
 import { MilestoneFile, milestoneTrailer } from '../../storage/directory/milestone-file.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
-import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
 import type { Damage, DamageAtStart, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
 import { type Place, RaftNode } from '../consensus/raft-node.ts';
@@ -246,14 +245,6 @@ class RaftWorker implements RaftThreadService {
 
   setLogLevel(level: string): void {
     this.#logger.setLevel(level);
-  }
-
-  async removeDeltas(applied: Index, read: Index): Promise<DeltaRemoval> {
-    const { driver } = this.#node;
-    const state = await this.#store.removeDeltas(applied, read, (last) => driver.logRemoved(last));
-    // Like a damaged file, the segment must be replaced even if the log has not grown.
-    if (state === 'needsSnapshot') driver.filesDamaged();
-    return state;
   }
 
   async compact(goal: CompactionGoal): Promise<CompactionStep> {

@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Index, Term } from '../../base/ids.ts';
+import type { Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { TraceOptions } from '../../observe/trace-writer.ts';
 import type { Milestone } from '../../protocol/milestones.ts';
@@ -10,7 +10,6 @@ import type { LentData } from '../../runtime/rpc/lent-data.ts';
 import type { PackedError } from '../../runtime/rpc/packed-error.ts';
 import { type Address, service } from '../../runtime/rpc/remote.ts';
 import type { CompactionGoal, CompactionStep } from '../../storage/compaction.ts';
-import type { DeltaRemoval } from '../../storage/log/delta-marker.ts';
 import type { Damage, DamageAtStart, Repaired } from '../../storage/scrub/damage.ts';
 import type { HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
 import type { RaftRequest } from '../consensus/raft-consensus.ts';
@@ -108,7 +107,6 @@ export interface RaftThreadService {
   reclaim(): Promise<void>;
   setLogLevel(level: string): void;
   wantSnapshot(): void;
-  removeDeltas(applied: Index, read: Index): Promise<DeltaRemoval>;
   compact(goal: CompactionGoal): Promise<CompactionStep>;
   retryCheckpoint(): void;
   keepCompiledCode(): void;

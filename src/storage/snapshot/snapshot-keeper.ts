@@ -359,13 +359,12 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Returns whether recovery and lagging followers can do without the entries up to `index`. If
-   * not, the next snapshot will be a full one.
+   * Makes the next snapshot a full one, unless recovery and lagging followers can do without the
+   * entries up to `index`.
    */
-  requireCover(index: Index): boolean {
+  requireCover(index: Index): void {
     const isCovered = Math.min(this.#files.oldest?.index ?? 0, this.#neededFrom ?? index) >= index;
     this.#replacesDamage ||= !isCovered;
-    return isCovered;
   }
 
   /** Returns true if there are two copies of the data, and every copy includes entry `index`. */

@@ -37,7 +37,7 @@ async function storedDeltas({ directory }: Node) {
   return entries.filter(isDelta);
 }
 
-t.test('small commits are logged as deltas, which `convert` and `off` remove', async (t) => {
+t.test('small commits are logged as deltas, which `convert` removes', async (t) => {
   const cluster = await TestCluster.of(t, 1, flags);
   const [node] = cluster.nodes;
   const database = await open(t, cluster);
@@ -55,22 +55,11 @@ t.test('small commits are logged as deltas, which `convert` and `off` remove', a
   t.equal(sizes.length, 50);
   t.ok(sizes.reduce((sum, size) => sum + size) / sizes.length < 1024, `${sizes}`);
 
+  t.ok(hasDeltas(node));
   t.match(await dqlited(['convert', '--to', 'c', node.directory]), { code: 0 });
   t.strictSame(await storedDeltas(node), []);
   await cluster.start(node);
   t.equal(await dumpHash(node.address), beforeConversion);
-
-  const beforeRemoval = await insert(5);
-  t.ok(hasDeltas(node));
-  await cluster.start(node, ['--page-deltas', 'off']);
-  await until(
-    () => !hasDeltas(node),
-    () => 'the deltas are removed',
-  );
-  await node.process.stop();
-  t.strictSame(await storedDeltas(node), []);
-  await cluster.start(node);
-  t.equal(await dumpHash(node.address), beforeRemoval);
 });
 
 /** Changes a row in a stopped server's snapshot, with valid checksums, as a memory fault would. */

@@ -32,10 +32,10 @@ for (const { commit, version } of earlier.slice(-1)) {
       await cluster.untilRoles({ voter: 3 });
       const load = await Load.start(cluster.addresses);
       t.teardown(() => load.close());
-      const restart = async (node, command, flags = []) => {
+      const restart = async (node, command) => {
         t.equal(await node.process.stop(), 0);
         cluster.command = command;
-        await cluster.start(node, flags);
+        await cluster.start(node);
         await load.more(writes);
       };
       await load.more(writes);
@@ -49,8 +49,7 @@ for (const { commit, version } of earlier.slice(-1)) {
         t.ok(waiting.delete(node), `${next.address} is still old`);
         const leads = members.some(({ address, leader }) => leader && address === next.address);
         t.ok(!leads || waiting.size === 0, 'the leader comes last');
-        // One server goes back below. downgrade.test.ts covers a cluster that has written deltas.
-        await restart(node, undefined, ['--page-deltas', 'off']);
+        await restart(node, undefined);
       }
       const [first] = cluster.nodes;
       t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
