@@ -3,7 +3,7 @@ import { toJson } from '../../base/json.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { encryptionStatusText } from '../../observe/encryption-status.ts';
-import type { AsideStatus, ExtensionStatus } from '../../observe/status.ts';
+import type { AsideStatus, ExtensionStatus, Status } from '../../observe/status.ts';
 import { fallbacks } from '../../runtime/process/fallbacks.ts';
 import { duration } from '../duration.ts';
 import { clusterText } from '../output/cluster-text.ts';
@@ -14,7 +14,7 @@ import {
   type RunningServerOptions,
   withRunningServer,
 } from '../running-server.ts';
-import { type AnyStatus, serverOverview } from '../server-overview.ts';
+import { serverOverview } from '../server-overview.ts';
 import { withJson } from '../shared-options.ts';
 
 interface StatusOptions extends RunningServerOptions {
@@ -52,7 +52,7 @@ Examples:
   });
 }
 
-function statusText(status: AnyStatus): string {
+function statusText(status: Status): string {
   const { leader } = status;
   const fields = fieldList([
     ['server', `${status.id} at ${status.address}`],
@@ -104,7 +104,7 @@ Then move that directory out of the data directory. No server deletes it.
 }
 
 /** Describes what is slower because of the server's Node.js. Returns undefined if nothing is. */
-function fallbacksText({ fallbacks: names = [] }: AnyStatus): string | undefined {
+function fallbacksText({ fallbacks: names = [] }: Status): string | undefined {
   if (names.length === 0) return undefined;
   // A newer server may report a name that this program does not know.
   const effects: Readonly<Record<string, string>> = fallbacks;
@@ -123,8 +123,7 @@ function extensionText({ collations, digest, functions, name }: ExtensionStatus)
 }
 
 /** Describes who can use the port. */
-function portText({ protection, tls }: AnyStatus): string | undefined {
-  if (protection === undefined) return undefined;
+function portText({ protection, tls }: Status): string {
   const texts: { readonly [protection: string]: string } = {
     'this machine': 'for programs on this machine only',
     'nobody checked': 'OPEN: without TLS, anyone who can reach the port has full access',
@@ -140,14 +139,14 @@ function portText({ protection, tls }: AnyStatus): string | undefined {
  * Describes the state of the disk. `NOSPACE` is in capitals because it needs the operator's
  * attention.
  */
-function diskText({ disk, diskReason, lacksSpace }: AnyStatus): string {
+function diskText({ disk, diskReason, lacksSpace }: Status): string {
   const backend = diskReason === '' ? `log on ${disk}` : `log on ${disk} (${diskReason})`;
   return lacksSpace
     ? `NOSPACE: this server rejects writes until space is freed; ${backend}`
     : backend;
 }
 
-function logText(status: AnyStatus): string {
+function logText(status: Status): string {
   const { lastIndex, commitIndex, appliedIndex, snapshotIndex } = status;
   return `last ${lastIndex}, committed ${commitIndex}, applied ${appliedIndex}, snapshot ${snapshotIndex}`;
 }
@@ -156,8 +155,8 @@ function logText(status: AnyStatus): string {
  * Describes the result of the last scrub, the periodic check of the server's files for corruption.
  * `DAMAGED` is in capitals because the disk may be about to fail.
  */
-function filesText({ scrub }: AnyStatus): string | undefined {
-  const { ageMs, damaged = 0 } = scrub ?? {};
+function filesText({ scrub }: Status): string | undefined {
+  const { ageMs, damaged = 0 } = scrub;
   if (damaged > 0) return `DAMAGED in ${damaged} places since the start: replace the disk`;
   return ageMs === undefined ? undefined : `verified intact ${duration(ageMs)} ago`;
 }
@@ -166,7 +165,7 @@ function filesText({ scrub }: AnyStatus): string | undefined {
  * Describes the state of the backup archive. `LAGS` is in capitals because it needs the operator's
  * attention.
  */
-function archiveText({ archive }: AnyStatus): string | undefined {
+function archiveText({ archive }: Status): string | undefined {
   if (archive === undefined) return undefined;
   const { ageMs, lags, problem, timeline = 1, to, writer } = archive;
   const { damage, damagedAgeMs, unreadable, verifiedAgeMs } = archive;
@@ -189,8 +188,7 @@ function archiveText({ archive }: AnyStatus): string | undefined {
  * Describes each thread's longest event loop iteration in the last minute, which is how long that
  * thread kept clients or peers waiting.
  */
-function turnsText({ longestTurns }: AnyStatus): string | undefined {
-  if (longestTurns === undefined) return undefined;
+function turnsText({ longestTurns }: Status): string {
   const turns = Object.entries(longestTurns).map(([thread, { because, ms }]) => {
     const why = because === undefined ? '' : ` (${because})`;
     return `${thread} thread ${ms.toFixed(0)} ms${why}`;
@@ -198,7 +196,7 @@ function turnsText({ longestTurns }: AnyStatus): string | undefined {
   return `${turns.join(', ')}, in the last minute`;
 }
 
-function databasesText({ databases }: AnyStatus): string {
+function databasesText({ databases }: Status): string {
   const names = databases.slice(0, itemsShown).join(', ') || 'none';
   if (databases.length <= itemsShown) return names;
   return `${databases.length} (${names}, ...): see \`dqlited database list\``;
@@ -212,7 +210,7 @@ function shortTable(header: readonly string[], rows: readonly (readonly string[]
 }
 
 /** Renders a table of the holders and standbys of `dqlited run --exclusive`. */
-function leasesText({ leases = [] }: AnyStatus): string {
+function leasesText({ leases = [] }: Status): string {
   const rows = leases.map(({ database, holder, standbys }) => [
     database,
     holder?.name ?? 'none',
@@ -223,7 +221,7 @@ function leasesText({ leases = [] }: AnyStatus): string {
 }
 
 /** Renders a table of the SQL requests in flight. */
-function statementsText({ statements = [] }: AnyStatus): string {
+function statementsText({ statements }: Status): string {
   const rows = statements.map(({ client, database, forMs, waitsFor, sql }) => [
     duration(forMs),
     client,
