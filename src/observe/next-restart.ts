@@ -19,6 +19,9 @@ export type NextRestart = {
  */
 const maxLag = 1000;
 
+/** The only earlier release that can share a cluster with this one. */
+export const previousRelease = '0.7.0';
+
 /**
  * Picks the next server in a rolling restart, and decides whether it is safe to restart it now.
  * @param to the version that all servers are to run, which may be older than theirs
@@ -29,6 +32,8 @@ export function nextRestart(
   to?: string,
   installed?: string,
 ): NextRestart {
+  const detour = detourOf(overview, to);
+  if (detour !== undefined) return { safe: false, next: undefined, reason: detour };
   if (to === undefined)
     return finished(overview, installed) ?? restartOf(overview, nextOf(overview));
   const { leader, members } = overview;
@@ -39,6 +44,18 @@ export function nextRestart(
     return { safe: obstacle === undefined, next, reason: obstacle ?? `all servers run ${to}` };
   }
   return restartOf(overview, next, to);
+}
+
+/** Returns the advice for an upgrade or downgrade that would skip the previous release. */
+function detourOf({ members }: ClusterOverview, to: string | undefined): string | undefined {
+  const isTooOld = (version: string | undefined): boolean =>
+    Boolean(version) && compareVersions(version ?? '', previousRelease) < 0;
+  if (isTooOld(to)) {
+    return `a rolling downgrade reaches only ${previousRelease}: go there first, and then use that release's upgrade-check`;
+  }
+  const old = members.find(({ version }) => isTooOld(version));
+  if (old === undefined || to === previousRelease) return undefined;
+  return `${old.address} runs ${old.version}, and a rolling upgrade works only from ${previousRelease}: first upgrade all servers to that release, with --to ${previousRelease}`;
 }
 
 /**
@@ -100,10 +117,7 @@ function nextOf({ leader, members }: ClusterOverview): MemberOverview | undefine
   return candidates.find(({ id }) => id !== leader?.id) ?? candidates[0];
 }
 
-/**
- * Returns true if a member responds but reports no version. That is the case for C dqlite and for
- * an early dqlited release (0.1.0, commit bad6df6a).
- */
+/** Returns true if a member responds but reports no version, as C dqlite does. */
 function reportsNoVersion({ answers, version }: MemberOverview): boolean {
   return answers && !version;
 }
@@ -119,9 +133,7 @@ function remarksOn({ leader, members }: ClusterOverview, next: MemberOverview): 
     .map(
       ({ address }) => `; ${address} is reachable, but it is unknown whether it has the whole log`,
     );
-  const origin = reportsNoVersion(next)
-    ? '; it runs an early build of dqlited 0.1.0, or C dqlite'
-    : '';
+  const origin = reportsNoVersion(next) ? '; it reports no version, like C dqlite' : '';
   return origin + unchecked.join('');
 }
 
@@ -141,9 +153,8 @@ function obstacleOf(
     if (lag !== undefined && lag > maxLag) {
       return `${address} is still ${lag} log entries behind: check again in a moment`;
     }
-    // An unknown lag normally blocks the restart. Members that report no version are exempt,
-    // because they may run an early release (0.1.0, commit bad6df6a), and their lag cannot be
-    // determined if the leader runs that release too.
+    // An unknown lag normally blocks the restart. C servers are exempt, because nobody reports
+    // their lag if the leader is one too.
     if (lag === undefined && role !== 'spare' && id !== leader.id && version) {
       return `the leader ${leader.address} does not say whether ${address} follows the log: check again, or transfer leadership if it is a C server`;
     }

@@ -1,6 +1,8 @@
 import t from 'tap';
 import type { ClusterOverview, MemberOverview } from '../../src/observe/cluster-overview.ts';
-import { nextRestart } from '../../src/observe/next-restart.ts';
+import { nextRestart, previousRelease } from '../../src/observe/next-restart.ts';
+import { packageVersion } from '../../src/runtime/process/package-version.ts';
+import { releases } from '../support/releases.ts';
 
 const address = (id: number): string => `10.0.0.${id}:9001`;
 
@@ -88,7 +90,7 @@ const cases: readonly {
     ],
     safe: true,
     next: 3,
-    reason: /^restart \S+ next \(voter\); it runs an early build of dqlited 0.1.0, or C dqlite$/,
+    reason: /^restart \S+ next \(voter\); it reports no version, like C dqlite$/,
   },
   {
     name: 'the operator learns of a voter whose log nobody knows',
@@ -204,5 +206,27 @@ t.test('an upgrade is complete when a sound cluster runs the installed version',
   t.match(advise('1.9.0', three, 0), { safe: false }, 'a voter has a full disk');
   t.hasStrict(advise('1.9.0', [member(1)], 0), { safe: true, next: undefined });
   t.match(advise('1.10.0', [member(1)], 0), { safe: false });
+  t.end();
+});
+
+t.test('an upgrade or a downgrade cannot skip the previous release', (t) => {
+  const earlier = releases().filter(({ version }) => version !== packageVersion());
+  t.equal(previousRelease, earlier.at(-1)?.version);
+  const advise = (to: string | undefined, ...versions: string[]) => {
+    const members = versions.map((version, at) => member(at + 1, { version }));
+    const leader = { id: 1n, address: address(1) };
+    const overview = { cluster: 'a', leader, members, survives: 1, advice: [] };
+    const { next, reason, safe } = nextRestart(overview, to, '1.9.0');
+    return `${safe} ${next?.id} ${reason}`;
+  };
+  const mixed = [previousRelease, '0.6.0', '0.6.0'];
+  for (const to of [undefined, '1.9.0']) {
+    t.match(advise(to, ...mixed), /^false undefined 10.0.0.2:9001 runs 0.6.0, .* with --to /);
+  }
+  t.match(advise(previousRelease, ...mixed), /^true 2 /);
+  t.match(advise('0.6.0', '1.9.0', '1.9.0', '1.9.0'), /^false undefined a rolling downgrade/);
+  t.match(advise(previousRelease, '1.9.0', previousRelease, '1.9.0'), /^true 3 /);
+  t.match(advise(previousRelease, '1.9.0', previousRelease, previousRelease), /^true 1 /);
+  t.match(advise(previousRelease, previousRelease), /^true undefined all servers run/);
   t.end();
 });
