@@ -86,7 +86,6 @@ async function ours(name: EngineName, setup: readonly string[]): Promise<Run> {
     name,
     { ...sqlThreadLimits, cachePages: 2048 },
     undefined,
-    undefined,
     withForeignCode(await definitionsOf(define)),
   )();
   const connection = engine.connect(scratchDatabase()) as CoreConnection;

@@ -13,6 +13,8 @@ export interface DumpSource {
     isLong?: boolean,
   ): Promise<unknown>;
   write(piece: string | Buffer): Promise<void>;
+  /** Maps the definitions that have double-quoted strings to equivalents that load anywhere. */
+  singleQuoted(): Promise<ReadonlyMap<string, string>>;
   /**
    * Called before any output if there is nothing to dump. Throws if an empty dump would be an
    * error.
@@ -99,6 +101,7 @@ async function violatesChecks(
 async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<SchemaEntry[]> {
   const isWanted = (column: string): string => isOneOf(column, tables);
   const entries: SchemaEntry[] = [];
+  const singleQuoted = await source.singleQuoted();
   await source.query(
     `SELECT type, name, sql, type = 'table' AND rootpage = 0 FROM sqlite_schema AS entry
      WHERE sql NOT NULL AND name NOT GLOB 'sqlite_stat[2-9]' AND (${isWanted('tbl_name')}
@@ -108,7 +111,7 @@ async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<
      ORDER BY type <> 'table', name = 'sqlite_sequence', rowid`,
     (row) => {
       const [type = '', name = '', sql = '', isVirtual] = row.map(textIn);
-      entries.push({ type, name, sql, isVirtual: isVirtual === '1' });
+      entries.push({ type, name, sql: singleQuoted.get(sql) ?? sql, isVirtual: isVirtual === '1' });
     },
   );
   // Leave out sqlite_sequence if the dump has no AUTOINCREMENT table. SQLite keeps sqlite_sequence

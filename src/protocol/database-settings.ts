@@ -53,6 +53,11 @@ export const databaseSettingTable = {
     since: '0.5.0',
     doc: 'off: as in plain SQLite; on: even a table rebuild cascades',
   },
+  'double-quoted-strings': {
+    values: ['auto', 'on', 'off'],
+    since: '0.8.0',
+    doc: 'on: an unknown "name" is a string; auto: only for dqlite drivers',
+  },
 } as const;
 
 export type DatabaseSettingName = keyof typeof databaseSettingTable;

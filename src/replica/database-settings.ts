@@ -18,7 +18,11 @@ export interface SettingsOfDatabase {
   readonly changes: boolean;
   readonly ids: 'ordered' | 'reserved';
   readonly foreignKeys: DatabaseSettingValues['foreign-keys'];
+  readonly quotedStrings: DatabaseSettingValues['double-quoted-strings'];
 }
+
+/** The row of the cluster's defaults that `markStringsExamined` writes. */
+const stringsExamined = 'strings-examined';
 
 const noValues: ReadonlyMap<string, string> = new Map();
 const noRows: StoredSettings = new Map();
@@ -72,6 +76,16 @@ export class DatabaseSettings {
     return this.#rowsAt('committed').get(name) ?? noValues;
   }
 
+  /** True once every database that predates `double-quoted-strings` has the value that it needs. */
+  get hasExaminedStrings(): boolean {
+    return this.ownValuesOf(defaultsOwner).has(stringsExamined);
+  }
+
+  /** Proposes the mark that `hasExaminedStrings` reads. The conditions of `set` apply. */
+  markStringsExamined(): void {
+    this.set(defaultsOwner, stringsExamined, '1');
+  }
+
   /** Returns true if a database with this name must be hidden from clients. */
   isReserved(name: string): boolean {
     return isReserved(name, this.#deps.replicas.get(name));
@@ -88,7 +102,7 @@ export class DatabaseSettings {
    * takes effect when the newest version of `settingsDatabase` is committed.
    * @param database an existing database, or `defaultsOwner`
    */
-  set(database: string, name: DatabaseSettingName, value: string): void {
+  set(database: string, name: DatabaseSettingName | typeof stringsExamined, value: string): void {
     const rows = this.#rowsAt('head');
     const values = new Map(rows.get(database));
     if (value === (values.get(name) ?? inheritedValue)) return;
@@ -159,6 +173,12 @@ export class DatabaseSettings {
 }
 
 function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {
-  const { changes, 'foreign-keys': foreignKeys, ids, transactions } = withDefaults(values);
-  return { transactions, changes: changes === 'on', ids, foreignKeys };
+  const all = withDefaults(values);
+  return {
+    transactions: all.transactions,
+    changes: all.changes === 'on',
+    ids: all.ids,
+    foreignKeys: all['foreign-keys'],
+    quotedStrings: all['double-quoted-strings'],
+  };
 }

@@ -18,6 +18,7 @@ import { serveFeedPiece } from './feed-request.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 import type { StartedSql } from './start-sql.ts';
+import { StoredStringsFinder } from './stored-strings.ts';
 
 /** The modules that the gateway needs to execute requests. */
 interface GatewayModules {
@@ -34,15 +35,14 @@ interface GatewayModules {
 }
 
 /** Creates the gateway, which executes the requests of all front ends, and attaches the features. */
-export function createGateway(
-  { config, logger }: DaemonDependencies,
-  modules: GatewayModules,
-): Gateway {
+export function createGateway(deps: DaemonDependencies, modules: GatewayModules): Gateway {
+  const { config, logger } = deps;
   const { cluster, entry, limits, replication, resources, slowStatements, sql } = modules;
   const { access, identity } = resources;
   const gateway = new Gateway({
     handlers: featureHandlers(modules),
     leases: replication.pageServer,
+    storedStrings: new StoredStringsFinder(deps, replication.machine),
     observe: modules.statistics.observe,
     machine: replication.machine,
     consensus: replication.raft.consensus,

@@ -1,5 +1,4 @@
 import { availableParallelism } from 'node:os';
-import { rateLimited } from '../observe/warnings.ts';
 import { system } from '../runtime/native/system.ts';
 import { memoryMarks } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
@@ -61,17 +60,10 @@ export function startSql(
   const isCapped =
     headroom !== undefined && budget !== undefined && config.memoryLimit !== undefined;
   const mayGrow = isCapped ? (_: number, size: number) => size <= budget.engineBytes : undefined;
-  const onQuotedString = rateLimited((quoted: string) =>
-    logger.warn(
-      { quoted },
-      'a double-quoted name matches no column, and was read as a string: --no-double-quoted-strings makes this an error',
-    ),
-  );
   const newEngine = loadEngine(
     compiled,
     { ...limits, mayGrow, now: nodeClock.now },
     undefined,
-    onQuotedString,
     withoutForeignCode(foreign),
   );
   let engine = newEngine();
@@ -152,6 +144,5 @@ function engineLimits(config: Config): Partial<EngineLimits> {
     temporaryBytes: config.maxTemporarySize,
     temporaryFileBytes: Math.floor(memoryForData(config) / 32),
     temporaryUse: newUse(),
-    doubleQuotedStrings: config.doubleQuotedStrings,
   };
 }

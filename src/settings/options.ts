@@ -79,8 +79,8 @@ export const settings = {
     flag: '--no-double-quoted-strings',
     group: 'server',
     shares: 'value',
-    doc: 'Whether an unknown "identifier" is read as a string; on by default',
-    note: 'Turn this off on all servers to make a misspelled column name in double quotes an error. Views and triggers that rely on such strings then fail.',
+    doc: 'Whether dqlite drivers may write a string as an unknown "identifier"; on by default',
+    note: 'Turn this off on all servers to make a misspelled column name in double quotes an error for every client. Views and triggers that rely on such strings then fail, unless you set `double-quoted-strings on` for their database.',
   }),
   extendedErrorCodes: setting({
     kind: flag,

@@ -15,9 +15,10 @@ const pagesPerStep = 64;
  * Captures the state of a connection, which must have no running statement and no open transaction.
  */
 export function* readState(connection: CoreConnection): InSteps<ConnectionState> {
-  const { customized, foreignKeyMode, hasTemporary, settings } = connection;
+  const { allowsQuotedStrings, customized, foreignKeyMode, hasTemporary, settings } = connection;
   const temporary: TemporaryDatabase[] = [];
-  if (!hasTemporary) return { customized, foreignKeyMode, settings, temporary };
+  const state = { allowsQuotedStrings, customized, foreignKeyMode, settings, temporary };
+  if (!hasTemporary) return state;
   for (const name of connection.schemas.temporaryNames) {
     const isMemory = connection.attachments.isMemory(name);
     const schemaVersion = numberOf(connection, name, 'schema_version');
@@ -41,13 +42,13 @@ export function* readState(connection: CoreConnection): InSteps<ConnectionState>
   }
   // Reading the databases has reset `defer_foreign_keys`.
   applySettings(connection, settings);
-  return { customized, foreignKeyMode, settings, temporary };
+  return state;
 }
 
 /** Applies a captured state to a connection, which must have no open transaction. */
 export function* writeState(
   connection: CoreConnection,
-  { customized, foreignKeyMode, settings, temporary }: ConnectionState,
+  { allowsQuotedStrings, customized, foreignKeyMode, settings, temporary }: ConnectionState,
 ): InSteps<void> {
   const { uses } = connection;
   // Set these flags explicitly, because copying a database bypasses the authorizer that normally
@@ -56,6 +57,7 @@ export function* writeState(
   uses.hasTemporary ||= temporary.length > 0;
   if (uses.hasTemporary) yield* writeTemporary(connection, temporary);
   connection.foreignKeyMode = foreignKeyMode;
+  connection.allowsQuotedStrings = allowsQuotedStrings;
   applySettings(connection, settings);
   uses.changed = false;
 }

@@ -53,6 +53,7 @@ import { LoadedSchemas } from './engines/loaded-schemas.ts';
 import { enforceForeignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
+import { allowQuotedStrings, withQuotingAdvice } from './quoted-strings.ts';
 import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
 import { SchemaLog } from './rebuild/schema-log.ts';
 import { reservableTable } from './reservable-table.ts';
@@ -100,6 +101,7 @@ export class SqliteConnection implements CoreConnection {
   #allocations = maxAllocations;
   #readOnlyFor: string | undefined;
   #foreignKeyMode: ForeignKeyMode = 'auto';
+  #allowsQuotedStrings = true;
   #closed = false;
 
   constructor(core: SqliteCore, file: MainFile, pointer: number) {
@@ -192,6 +194,16 @@ export class SqliteConnection implements CoreConnection {
     this.#foreignKeyMode = mode;
     if (this.uses.settings.get('foreign_keys') === undefined)
       enforceForeignKeys(this, mode !== 'off');
+  }
+
+  get allowsQuotedStrings(): boolean {
+    return this.#allowsQuotedStrings;
+  }
+
+  set allowsQuotedStrings(isAllowed: boolean) {
+    if (isAllowed === this.#allowsQuotedStrings) return;
+    this.#allowsQuotedStrings = isAllowed;
+    allowQuotedStrings(this, isAllowed);
   }
 
   noteQueried(tables: readonly string[]): void {
@@ -699,7 +711,9 @@ export class SqliteConnection implements CoreConnection {
     const message = this.core.errorMessage(this.pointer);
     return (
       corruptionError(this, code, message) ??
-      DqliteError.fromSqlite(code, message, position < 0 ? undefined : position)
+      (position < 0
+        ? DqliteError.fromSqlite(code, withQuotingAdvice(this, message))
+        : DqliteError.fromSqlite(code, message, position))
     );
   }
 }

@@ -154,6 +154,11 @@ export interface Connection {
    * `PRAGMA foreign_keys` takes precedence over the enforcement that it implies.
    */
   foreignKeyMode: ForeignKeyMode;
+  /**
+   * Whether a double-quoted name that matches no column is read as a string, as it is on a new
+   * connection. A change also applies to the statements that have been compiled.
+   */
+  allowsQuotedStrings: boolean;
   /** What committed drops have done to child tables. The caller drains this list. */
   readonly dropReports: DropReport[];
   /** Tells the transaction about queries that its replay leaves out. See `Statement.reads`. */
@@ -357,6 +362,7 @@ export interface ConnectionState {
   readonly customized: boolean;
   readonly settings: Settings;
   readonly foreignKeyMode: ForeignKeyMode;
+  readonly allowsQuotedStrings: boolean;
   readonly temporary: readonly TemporaryDatabase[];
 }
 

@@ -20,6 +20,7 @@ import type { CoreConnection, Stepper } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
 import type { Fingerprint } from './fingerprint.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
+import { withStoredStrings } from './quoted-strings.ts';
 import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
 import { type Binding, type SchemaChange, schemaChangeOf } from './rebuild/schema-log.ts';
 import { dropTable, finishDrops, runInTransaction } from './rebuild/table-rebuild.ts';
@@ -85,6 +86,8 @@ export class SqliteStatement implements Statement {
   readonly #setsLike: boolean;
   readonly #attaches: boolean;
   readonly #isAnalyze: boolean;
+  /** See `withStoredStrings`. */
+  readonly #reparsesTables: boolean;
   /** True for a write such as VACUUM, whose database the authorizer does not report. */
   readonly #mayWriteAnywhere: boolean;
   /** False for the server's own SQL, and for EXPLAIN. */
@@ -161,6 +164,10 @@ export class SqliteStatement implements Statement {
     this.#reported = connection.uses.takeReads() ?? [];
     const isClientWrite = !this.readOnly && this.#usesTables;
     this.schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
+    this.#reparsesTables =
+      !this.readOnly &&
+      mayChangeSchema &&
+      /^(ALTER|VACUUM)$/.test(firstKeyword(this.#sqlInPlace()) ?? '');
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
     this.#stepper = this.readOnly
@@ -312,6 +319,11 @@ export class SqliteStatement implements Statement {
   }
 
   step(): boolean {
+    if (!this.#reparsesTables || this.#connection.allowsQuotedStrings) return this.#stepRecorded();
+    return withStoredStrings(this.#connection, () => this.#stepRecorded());
+  }
+
+  #stepRecorded(): boolean {
     if (this.#showsSchema || this.#checksIntegrity || this.analyzes) this.#refreshCaches();
     // SQLite recompiles a pragma on every run, and the authorizer denies `case_sensitive_like`
     // while any statement is active. So first end any internal statement that an R*Tree has left

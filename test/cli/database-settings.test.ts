@@ -35,6 +35,7 @@ const defaults = {
   changes: 'off',
   ids: 'ordered',
   'foreign-keys': 'auto',
+  'double-quoted-strings': 'auto',
 };
 const changed = { ...defaults, transactions: 'concurrent', changes: 'on', ids: 'reserved' };
 
@@ -43,7 +44,7 @@ t.test('`set` changes a setting, and `get` shows it', async (t) => {
   t.match(await run('database', 'set', 'app', 'transactions', 'concurrent'), { code: 0 });
   t.match(await run('database', 'set', 'app', 'ids', 'reserved'), { code: 0 });
   t.match(await run('database', 'get', 'app'), {
-    out: /^SETTING +VALUE\ntransactions +concurrent\nchanges +off\nids +reserved\nforeign-keys +auto\n$/,
+    out: /^SETTING +VALUE\ntransactions +concurrent\nchanges +off\nids +reserved\nforeign-keys +auto\ndouble-quoted-strings +auto\n$/,
   });
   const follower = cluster.nodes.find(({ id }) => id !== 1);
   const url = `http://${follower.address}/v1/namespaces/app/settings`;

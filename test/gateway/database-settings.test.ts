@@ -158,7 +158,7 @@ t.test('clients cannot reach the database of the settings, and it takes no place
     [change('app', 'changes', 'perhaps'), /^failure 1 .*changes is off or on/],
     [
       change('app', 'constructor', 'on'),
-      /^failure 1 .*transactions, changes, ids and foreign-keys/,
+      /^failure 1 .*transactions, changes, ids, foreign-keys and double-quoted-strings/,
     ],
   ];
   for (const [message, refusal] of refusals) {

@@ -6,7 +6,6 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { until } from '../support/until.ts';
 
 const daemon = await daemonFor(t, ['--no-double-quoted-strings']);
 const dqlited = (command, ...args) =>
@@ -30,17 +29,6 @@ t.test(
     }
   },
 );
-
-t.test('by default, a misspelled double-quoted column is a string, and is logged', async (t) => {
-  const lenient = await daemonFor(t);
-  await sql('quotes', 'CREATE TABLE t (email); INSERT INTO t VALUES (1)', lenient);
-  const rows = await sql('quotes', 'SELECT "email", "emial" AS typo FROM t', lenient);
-  t.same(rows, [{ email: 1, typo: 'emial' }]);
-  await until(
-    () => /emial.*--no-double-quoted-strings/.test(lenient.log()),
-    () => 'the warning names the column',
-  );
-});
 
 t.test('the added functions end with their statement', async (t) => {
   const impatient = await daemonFor(t, ['--statement-timeout', '300']);

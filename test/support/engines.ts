@@ -25,11 +25,11 @@ export function foreignCode(name: EngineName, definitions: readonly Definition[]
   const compiled = compileEngine(name);
   const foreign = describeForeignCode(compiled, definitions);
   const main = (limits: object) =>
-    loadEngine('sqlite-wasm', limits, undefined, undefined, withoutForeignCode(foreign));
+    loadEngine('sqlite-wasm', limits, undefined, withoutForeignCode(foreign));
   return {
     usual: main({}),
     impatient: main({ stepsPerCheck: 1 }),
-    threads: loadEngine(compiled, {}, undefined, undefined, withForeignCode(definitions)),
+    threads: loadEngine(compiled, {}, undefined, withForeignCode(definitions)),
     lanes: foreign.hasState ? ('sessions' as const) : ('transactions' as const),
   };
 }

@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import { DatabaseConnection, signalOf } from '../../../packages/client/src/internal.ts';
+import { askForSettings } from '../../admin/database-settings.ts';
 import { isExistsError } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { type LoadedFile, loadFile, type Replaces } from '../../admin/load.ts';
@@ -148,6 +149,7 @@ export async function importFile(
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
+    const hadQuotedStrings = await hasQuotedStrings(leader, database);
     const { hasReplaced, isCompared } = await leader
       .withRetries(
         announcingRetries(terminal, () =>
@@ -160,6 +162,11 @@ export async function importFile(
     const replacing = hasReplaced ? ', replacing its previous contents' : '';
     say(terminal, `loaded ${bytes} bytes into ${database}${replacing}`);
     if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');
+    if (hadQuotedStrings || !(await hasQuotedStrings(leader, database))) return;
+    say(
+      terminal,
+      `${database} has double-quoted-strings on now, because its views or triggers have strings in double quotes`,
+    );
   };
   if (skipCheck) return upload(await uncheckedFile(path));
   const askServer = () => askForSqlFeatures(leader, database);
@@ -167,4 +174,10 @@ export async function importFile(
     await upload(file);
     for (const warning of file.warnings(database)) say(terminal, warning);
   });
+}
+
+/** Returns true if a database has `double-quoted-strings on`. A failure only costs the message. */
+async function hasQuotedStrings(leader: LeaderAccess, database: string): Promise<boolean> {
+  const own = await askForSettings(leader, database, undefined, 'own').catch(() => undefined);
+  return own?.['double-quoted-strings'] === 'on';
 }

@@ -4,6 +4,7 @@ import { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
 import { isOneOf } from '../../formats/sql-names.ts';
+import { singleQuotedForDump } from '../../observe/explain/single-quoted.ts';
 import { say } from '../output/terminal.ts';
 import type { ShellSession } from './shell-session.ts';
 
@@ -28,6 +29,7 @@ export async function printDump(session: ShellSession, args: readonly string[]):
         isLong ? session.limit(Math.max(options.timeout, tableTimeoutMs)) : session.limit(),
       ),
     write: (piece) => output.write(piece),
+    singleQuoted: () => singleQuotedForDump(source.query),
     async checkEmpty() {
       // Don't check that the database exists if the open transaction has written anything, because
       // that transaction may be the one that creates it.

@@ -1,6 +1,7 @@
 import { checkExists } from '../../admin/check-exists.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
+import { singleQuotedForDump } from '../../observe/explain/single-quoted.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { ClientSession } from '../forwarding/client-session.ts';
@@ -45,6 +46,7 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
         restart: () => false,
       });
     },
+    singleQuoted: () => singleQuotedForDump(source.query),
     checkEmpty: () =>
       withDatabases(exchange, deps, (databases) => checkExists(databases, opening.database)),
     async write(piece) {

@@ -111,10 +111,9 @@ async function explained(
       'the server is too close to its memory limit to explain a statement: use `dqlited explain`';
     throw new HttpError(503, 'BUSY', message);
   }
-  const limits = { doubleQuotedStrings: config.doubleQuotedStrings };
   const engine = config.engine.endsWith('.wasm') ? config.engine : undefined;
   try {
-    return await explainOnThread({ engine, schema, sql, heapBytes, limits }, query, signal);
+    return await explainOnThread({ engine, schema, sql, heapBytes }, query, signal);
   } catch (error) {
     if (error instanceof UsageError) throw malformed(error.message);
     throw error instanceof Failure ? new HttpError(400, 'SQLITE_ERROR', error.message) : error;

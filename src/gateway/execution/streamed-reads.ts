@@ -64,6 +64,7 @@ export class StreamedReads {
     this.#readers = readers;
     this.#user = {
       engine,
+      connection: context.connection,
       mustStop: (beforeLongStep) => context.running.mustStop(beforeLongStep),
       dependOn: (version) => context.conditions.dependOn(version),
     };

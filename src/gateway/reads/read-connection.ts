@@ -6,6 +6,8 @@ import type { StatementCache } from '../statements/statement-cache.ts';
 /** The session that has borrowed a read connection. */
 export interface ReadUser {
   readonly engine: Engine;
+  /** The session's own connection, whose rule for double-quoted strings the read must follow. */
+  readonly connection: Pick<Connection, 'allowsQuotedStrings'>;
   /** Called by SQLite's progress handler. Returning true interrupts the statement. */
   mustStop(beforeLongStep?: boolean): boolean;
   /**

@@ -1,5 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
-import type { Connection, Engine, Statement } from '../../sql/engine.ts';
+import type { Connection, Statement } from '../../sql/engine.ts';
 import { isBlankFrom } from '../../sql/statement-text.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import { StatementCache, type StatementCaches } from '../statements/statement-cache.ts';
@@ -121,7 +121,7 @@ export class ReadConnections {
   take(user: ReadUser, text: string): ReadConnection | undefined {
     this.#renewIfDue();
     if (this.#ownTexts.size > 0 && this.#needsOwnConnection(text)) return undefined;
-    const idle = this.#idle.pop();
+    const idle = this.#takeIdle(user);
     const cached = idle?.texts.take(text);
     if (idle !== undefined && cached !== undefined) {
       idle.lend(user, text, cached);
@@ -131,8 +131,28 @@ export class ReadConnections {
       if (idle !== undefined) this.#idle.push(idle);
       return undefined;
     }
-    const reader = idle ?? this.#openConnection(user.engine);
+    const reader = idle ?? this.#openConnection(user);
     return reader && this.#compiled(reader, user, text);
+  }
+
+  /**
+   * Prefers a connection with the user's rule for double-quoted strings, because changing the rule
+   * recompiles every cached statement.
+   */
+  #takeIdle({ connection: { allowsQuotedStrings } }: ReadUser): ReadConnection | undefined {
+    const idle = this.#idle;
+    if (idle.at(-1)?.connection.allowsQuotedStrings === allowsQuotedStrings) return idle.pop();
+    const at = idle.findLastIndex(
+      (one) => one.connection.allowsQuotedStrings === allowsQuotedStrings,
+    );
+    if (at >= 0) return idle.splice(at, 1)[0];
+    const other = this.#mayOpen ? undefined : idle.pop();
+    if (other !== undefined) other.connection.allowsQuotedStrings = allowsQuotedStrings;
+    return other;
+  }
+
+  get #mayOpen(): boolean {
+    return this.#budget.hasCapacity && this.#open.size < this.#budget.limits.perDatabase;
   }
 
   /** Returns a connection to the pool after its statement has finished or failed. */
@@ -206,16 +226,17 @@ export class ReadConnections {
    * Opens a read connection. Returns undefined if the limit has been reached, or if the engine has
    * no memory for another connection.
    */
-  #openConnection(engine: Engine): ReadConnection | undefined {
-    const { limits, caches, hasCapacity } = this.#budget;
-    if (!hasCapacity || this.#open.size >= limits.perDatabase) return undefined;
+  #openConnection(user: ReadUser): ReadConnection | undefined {
+    const { limits, caches } = this.#budget;
+    if (!this.#mayOpen) return undefined;
     let connection: Connection;
     try {
-      connection = engine.connect(this.#database, 'reader');
+      connection = user.engine.connect(this.#database, 'reader');
     } catch (error) {
       if (error instanceof DqliteError) return undefined;
       throw error;
     }
+    connection.allowsQuotedStrings = user.connection.allowsQuotedStrings;
     const texts = new StatementCache(caches, limits.statements);
     const reader = new ReadConnection(connection, texts, this.#generation);
     this.#open.add(reader);

@@ -8,6 +8,7 @@ import type { Session } from '../sessions/session.ts';
 import type { SessionLogin } from '../sessions/session-login.ts';
 import { ReportedState } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
+import { resultOf } from '../waiting/waits.ts';
 
 /**
  * The timeout advertised to clients in WELCOME. Like C servers, this server does not enforce it.
@@ -72,6 +73,8 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   if (!follows && !session.ready) yield* session.untilReady();
   const format = formatOf(flags, session.replies.isPythonDriver);
   session.openDatabase(filename, { follows, format });
+  const examined = session.shared.storedStrings?.examine(filename);
+  if (examined !== undefined) yield* resultOf(session.task, examined);
   const isDescribed = format === 'described';
   const reportsState = isDescribed && (flags & openFlag.toldState) !== 0n;
   session.replies.toldState = reportsState ? new ReportedState() : undefined;
@@ -88,7 +91,6 @@ export function accept(session: Session, request: RequestOf<'accept'>): undefine
   session.reply({ kind: 'empty', unused: 0n });
 }
 
-/** Go programs scan a NULL boolean into a `bool`, which works only because they receive false. */
 function formatOf(flags: bigint, isPython: boolean): RowFormat {
   if ((flags & openFlag.describedRows) !== 0n) return 'described';
   if ((flags & openFlag.plainValues) !== 0n) return 'plain';

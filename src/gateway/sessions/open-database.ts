@@ -13,6 +13,7 @@ import { Executor } from '../execution/executor.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
+import type { StoredStrings } from '../ports/stored-strings.ts';
 import { ResponseConditions } from '../reads/response-conditions.ts';
 import { RepeatedStatements } from '../statements/repeated-statements.ts';
 import { RunningTime } from '../statements/running-time.ts';
@@ -64,6 +65,7 @@ export class OpenDatabase {
   readonly createWriteAccess: () => WriteAccess;
   external: ExternalTransaction | undefined;
   readonly #machine: SqlStateMachine;
+  readonly #storedStrings: StoredStrings | undefined;
   readonly #term: Term | undefined;
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
@@ -192,6 +194,7 @@ export class OpenDatabase {
     this.use = common.use;
     this.follows = follows;
     this.#machine = machine;
+    this.#storedStrings = shared.storedStrings;
     this.#term = machine.leadingTerm;
     this.replica = replica;
     this.#common = common;
@@ -252,6 +255,7 @@ export class OpenDatabase {
   startRequest(isPooled: boolean): void {
     if (isPooled && !this.transaction.isOpen)
       this.connection.foreignKeyMode = this.#machine.settings.of(this.name).foreignKeys;
+    this.chooseQuotingRule();
     this.connection.history.statisticsEpoch = this.#common.readers.statisticsEpoch;
     this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
@@ -263,6 +267,19 @@ export class OpenDatabase {
     this.commits.hasProposed = false;
     this.#beganWithLock = this.holdsLock;
     if (this.#beganWithLock) this.#common.locks.lock.waits.holderContinued();
+  }
+
+  /** Applies the `double-quoted-strings` setting. A transaction keeps the rule that it began with. */
+  chooseQuotingRule(): void {
+    if (this.transaction.isOpen) return;
+    const { connection, format, name } = this;
+    const { quotedStrings } = this.#machine.settings.of(name);
+    // Programs such as LXD rely on C dqlite's rule. Their drivers ask for none of our row formats.
+    const isDqliteDriver = format === 'declared' || format === 'nullable';
+    connection.allowsQuotedStrings =
+      quotedStrings === 'auto'
+        ? (this.#storedStrings?.allowsByDefault(name) ?? isDqliteDriver)
+        : quotedStrings === 'on';
   }
 
   /** Called after each response, when the session begins to wait for its client. */

@@ -196,7 +196,12 @@ export class Session implements MemoryHolder, Requester {
    */
   *untilReady(): Steps {
     const { leaderMonitor, machine, readyQueue } = this.shared;
-    if (this.#database?.follows === true) return yield* this.#database.conditions.untilProven();
+    const open = this.#database;
+    if (open?.follows === true) {
+      yield* open.conditions.untilProven();
+      // The entries that the follower has just applied may have changed the setting.
+      return open.chooseQuotingRule();
+    }
     if (machine.leadershipPending) {
       yield* this.task.pause((waiter) => readyQueue.wait(waiter), undefined);
     }

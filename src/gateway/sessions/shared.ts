@@ -12,6 +12,7 @@ import type { Grant } from '../ports/grant.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import { type DatabaseUse, RequestTimes } from '../ports/request-times.ts';
 import type { SlowStatement } from '../ports/slow-statement.ts';
+import type { StoredStrings } from '../ports/stored-strings.ts';
 import type { WriteLeases } from '../ports/write-leases.ts';
 import { FollowerProof } from '../reads/follower-proof.ts';
 import { FollowerReads } from '../reads/follower-reads.ts';
@@ -41,6 +42,7 @@ export interface SharedDependencies {
   /** If undefined, every statement runs to completion on the main thread. */
   readonly sqlThreads?: SqlThreads | undefined;
   readonly leases?: WriteLeases;
+  readonly storedStrings?: StoredStrings;
   /** Called when a session opens a database. */
   readonly observe?: (replica: Replica, connection: Connection) => StatementObserver | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
@@ -101,6 +103,7 @@ export class Shared {
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads | undefined;
   readonly leases: WriteLeases | undefined;
+  readonly storedStrings: StoredStrings | undefined;
   readonly observe: SharedDependencies['observe'];
   readonly onSlowStatement: SharedDependencies['onSlowStatement'];
   readonly onDropped: SharedDependencies['onDropped'];
@@ -139,6 +142,7 @@ export class Shared {
     this.memoryQueue = new MemoryQueue(clock);
     this.sqlThreads = deps.sqlThreads;
     this.leases = deps.leases;
+    this.storedStrings = deps.storedStrings;
     this.observe = deps.observe;
     this.onSlowStatement = deps.onSlowStatement;
     this.onDropped = deps.onDropped;

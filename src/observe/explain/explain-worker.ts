@@ -12,8 +12,9 @@ import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { explain } from './explain.ts';
 import type { Explanation } from './explanation.ts';
 import type { Schema } from './schema.ts';
+import { type Requoted, SchemaCopy } from './schema-copy.ts';
 
-// The thread that explains one statement, in a SQLite instance of its own.
+// The thread that explains one statement or requotes one schema, in a SQLite instance of its own.
 
 /** The `workerData` of the thread. */
 export interface ExplainJob {
@@ -23,8 +24,11 @@ export interface ExplainJob {
   readonly engine?: EngineName | undefined;
   /** The size to which SQLite's memory may grow. */
   readonly heapBytes: number;
-  readonly limits: Partial<Pick<EngineLimits, 'doubleQuotedStrings' | 'statementBytes'>>;
+  readonly limits?: Partial<Pick<EngineLimits, 'statementBytes'>>;
 }
+
+/** The `workerData` that asks for `SchemaCopy.requote`. The thread sends its result. */
+export type RequoteJob = Omit<ExplainJob, 'sql'>;
 
 /** Asks the parent to run queries. It sends their results, and then sets `answered` to 1. */
 export interface MeasureRequest {
@@ -45,7 +49,7 @@ function measure(queries: readonly string[]): readonly (readonly number[])[] {
 }
 
 /** Returns the build that has the virtual tables, which no stub can stand in for. */
-function engineFor({ engine, schema, sql }: ExplainJob): EngineName {
+function engineFor({ engine, schema }: RequoteJob, sql = ''): EngineName {
   if (engine !== undefined) return engine;
   const texts = [sql, ...schema.objects.map((object) => object.sql)];
   const modules = texts.flatMap((text) => [
@@ -63,7 +67,7 @@ function outcomeOf(job: ExplainJob): ExplainOutcome {
     return !lacksMemory;
   };
   try {
-    const engine = loadEngine(engineFor(job), { ...limits, mayGrow })();
+    const engine = loadEngine(engineFor(job, sql), { ...limits, mayGrow })();
     return { explanation: explain(engine, schema, sql, measure) };
   } catch (error) {
     if (lacksMemory) return { problem: 'the statement is too complex to explain', isUsage: false };
@@ -73,5 +77,18 @@ function outcomeOf(job: ExplainJob): ExplainOutcome {
   }
 }
 
-system.setThreadPriority(statementPriority);
-parentPort?.postMessage(outcomeOf(workerData as ExplainJob));
+function requoted(job: RequoteJob): Requoted[] {
+  const mayGrow = (_: number, sizeBytes: number): boolean => sizeBytes <= job.heapBytes;
+  try {
+    return new SchemaCopy(loadEngine(engineFor(job), { mayGrow })(), job.schema, false).requote();
+  } catch (error) {
+    // A schema that is too complex to copy stays as it is.
+    if (error instanceof DqliteError) return [];
+    throw error;
+  }
+}
+
+const job: ExplainJob | RequoteJob = workerData;
+// Sessions may be waiting for a requoted schema, whereas a plan is never urgent.
+if ('sql' in job) system.setThreadPriority(statementPriority);
+parentPort?.postMessage('sql' in job ? outcomeOf(job) : requoted(job));

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { SqliteConnection } from '../../sql/connection.ts';
@@ -5,7 +6,7 @@ import type { Engine } from '../../sql/engine.ts';
 import { ownRows, quotedName, runOwn, type SqlValue } from '../../sql/own-sql.ts';
 import { scratchDatabase } from '../../sql/schema-queries.ts';
 import type { PlanStep } from './explanation.ts';
-import type { Schema } from './schema.ts';
+import type { Schema, SchemaObject } from './schema.ts';
 import { type Measure, Stubs } from './stubs.ts';
 import { folded } from './tokens.ts';
 
@@ -43,6 +44,9 @@ export interface Table {
   readonly indexes: readonly ExistingIndex[];
 }
 
+/** An object's definition, rewritten without double-quoted strings. */
+export type Requoted = Omit<SchemaObject, 'table'>;
+
 /** SQLITE_DBCONFIG_TRIGGER_EQP makes a plan include triggers and foreign key actions. */
 const triggerPlans = 1008;
 
@@ -55,7 +59,7 @@ export class SchemaCopy {
 
   constructor(
     engine: Engine,
-    { objects, statistics }: Schema,
+    { allowsQuotedStrings = true, objects, statistics }: Schema,
     foreignKeys: boolean,
     measure: Measure = () => [],
   ) {
@@ -75,6 +79,7 @@ export class SchemaCopy {
         failure = this.attempt(sql);
       if (failure !== undefined) this.failures.set(folded(name), failure);
     }
+    connection.allowsQuotedStrings = allowsQuotedStrings;
     if (statistics.length === 0) return;
     // The first ANALYZE creates sqlite_stat1, and the second loads it.
     this.#run('ANALYZE sqlite_schema');
@@ -94,6 +99,31 @@ export class SchemaCopy {
       if (error instanceof DqliteError && error.wire % 256 === 1) return error.message;
       throw error;
     }
+  }
+
+  /** Gives the double-quoted strings in the schema single quotes, and returns the changed objects. */
+  requote(): Requoted[] {
+    const read = (): Requoted[] =>
+      this.#run('SELECT type, name, sql FROM sqlite_schema').map((row) => {
+        const [type = '', name = '', sql = ''] = row.map(String);
+        return { type, name, sql };
+      });
+    const before = new Set(read().map(({ sql }) => sql));
+    const table = quotedName(randomUUID());
+    this.#run(`CREATE TABLE ${table} (a)`);
+    // SQLite does this for the whole schema whenever it renames a column.
+    const rename = `ALTER TABLE ${table} RENAME a TO b`;
+    const causeOf = (failure: string): string => failure.replace(/^error in .*?: /s, '');
+    let failure = this.attempt(rename);
+    while (failure !== undefined && this.stubs.addFor(causeOf(failure), [...before]))
+      failure = this.attempt(rename);
+    if (failure !== undefined) {
+      // This makes SQLite skip the objects that it cannot compile.
+      this.#run('PRAGMA writable_schema=ON');
+      this.attempt(rename);
+    }
+    this.#run(`DROP TABLE ${table}`);
+    return read().filter(({ sql }) => !before.has(sql));
   }
 
   /**

@@ -15,6 +15,8 @@ export interface Schema {
   readonly objects: readonly SchemaObject[];
   /** The rows of `sqlite_stat1`: table, index (empty if there is none) and statistics. */
   readonly statistics: readonly (readonly string[])[];
+  /** False if a double-quoted name that matches no column is an error. */
+  readonly allowsQuotedStrings?: boolean;
 }
 
 /** Runs a query on the database, and calls `onRow` with each row. */
@@ -22,25 +24,39 @@ export type Query = (sql: string, onRow: (row: readonly Value[]) => void) => Pro
 
 /** Reads a database's schema and planner statistics. */
 export async function readSchema(query: Query): Promise<Schema> {
-  const rowsOf = async (sql: string): Promise<string[][]> => {
-    const rows: string[][] = [];
-    await query(internalHint + sql, (row) => {
-      rows.push(row.map((value) => (value.type === 'null' ? '' : String(value.value))));
-    });
-    return rows;
-  };
+  const objects = await readObjects(query);
+  const isAnalyzed = objects.some(({ name }) => name === 'sqlite_stat1');
+  const statistics = isAnalyzed
+    ? await rowsOf(query, 'SELECT tbl, idx, stat FROM main.sqlite_stat1')
+    : [];
+  return { objects, statistics, allowsQuotedStrings: await allowsQuotedStrings(query) };
+}
+
+export async function readObjects(query: Query): Promise<SchemaObject[]> {
   const rows = await rowsOf(
+    query,
     'SELECT type, name, tbl_name, sql FROM main.sqlite_master WHERE sql IS NOT NULL ORDER BY rowid',
   );
-  const objects = rows.map(([type = '', name = '', table = '', sql = '']) => ({
-    type,
-    name,
-    table,
-    sql,
-  }));
-  const isAnalyzed = objects.some(({ name }) => name === 'sqlite_stat1');
-  const statistics = isAnalyzed ? await rowsOf('SELECT tbl, idx, stat FROM main.sqlite_stat1') : [];
-  return { objects, statistics };
+  return rows.map(([type = '', name = '', table = '', sql = '']) => ({ type, name, table, sql }));
+}
+
+/** Tries the connection's rule, which depends on the server as well as on the database. */
+export function allowsQuotedStrings(query: Query): Promise<boolean> {
+  return rowsOf(query, 'SELECT "a"').then(
+    () => true,
+    (error: Error) => {
+      if (!error.message.startsWith('no such column')) throw error;
+      return false;
+    },
+  );
+}
+
+async function rowsOf(query: Query, sql: string): Promise<string[][]> {
+  const rows: string[][] = [];
+  await query(internalHint + sql, (row) => {
+    rows.push(row.map((value) => (value.type === 'null' ? '' : String(value.value))));
+  });
+  return rows;
 }
 
 /**

@@ -120,14 +120,13 @@ export function loadEngine(
   engine: EngineName | CompiledEngine,
   limits: Partial<EngineLimits> = {},
   openScratchFile?: EngineHost['openScratchFile'],
-  onQuotedString?: EngineHost['onQuotedString'],
   added = withForeignCode([]),
 ): () => Engine {
   const { glue, label, module } = typeof engine === 'string' ? compileEngine(engine) : engine;
   const whole = { ...host, openScratchFile, zoneOffsetSeconds: localZone() };
   const instantiate = (): SqliteBuild =>
     glue === undefined
-      ? instantiateSqliteWasm(module, { ...whole, onQuotedString }, label)
+      ? instantiateSqliteWasm(module, whole, label)
       : instantiateWaSqlite(module, glue, whole);
   return () =>
     new WasmEngine(instantiate(), {
@@ -161,7 +160,7 @@ export function describeForeignCode(
   const reporting = withCExtensions(extensions, (names, hasState) => {
     inC = { names, hasState };
   });
-  const probe = loadEngine(engine, {}, undefined, undefined, reporting)();
+  const probe = loadEngine(engine, {}, undefined, reporting)();
   probe.connect(scratchDatabase()).close();
   return {
     names: [...inC.names, ...definitions.map(foreignNameOf)],

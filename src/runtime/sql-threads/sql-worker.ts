@@ -97,7 +97,7 @@ async function run(port: MessagePort, data: SqlThreadData): Promise<void> {
   asOwn(() => {
     const lanes = new Lanes(
       {
-        engine: loadEngine(engine, all, openScratchFile, undefined, withForeignCode(definitions))(),
+        engine: loadEngine(engine, all, openScratchFile, withForeignCode(definitions))(),
         hasForeignCode: extensions !== undefined,
         // Another thread may succeed in loading the module.
         isSpent: () => lacksModule,

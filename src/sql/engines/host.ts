@@ -16,8 +16,6 @@ export interface EngineHost {
    * stays in memory.
    */
   readonly openScratchFile?: (() => ScratchFile) | undefined;
-  /** Called when SQLite reads a double-quoted name as a string, because no column matches it. */
-  readonly onQuotedString?: ((quoted: string) => void) | undefined;
 }
 
 type RecordedValue = null | bigint | number | string | Uint8Array;

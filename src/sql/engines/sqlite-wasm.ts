@@ -11,7 +11,6 @@ import {
   type SqliteBuild,
 } from './build.ts';
 import type { EngineHost } from './host.ts';
-import { quotedStringLogger } from './quoted-strings.ts';
 import { StackGuard } from './stack-guard.ts';
 import { refuse, type SystemImport, systemImports, writeLocalTime } from './system-imports.ts';
 import { WasmMemory } from './wasm-memory.ts';
@@ -40,9 +39,6 @@ const configMemoryStatus = 9;
 
 /** EBADF in WASI. */
 const badDescriptor = 8;
-
-/** SQLITE_CONFIG_LOG sets the callback for SQLite's error log. */
-const configLog = 16;
 
 /**
  * Instantiates the official build from sqlite.org, the npm package `@sqlite.org/sqlite-wasm`. It
@@ -77,12 +73,6 @@ export function instantiateSqliteWasm(
   assert(lookaside === 0, 'sqlite3_config takes the option');
   const uncounted = call.sqlite3__wasm_config_i(configMemoryStatus, 0);
   assert(uncounted === 0, 'sqlite3_config takes the option');
-  if (host.onQuotedString !== undefined) {
-    const pointer = table.grow(1);
-    table.set(pointer, quotedStringLogger(memory, host.onQuotedString));
-    const logged = call.sqlite3__wasm_config_ii(configLog, pointer, 0);
-    assert(logged === 0, 'sqlite3_config takes the option');
-  }
   assert(call.sqlite3_initialize() === 0, 'SQLite initializes');
   return {
     ...ownLayout,

@@ -1,5 +1,6 @@
 import { SessionBug } from '../../base/assert.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
+import { finish } from '../../base/finish.ts';
 import { transactionControlOf } from '../../base/sql-kinds.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
@@ -7,14 +8,7 @@ import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
 import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
-import {
-  type Connection,
-  type Counts,
-  type Engine,
-  type InSteps,
-  isWrite,
-  type Statement,
-} from '../engine.ts';
+import { type Connection, type Counts, type Engine, isWrite, type Statement } from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
 import { isFailedConstraint, needsLockError } from '../sqlite-failures.ts';
@@ -289,6 +283,7 @@ export class StatementRunner {
       open.reader ??= engine.connect(open.view, 'reader');
       Object.assign(open.reader.history, job.history);
       open.reader.foreignKeyMode = job.state.foreignKeyMode;
+      open.reader.allowsQuotedStrings = job.state.allowsQuotedStrings;
       return { view: open.view, connection: open.reader, isReader: true };
     }
     const used = this.#sessionConnection(job, open.view);
@@ -439,14 +434,6 @@ function restoreSession(
   connection.applySettings(state?.settings ?? []);
   // The main thread already knows which tables the replayed statements inserted into.
   connection.insertedTables.clear();
-}
-
-/** Runs incremental work to completion without yielding, since nothing else uses this thread. */
-function finish<Result>(work: InSteps<Result>): Result {
-  for (;;) {
-    const part = work.next();
-    if (part.done === true) return part.value;
-  }
 }
 
 /**

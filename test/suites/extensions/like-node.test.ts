@@ -20,7 +20,7 @@ t.test('functions and aggregates are those of node:sqlite', { skip: node.missing
     outcomes = define(sqlite);
   });
   t.strictSame(outcomes, expected.definitions, `${outcomes.length} definitions`);
-  const engine = loadEngine(usualEngine, {}, undefined, undefined, withForeignCode(definitions))();
+  const engine = loadEngine(usualEngine, {}, undefined, withForeignCode(definitions))();
   const connection = engine.connect(scratchDatabase());
   runOwn(connection, 'BEGIN');
   const answers = ask((sql) => runOwn(connection, sql).map(([value]) => value));

@@ -1,0 +1,247 @@
+// Plan: long, downloads
+
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { connect } from '../../../packages/client/src/index.ts';
+import { builtRelease } from '../../support/built-release.ts';
+import { dqlited } from '../../support/command-line.ts';
+import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+import { ask, execute, LibsqlStream, post } from '../../support/libsql.ts';
+import { releases } from '../../support/releases.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
+import { handshake, request, WireConnection } from '../../support/wire.ts';
+
+t.setTimeout(600_000);
+
+const unknown = /no such column: \\?"emial/;
+const users = `CREATE TABLE users (id INTEGER PRIMARY KEY, email); INSERT INTO users VALUES (1, 'a')`;
+const typo = 'SELECT "emial" AS v FROM users';
+/** Too long for the main thread. */
+const slowTypo = `${typo} WHERE (SELECT count(*) FROM generate_series(1, 3000000))`;
+
+const checked = `
+  CREATE TABLE tasks (id INTEGER PRIMARY KEY, state CHECK (state IN ("open", "done")), spare,
+    label AS ("task " || "id"));
+  CREATE INDEX open_tasks ON tasks ("id") WHERE state = "open";
+  INSERT INTO tasks (state) VALUES ('open'), ('done');`;
+const withView = `${checked}
+  CREATE VIEW "todo" AS SELECT "id" FROM tasks WHERE "state" = "open" AND state REGEXP 'o';`;
+const withTrigger = `${checked}
+  CREATE TABLE log (what);
+  CREATE TRIGGER logs AFTER DELETE ON tasks BEGIN INSERT INTO log VALUES ("it's gone"); END;`;
+const wellQuoted = `${users}; CREATE VIEW "emails" AS SELECT "email" FROM "users"`;
+
+const cluster = await TestCluster.of(t, 3);
+const leader = await cluster.leader();
+const follower = cluster.nodes.find((node) => node !== leader);
+
+const run = (server, ...args) => dqlited([...args, '--servers', server.address]);
+const csv = async ({ address }, name, sql) =>
+  (await ask(`http://${address}/${name}?format=csv`, sql)).body.replaceAll('\r', '');
+const settingOf = async (server, name) =>
+  (await run(server, 'database', 'get', name, 'double-quoted-strings')).out.trim();
+const set = (server, name, value) =>
+  run(server, 'database', 'set', name, 'double-quoted-strings', value);
+
+/** Opens a connection as C dqlite's drivers do, and returns a function that sends one request. */
+async function driver(t, { address }, name) {
+  const wire = await WireConnection.connect(Number(address.split(':')[1]));
+  t.teardown(() => wire.destroy());
+  const send = async (bytes) => {
+    wire.send(bytes);
+    const response = (await wire.receive(60_000)).bytes;
+    // Type 0 is a failure.
+    return `${response[4] === 0 ? 'fails' : 'ok'} ${response.toString('latin1')}`;
+  };
+  wire.send(handshake);
+  await send(request.open(name));
+  return send;
+}
+
+function fileWith(directory, name, sql) {
+  const path = join(directory, `${name}.db`);
+  const input = `.dbconfig dqs_ddl on\n.dbconfig dqs_dml on\n${sql};`;
+  execFileSync('sqlite3', [path], { input });
+  return path;
+}
+
+t.test('a double-quoted name is a name in every front end, on every server', async (t) => {
+  await csv(leader, 'app', users);
+  for (const server of [leader, follower]) {
+    for (const sql of [
+      typo,
+      slowTypo,
+      `BEGIN; UPDATE users SET email = (SELECT count(*) FROM generate_series(1, 3000000)); ${typo}`,
+      'UPDATE users SET email = "emial"',
+      'CREATE INDEX i ON users ("emial")',
+      'CREATE TABLE checked (email CHECK ("emial" <> 0))',
+    ]) {
+      t.match(await csv(server, 'app', sql), unknown, sql);
+    }
+    const stream = new LibsqlStream(`http://${server.address}/app`);
+    t.match(await stream.send(execute(typo), { type: 'close' }), [{ message: unknown }]);
+    const explained = await post(`http://${server.address}/api/explain`, {
+      database: 'app',
+      sql: typo,
+    });
+    t.match(explained.body, unknown);
+    t.match(await run(server, 'sql', 'app', typo), { code: 1, err: unknown });
+  }
+  const database = await connect(`dqlite://${cluster.addresses.join()}/app`);
+  t.teardown(() => database.close());
+  await t.rejects(database.query(typo), unknown);
+  t.equal(await csv(leader, 'app', 'SELECT * FROM users'), 'id,email\n1,a\n');
+});
+
+t.test('a migration that copies a column that does not exist fails', async (t) => {
+  const sql = `BEGIN; CREATE TABLE new_users (id INTEGER PRIMARY KEY, email, reset_token TEXT);
+    INSERT INTO new_users SELECT "id", "email", "reset_token" FROM users;
+    DROP TABLE users; ALTER TABLE new_users RENAME TO users; COMMIT`;
+  const stream = new LibsqlStream(`http://${follower.address}/app`);
+  t.match(await stream.send({ type: 'sequence', sql }, { type: 'close' }), [
+    { message: /no such column: "reset_token"/ },
+  ]);
+  t.equal(await csv(leader, 'app', 'SELECT * FROM users'), 'id,email\n1,a\n');
+});
+
+t.test("C dqlite's drivers keep its rule, and share no compiled statement", async (t) => {
+  const send = await driver(t, leader, 'app');
+  const database = await connect(`dqlite://${leader.address}/app`);
+  t.teardown(() => database.close());
+  for (const sql of [typo, typo, slowTypo, slowTypo]) {
+    t.match(await send(request.querySql(sql)), /^ok .*emial/s);
+    t.match(await csv(leader, 'app', sql), unknown);
+    await t.rejects(database.query(sql), unknown);
+  }
+});
+
+t.test('the setting overrides both rules, also for compiled statements', async (t) => {
+  await csv(leader, 'set', users);
+  const send = await driver(t, leader, 'set');
+  const database = await connect(`dqlite://${leader.address}/set`);
+  t.teardown(() => database.close());
+  const update = 'UPDATE users SET email = "emial"';
+  await send(request.prepare(update));
+  await set(leader, 'set', 'on');
+  await cluster.untilApplied();
+  for (const sql of [typo, slowTypo]) {
+    t.equal(await csv(follower, 'set', sql), 'v\nemial\n');
+    t.same(await database.query(sql), [{ v: 'emial' }]);
+  }
+  t.match(await send(request.exec(0)), /^ok/);
+  await set(leader, 'set', 'off');
+  await cluster.untilApplied();
+  for (const sql of [typo, slowTypo]) {
+    t.match(await csv(follower, 'set', sql), unknown);
+    await t.rejects(database.query(sql), unknown);
+    t.match(await send(request.querySql(sql)), unknown);
+  }
+  t.match(await send(request.exec(0)), unknown);
+});
+
+t.test('--no-double-quoted-strings applies to every driver, and to imported views', async (t) => {
+  const strict = await daemonFor(t, ['--no-double-quoted-strings']);
+  await csv(strict, 'app', users);
+  t.match(await (await driver(t, strict, 'app'))(request.querySql(typo)), unknown);
+  await run(strict, 'import', 'old', fileWith(await temporaryDirectory(t), 'old', withView));
+  t.match(await csv(strict, 'old', 'SELECT * FROM todo'), /no such column.*set old double-quoted/);
+});
+
+t.test('an import turns the setting on only if a view or trigger needs it', async (t) => {
+  const directory = await temporaryDirectory(t);
+  for (const [name, sql, expected] of [
+    ['view', withView, 'on'],
+    ['trigger', withTrigger, 'on'],
+    ['checked', checked, 'auto'],
+    ['quoted', wellQuoted, 'auto'],
+  ]) {
+    const { code, err } = await run(follower, 'import', name, fileWith(directory, name, sql));
+    t.equal(code, 0);
+    t.equal(/has double-quoted-strings on now/.test(err), expected === 'on', name);
+    t.equal(await settingOf(leader, name), expected, name);
+  }
+  await run(leader, 'database', 'copy', 'view', 'copy');
+  t.equal(await csv(follower, 'copy', 'SELECT * FROM todo'), 'id\n1\n');
+});
+
+t.test('tables and indexes with such strings can be vacuumed and altered', async (t) => {
+  for (const sql of [
+    'VACUUM',
+    'ALTER TABLE tasks RENAME TO jobs',
+    'ALTER TABLE jobs ADD COLUMN more',
+    'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
+  ]) {
+    t.match(await run(leader, 'sql', 'checked', sql), { code: 0 }, sql);
+  }
+  t.match(await csv(leader, 'checked', 'VACUUM; CREATE INDEX i ON jobs ("emial")'), unknown);
+});
+
+t.test('a dump reloads into a database that allows no such strings', async (t) => {
+  const directory = await temporaryDirectory(t);
+  await run(leader, 'import', 'tables', fileWith(directory, 'tables', checked));
+  const dumps = {
+    shell: async (name) => (await run(leader, 'sql', name, '.dump')).out,
+    http: async (name) => (await fetch(`http://${follower.address}/${name}/dump`)).text(),
+  };
+  for (const [kind, dump] of Object.entries(dumps)) {
+    for (const [name, sql, rows] of [
+      ['view', 'SELECT * FROM todo', 'id\n1\n'],
+      ['trigger', 'DELETE FROM tasks WHERE id = 1; SELECT * FROM log', "what\nit's gone\n"],
+      ['tables', 'SELECT label FROM tasks', 'label\ntask 1\ntask 2\n'],
+    ]) {
+      const [path, target] = [join(directory, 'dump.sql'), `${kind}-${name}`];
+      writeFileSync(path, await dump(name));
+      t.match(await run(leader, 'sql', target, `.read ${path}`), { code: 0 }, target);
+      t.ok((await csv(leader, target, sql)).endsWith(rows), target);
+      t.equal(await settingOf(leader, target), 'auto');
+    }
+  }
+});
+
+t.test('a typo in a new view never turns the setting on', async (t) => {
+  const fresh = await TestCluster.of(t, 1);
+  const [node] = fresh.nodes;
+  await csv(node, 'app', `${users}; CREATE VIEW emails AS ${typo}`);
+  t.match(await csv(node, 'app', 'SELECT * FROM emails'), unknown);
+  t.match((await run(node, 'sql', 'app', '.dump')).out, typo, 'a dump keeps the mistake');
+  await node.process.stop();
+  await fresh.start(node);
+  t.match(await csv(node, 'app', 'SELECT * FROM emails'), /emial.*double-quoted-strings on/);
+  t.equal(await settingOf(node, 'app'), 'auto');
+});
+
+t.test('an upgrade turns the setting on once, and no view fails meanwhile', async (t) => {
+  const old = await TestCluster.empty(t);
+  old.command = builtRelease(releases().find(({ version }) => version === '0.7.0').commit);
+  await old.populate(3);
+  const first = await old.leader();
+  const schemas = { view: withView, unused: withTrigger, checked, quoted: wellQuoted };
+  for (const [name, sql] of Object.entries(schemas)) await csv(first, name, sql);
+  old.command = undefined;
+  const restart = async (node) => {
+    await node.process.stop();
+    await old.start(node);
+    await old.untilApplied();
+  };
+  for (const node of [...old.nodes.filter((one) => one !== first), first]) {
+    await restart(node);
+    for (const one of old.nodes) t.equal(await csv(one, 'view', 'SELECT * FROM todo'), 'id\n1\n');
+  }
+  const second = await old.leader();
+  await until(
+    () => /"unused".*"logs".*turned double-quoted-strings on/.test(second.process.log()),
+    () => 'the log names the trigger of a database that nobody has opened',
+  );
+  const expected = { view: 'on', unused: 'on', checked: 'auto', quoted: 'auto' };
+  for (const [name, value] of Object.entries(expected))
+    t.equal(await settingOf(second, name), value, name);
+  t.match(await csv(second, 'quoted', typo), unknown);
+
+  await set(second, 'view', 'default');
+  await restart(second);
+  t.match(await csv(second, 'view', 'SELECT * FROM todo'), /no such column/);
+  t.equal(await settingOf(second, 'view'), 'auto');
+});
