@@ -31,8 +31,8 @@ export interface ServerSettings {
    */
   readonly httpOnMainPort?: boolean;
   /**
-   * Whether an unknown "identifier" is read as a string; on by default.
-   * Turn this off on all servers to make a misspelled column name in double quotes an error. Views and triggers that rely on such strings then fail.
+   * Whether dqlite drivers may write a string as an unknown "identifier"; on by default.
+   * Turn this off on all servers to make a misspelled column name in double quotes an error for every client. Views and triggers that rely on such strings then fail, unless you set `double-quoted-strings on` for their database.
    * Default: `true`
    */
   readonly doubleQuotedStrings?: boolean;

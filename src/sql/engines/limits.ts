@@ -53,11 +53,6 @@ export interface EngineLimits {
    * share it.
    */
   readonly readerCachePages: number;
-  /**
-   * If true, a double-quoted identifier that matches no name is treated as a string literal, as in
-   * the SQLite builds of Linux distributions. Otherwise it is an error.
-   */
-  readonly doubleQuotedStrings: boolean;
 }
 
 export const defaultEngineLimits: EngineLimits = {
@@ -70,7 +65,6 @@ export const defaultEngineLimits: EngineLimits = {
   countsMemory: false,
   cachePages: 10,
   readerCachePages: 512,
-  doubleQuotedStrings: true,
 };
 
 /** An SQL thread runs the statements that need much memory. */

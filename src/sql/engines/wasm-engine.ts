@@ -2,6 +2,7 @@ import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { SqliteConnection } from '../connection.ts';
 import type { Connection, ConnectionUse, DefaultValue, Engine, KeyField } from '../engine.ts';
 import type { Fingerprinter } from '../fingerprint.ts';
+import { allowQuotedStrings } from '../quoted-strings.ts';
 import { defaultsOf, scratchDatabase, storedKeyOf } from '../schema-queries.ts';
 import type { SqliteBuild } from './build.ts';
 import type { CoreConnection, SqlExtensions, WriteRecorder } from './core.ts';
@@ -19,10 +20,8 @@ export interface EngineDependencies {
   readonly fingerprintOf?: Fingerprinter;
 }
 
-// Limit ids for `sqlite3_limit` (https://www.sqlite.org/c3ref/c_limit_attached.html) and option
-// codes for `sqlite3_db_config` (c_dbconfig_defensive.html).
+// Limit ids for `sqlite3_limit` (https://www.sqlite.org/c3ref/c_limit_attached.html).
 const limitId = { length: 0, sqlLength: 1 } as const;
-const option = { doubleQuotedStringsInDml: 1013, doubleQuotedStringsInDdl: 1014 } as const;
 
 /** Implements `Engine` with a WebAssembly build of SQLite. */
 export class WasmEngine implements Engine {
@@ -111,9 +110,7 @@ export class WasmEngine implements Engine {
     build.api.sqlite3_extended_result_codes(pointer, 1);
     build.api.sqlite3_limit(pointer, limitId.length, this.#limits.valueBytes);
     build.api.sqlite3_limit(pointer, limitId.sqlLength, this.#limits.statementBytes);
-    const doubleQuotedStrings = this.#limits.doubleQuotedStrings ? 1 : 0;
-    build.configure(pointer, option.doubleQuotedStringsInDml, doubleQuotedStrings);
-    build.configure(pointer, option.doubleQuotedStringsInDdl, doubleQuotedStrings);
+    allowQuotedStrings(connection, true);
     this.#added?.addTo(connection);
     connection.recorder = this.#recorderFor?.(connection);
     connection.file.annotator = connection.recorder;
