@@ -97,7 +97,8 @@ export class Vfs {
   open(name: number, file: number, flags: number): number {
     if ((flags & openFlag.mainDatabase) === 0) {
       const stored = new TemporaryFile(this.temporarySpace);
-      const main = (flags & openFlag.mainJournal) === 0 ? undefined : this.#ownerOf(name);
+      // The journal of a temporary or attached database has no name.
+      const main = flags & openFlag.mainJournal && name !== 0 ? this.#ownerOf(name) : undefined;
       this.#temporaryFiles.set(file, main === undefined ? stored : new JournalFile(main, stored));
       return resultCode.ok;
     }
