@@ -1,5 +1,11 @@
-import type { Connection, Dial } from '../../packages/client/src/internal.ts';
-import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
+import { ClientError, type Connection, type Dial } from '../../packages/client/src/internal.ts';
+import { errorTable } from '../base/errors.ts';
+import {
+  lookUpFormat,
+  type Sighting,
+  type SnapshotProgress,
+  type SnapshotRequest,
+} from '../protocol/backup.ts';
 import { askServer, isUnknownRequest } from './cluster.ts';
 
 /** Asks a server to have a snapshot uploaded to the archive, or how far that has come. */
@@ -28,5 +34,29 @@ export async function pollSnapshot(
       state: 'refused',
       problem: `${address} cannot take a snapshot on request: upgrade it to dqlited 0.4.0 or later`,
     };
+  }
+}
+
+/** Asks a member whether its storage has a snapshot. See `SnapshotProgress.snapshot`. */
+export async function lookUpSnapshot(
+  address: string,
+  id: string,
+  signal: AbortSignal,
+  dial: Dial,
+): Promise<Sighting> {
+  const request = {
+    kind: 'backupSnapshot',
+    format: lookUpFormat,
+    id,
+    acknowledges: 0n,
+    forwarded: 1n,
+  } as const;
+  try {
+    const { report } = await askServer(address, request, 'report', signal, dial);
+    return (JSON.parse(report) as SnapshotProgress).sighting ?? 'unknown';
+  } catch (error) {
+    // C dqlite and releases before 0.8.0 cannot look.
+    const isOld = error instanceof ClientError && error.wire === errorTable.badFormatVersion.wire;
+    return isOld || isUnknownRequest(error) ? 'no archive' : 'unknown';
   }
 }

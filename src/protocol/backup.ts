@@ -9,6 +9,8 @@ export interface SnapshotRequest {
   readonly acknowledges: boolean;
   /** Set by a server that passes the request on to the archive's writer. */
   readonly isForwarded?: boolean;
+  /** Asks only whether the server's own storage has the snapshot that `id` names. */
+  readonly isLookUp?: boolean;
 }
 
 /** The response to a `SnapshotRequest`, which is sent as JSON. */
@@ -19,9 +21,19 @@ export type SnapshotProgress = {
   readonly totalBytes?: number;
   /** What is holding up the request, why it was refused, or what remains wrong once it is done. */
   readonly problem?: string | undefined;
-  /** Whether the snapshot went to a substitute for a vanished archive, or to one of several. */
+  /** Whether the snapshot went to a substitute for a vanished archive. */
   readonly isMisplaced?: boolean;
+  /** The uploaded snapshot, as `TIMELINE/ID`. Releases before 0.8.0 omit this. */
+  readonly snapshot?: string | undefined;
+  /** The answer to a look-up. */
+  readonly sighting?: Sighting;
 };
+
+/** The `format` of a request with `isLookUp`. */
+export const lookUpFormat = 1n;
+
+/** The result of a look-up. A member without an archive has no view of the matter. */
+export type Sighting = 'found' | 'missing' | 'no archive' | 'unknown';
 
 /** Stands in for a key's fingerprint where an archive is not encrypted. */
 export const noKey = 'none';

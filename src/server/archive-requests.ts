@@ -4,6 +4,7 @@ import type { Session } from '../gateway/sessions/session.ts';
 import type { Steps } from '../gateway/waiting/task.ts';
 import { waitForPromise } from '../gateway/waiting/waits.ts';
 import {
+  lookUpFormat,
   maxSnapshotIdLength,
   type SnapshotProgress,
   type SnapshotRequest,
@@ -25,14 +26,17 @@ export function archiveHandlers(
   archive: ArchiveService,
 ): Handlers<keyof ArchiveService | 'archiveName'> {
   return {
-    backupSnapshot: reporting(async (_, request) =>
-      JSON.stringify(
-        await archive.backupSnapshot({
-          id: request.id.slice(0, maxSnapshotIdLength),
-          acknowledges: request.acknowledges !== 0n,
-          isForwarded: request.forwarded !== 0n,
-        }),
-      ),
+    backupSnapshot: reporting(
+      async (_, request) =>
+        JSON.stringify(
+          await archive.backupSnapshot({
+            id: request.id.slice(0, maxSnapshotIdLength),
+            acknowledges: request.acknowledges !== 0n,
+            isForwarded: request.forwarded !== 0n,
+            isLookUp: request.format === lookUpFormat,
+          }),
+        ),
+      lookUpFormat,
     ),
     archiveHeartbeat: reporting(async (_, { heartbeat }) =>
       JSON.stringify({ accepted: await archive.archiveHeartbeat(heartbeat) }),
@@ -54,9 +58,10 @@ export function archiveHandlers(
 /** Wraps a function that computes the text of a `report` response as a request handler. */
 function reporting<Request extends { readonly format: bigint }>(
   textOf: (session: Session, request: Request) => Promise<string>,
+  maxFormat = 0n,
 ): (session: Session, request: Request) => Steps {
   return function* (session, request) {
-    if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
+    if (request.format > maxFormat) throw DqliteError.of('badFormatVersion');
     let report = '';
     const response = textOf(session, request).then((text) => {
       report = text;

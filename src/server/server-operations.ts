@@ -140,8 +140,7 @@ export class ServerOperations implements Operations {
     if (report.leader && failure) failures[report.leader.address] = failure;
     const links = { failures, unreachable: Object.keys(failures) };
     const member = { ...report.member, ...links, conditions, settings, writesArchive, contended };
-    const archiveWriter = this.#modules.archive()?.writerRun;
-    return { ...report, member: { ...member, archiving, archiveWriter } };
+    return { ...report, member: { ...member, archiving } };
   }
 
   #ownConditions(hasSetAside: boolean): Condition[] {

@@ -193,28 +193,6 @@ t.test('a member does not believe a writer whose storage it does not share', asy
   t.equal(site.servers.filter(({ writer }) => writer.progress.isSoleWriter).length, 2);
 });
 
-t.test(
-  'members name their writer while the storage is slow, but not once it is gone',
-  async (t) => {
-    const site = await idleCluster();
-    const runsSeen = () => site.servers.map(({ writer }) => writer.progress.writerRun);
-    const { run } = leaseOf(site);
-    site.bucket.weather.slowMs = 2000;
-    const seen = new Set();
-    let wasOverdue = false;
-    for (let count = 0; count < 200; count++) {
-      await Promise.all([site.log.grow(), site.run(250)]);
-      for (const one of runsSeen()) seen.add(one);
-      wasOverdue ||= !writerOf(site).writer.progress.isSoleWriter;
-    }
-    t.ok(wasOverdue, 'some renewals are overdue');
-    t.same([...seen], [run]);
-    site.bucket.weather.failures = 100;
-    await Promise.all([site.log.grow(), site.run(30_000)]);
-    t.strictSame(runsSeen(), [undefined, undefined, undefined]);
-  },
-);
-
 t.test('an idle cluster notices an outage, and a vanished archive, after one rest', async (t) => {
   const site = await idleCluster();
   await age(site, hour);

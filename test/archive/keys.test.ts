@@ -81,10 +81,11 @@ t.test('a server notices that its key file was replaced, and that it was put bac
     cause: new RegExp(`${a}.*lacks that key`),
   });
   t.match((await dqlited(['status', ...servers])).out, /encryption +KEY MISSING/);
-  t.match(
-    (await dqlited(['check', 'backup', to, ...file.flags])).out,
-    `key ${a}, and the key file lacks`,
-  );
+  const check = (...flags) => dqlited(['check', 'backup', to, ...flags]);
+  const locked = { code: 1, err: /cannot decrypt any archive/ };
+  t.match(await check(...file.flags), { ...locked, out: `key ${a}, and the key file lacks` });
+  t.match(await check(), locked);
+  t.match(await dqlited(['backup', 'snapshot', ...servers]), { code: 1, err: /lacks that key/ });
   t.match(await dqlited(['backup', 'list', ...from]), {
     code: 0,
     out: a,
@@ -99,6 +100,7 @@ t.test('a server notices that its key file was replaced, and that it was put bac
     async () => (await archiveConditionsOf(node)).length === 0,
     () => 'the condition ends',
   );
+  t.match(await check(...file.flags), { code: 0 });
   t.match(await dqlited(['backup', 'list', ...from, ...file.flags]), {
     err: `key ${b} is no longer needed`,
   });

@@ -126,6 +126,9 @@ t.test('a cluster of three', async (t) => {
   await t.test('a member with storage of its own is reported', async (t) => {
     await node.process.stop();
     await cluster.start(node, ['--backup-to', `${to}-local`]);
+    // The command notices this even before the member writes an archive of its own.
+    const elsewhere = { code: 1, err: /make --backup-to lead to the same storage/ };
+    t.match(await snapshot(), elsewhere);
     await until(
       async () => {
         const [own, ...others] = await Promise.all(cluster.nodes.map(writes));
@@ -133,10 +136,9 @@ t.test('a cluster of three', async (t) => {
       },
       () => 'both archives have a writer',
     );
-    // The command must notice this sooner than the condition, which waits for two renewals.
     t.match(await snapshot(), { code: 1, err: /each write a separate archive/ });
     await t.resolves(untilConditions(cluster.nodes[1], ['archive_differs']));
-    t.match(await snapshot('--acknowledge'), { code: 0, err: /warning: .* separate archive/ });
+    t.match(await snapshot('--acknowledge'), elsewhere);
   });
   await t.test(
     'a leader with its own storage is reported after the other writer dies',

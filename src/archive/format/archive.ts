@@ -32,6 +32,14 @@ export class Archive {
     return true;
   }
 
+  /** Returns true if the store lists a snapshot, given as `TIMELINE/ID`. This needs no key. */
+  async hasSnapshot(snapshot: string): Promise<boolean> {
+    const [name, id] = snapshot.split('/');
+    const timeline = name === firstTimeline ? name : parseTimelineName(`${name}/`);
+    if (timeline === undefined) return false;
+    return (await this.timeline(timeline).snapshots()).some((one) => one.id === id);
+  }
+
   /** Returns the timeline with this name, which may have no objects yet. */
   timeline(name: TimelineName): Timeline {
     return new Timeline(this.store, this.cluster, name, this.keyring);

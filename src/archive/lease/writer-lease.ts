@@ -133,8 +133,6 @@ export class WriterLease {
   #confirmedOffsetMs = 0;
   /** When this server last renewed the lease, or found that it could rest instead. */
   #refreshedAt = Number.NEGATIVE_INFINITY as Instant;
-  /** When `renew` last completed for a server that can write. */
-  #competedAt = Number.NEGATIVE_INFINITY as Instant;
   /** Rules out resting until a renewal has succeeded. */
   #mustRenew = false;
   readonly #rest: LeaseRest;
@@ -210,16 +208,6 @@ export class WriterLease {
   /** Makes the next call to `renew` write the lease object. */
   wake(): void {
     this.#mustRenew = true;
-  }
-
-  /**
-   * The `Holder.run` of the lease in this server's store. Undefined unless this server can write the
-   * archive and its store is responding, because a stale view would contradict the other members
-   * indefinitely.
-   */
-  get holdingRun(): string | undefined {
-    const competes = this.#deps.clock.now() - this.#competedAt < expiryMs;
-    return competes && this.#holder?.released === false ? this.#holder.run : undefined;
   }
 
   /**
@@ -300,7 +288,6 @@ export class WriterLease {
     if (isKept || (!this.#follows(candidate) && (await this.#poll(candidate)))) {
       void this.#sendHeartbeat(this.#describe(candidate, false));
     }
-    if (candidate.canWrite) this.#competedAt = this.#deps.clock.now();
   }
 
   /**

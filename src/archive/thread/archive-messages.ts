@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Index, Instant } from '../../base/ids.ts';
 import type { ArchiveContents } from '../../observe/status.ts';
-import type { SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
+import type { Sighting, SnapshotProgress, SnapshotRequest } from '../../protocol/backup.ts';
 import { service } from '../../runtime/rpc/remote.ts';
 import type { ArchiveLocation } from '../format/archive-location.ts';
 import type { Heartbeat } from '../lease/heartbeat.ts';
@@ -65,6 +65,7 @@ interface MainThreadService extends MainThreadQueries {
 interface ArchiveService {
   hear(heartbeat: Heartbeat): boolean;
   snapshot(request: SnapshotRequest): SnapshotProgress | undefined;
+  findSnapshot(snapshot: string): Promise<Sighting>;
   flush(): Index | undefined;
   contents(): Promise<ArchiveContents>;
   stop(): Promise<void>;

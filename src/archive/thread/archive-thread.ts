@@ -6,6 +6,7 @@ import { keyConditions, lossConditions } from '../../observe/archive-conditions.
 import type { ArchiveContents, ArchiveEncryption, ArchiveStatus } from '../../observe/status.ts';
 import {
   noKey,
+  type Sighting,
   type SnapshotProgress,
   type SnapshotRequest,
   unknownKey,
@@ -55,7 +56,6 @@ export class ArchiveThread {
     problem: undefined,
     health: {},
     hasVanished: false,
-    writerRun: undefined,
     isSoleWriter: false,
     key: undefined,
     obstacleToKey: undefined,
@@ -94,8 +94,7 @@ export class ArchiveThread {
     this.#worker.on('error', (error) => {
       logger.error({ err: error }, 'archiving has stopped: restart the server');
       // Withdraw this server's claim to the lease, so that its successor is not seen as a second writer.
-      const claims = { writerRun: undefined, isSoleWriter: false };
-      this.#progress = { ...this.#progress, ...claims, problem: error.message };
+      this.#progress = { ...this.#progress, isSoleWriter: false, problem: error.message };
     });
     this.#worker.on('exit', () => this.#channel.close(new Error('the archive thread has ended')));
     this.#watch();
@@ -155,11 +154,6 @@ export class ArchiveThread {
     return this.#progress.archivedIndex;
   }
 
-  /** See `ArchiveProgress.writerRun`. */
-  get writerRun(): string | undefined {
-    return this.#progress.writerRun;
-  }
-
   /** Passes on the writer's heartbeat. Returns true if this server accepts it. */
   async hear(text: string): Promise<boolean> {
     const heartbeat = decodeHeartbeat(text);
@@ -175,6 +169,11 @@ export class ArchiveThread {
     if (this.#listing !== undefined && Number.isFinite(this.#listing.staleAt))
       this.#listing = undefined;
     return this.#channel.remote(services.archive).call('snapshot', request);
+  }
+
+  /** Looks for a snapshot in the storage. See `SnapshotProgress.snapshot`. */
+  findSnapshot(snapshot: string): Promise<Sighting> {
+    return this.#channel.remote(services.archive).call('findSnapshot', snapshot);
   }
 
   /** See `ArchiveWriter.flush`. */

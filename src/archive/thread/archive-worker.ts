@@ -39,6 +39,7 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   let keyFile = checkKeyFile(data.location.keyFile);
   let isRemembered = data.wasEncrypted;
   let reported = '';
+  let foundSnapshot: string | undefined;
   const reportProgress = (): void => {
     const { progress } = writer;
     const text = JSON.stringify([progress, keyFile]);
@@ -81,6 +82,12 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
       const progress = writer.snapshot(request);
       reportProgress();
       return progress;
+    },
+    async findSnapshot(snapshot) {
+      // Remember a success, so that the next poll gets the answer even if the storage is slow.
+      if (snapshot !== foundSnapshot && !(await archive.hasSnapshot(snapshot))) return 'missing';
+      foundSnapshot = snapshot;
+      return 'found';
     },
     flush: () => writer.flush(),
     contents: async () => ({

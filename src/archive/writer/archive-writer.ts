@@ -40,8 +40,6 @@ export interface ArchiveProgress {
   readonly health: Readonly<ArchiveHealth>;
   /** Whether the archive that this server has seen at this location before is gone. */
   readonly hasVanished: boolean;
-  /** See `WriterLease.holdingRun`. */
-  readonly writerRun: string | undefined;
   /** Whether this server is certain that it is the only writer of the archive that it sees. */
   readonly isSoleWriter: boolean;
   /** See `Timeline.keyInUse`, which this is for the newest timeline. */
@@ -224,7 +222,6 @@ export class ArchiveWriter {
           this.#maintenance()?.problem),
       health: isCopy ? {} : { ...health },
       hasVanished: this.#hasVanished(),
-      writerRun: this.#lease.holdingRun,
       isSoleWriter: this.#lease.isUndisputed,
       key,
       obstacleToKey: this.#rotation?.obstacle,
@@ -245,11 +242,13 @@ export class ArchiveWriter {
     const isDone = this.#requests.poll(id);
     this.#advanceRequests();
     const timelineWriter = this.#timelineWriter();
+    const timeline = timelineWriter?.plan.timeline.name;
+    const newest = timelineWriter?.newestSnapshot;
     // Restores and `backup list` learn from the lease object how far the archive reaches.
-    if (isDone && holder?.end?.timeline === timelineWriter?.plan.timeline.name) {
+    if (isDone && newest !== undefined && holder?.end?.timeline === timeline) {
       this.#lease.wake();
       this.#renewing.runSoon();
-      return { state: 'done' };
+      return { state: 'done', snapshot: `${timeline}/${newest.id}` };
     }
     return {
       state: timelineWriter?.upload ? 'uploading' : 'waiting',

@@ -41,7 +41,8 @@ export function addSnapshotCommand(backup: Command, terminal: Terminal): void {
       'after',
       `
 Returns once the archive can restore every write acknowledged so far without any earlier object. The cluster does
-the upload, so this machine needs no access to the archive. --timeout limits how long a problem may hold it up.
+the upload, and every running member then looks for the snapshot in its own storage, so this machine needs no
+access to the archive. --timeout limits how long a problem may hold it up.
 
 Example:
   dqlited backup snapshot --servers 10.0.0.1:9001`,
@@ -76,7 +77,7 @@ async function takeSnapshot(
       if (state === 'done') return progress;
       if (problem === undefined) healthyAt = performance.now();
       if (state === 'refused' || performance.now() - healthyAt > options.timeout) {
-        throw new Failure(`the snapshot is not in the archive: ${problem}`);
+        throw new Failure(`no usable snapshot is in the archive: ${problem}`);
       }
       const step = problem === undefined ? 'uploading a snapshot' : `waiting: ${problem}`;
       if (step !== lastReported) {

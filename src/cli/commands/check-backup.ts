@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { type ArchiveLocation, openLocation } from '../../archive/format/archive-location.ts';
 import { findArchives } from '../../archive/format/find-archive.ts';
 import { readKeyring } from '../../archive/format/keyring.ts';
+import { keysOf } from '../../archive/format/timeline-keys.ts';
 import { checkStore } from '../../archive/store/store-check.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
@@ -13,7 +14,7 @@ import {
   locationOption,
   withAccess,
 } from '../archive-options.ts';
-import { newestKeyText } from '../output/key-text.ts';
+import { keyText } from '../output/key-text.ts';
 import { fieldList } from '../output/table.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { parserOf, withJson } from '../shared-options.ts';
@@ -36,7 +37,8 @@ export function addCheckBackupCommand(check: Command, terminal: Terminal): void 
     .addHelpText(
       'after',
       `
-Run it as the server's user, with the server's credentials. The exit code is 1 if the location cannot hold an archive.
+Run it as the server's user, with the server's credentials. The exit code is 1 if the location cannot hold an archive,
+or if it has archives and the key opens none of them.
 
 Example:
   dqlited check backup s3://bucket/path`,
@@ -52,9 +54,10 @@ Example:
       };
       const findings = await checkStore(await openLocation(location));
       const failed = findings.find(({ result }) => result === 'failed');
+      const archives = failed ? [] : await existingArchives(location);
       const encryption = [
         `a new archive would be ${encryptionText(key).replace('not encrypted', 'unencrypted')}`,
-        ...(failed ? [] : await existingEncryption(location)),
+        ...archives.map(({ text }) => text),
       ];
       const lines = findings.map(
         ({ detail, result, step }) => [step, detail ? `${result}: ${detail}` : result] as const,
@@ -69,18 +72,29 @@ Example:
       if (failed !== undefined) {
         throw new Failure(`${from} cannot keep an archive: ${failed.detail}`);
       }
+      const readable = archives.filter(({ isLocked }) => isLocked !== undefined);
+      if (readable.length > 0 && readable.every(({ isLocked }) => isLocked)) {
+        throw new Failure(
+          `cannot decrypt any archive in ${from}: pass its key with --backup-key-file, or give a new cluster a location of its own`,
+        );
+      }
     },
   );
 }
 
 /** Says how each archive at the location is encrypted, as far as the credentials may read it. */
-async function existingEncryption(location: ArchiveLocation): Promise<string[]> {
-  const texts = [];
+async function existingArchives(
+  location: ArchiveLocation,
+): Promise<{ readonly text: string; readonly isLocked?: boolean }[]> {
+  const found = [];
   for (const archive of await findArchives(location).catch(() => [])) {
-    const text = await newestKeyText(archive).catch(
-      ({ message }: Error) => `unreadable (${message})`,
-    );
-    if (text !== undefined) texts.push(`that of cluster ${archive.cluster} is ${text}`);
+    const subject = `that of cluster ${archive.cluster} is`;
+    try {
+      const [key] = await keysOf(archive, [await archive.newestTimeline()]);
+      if (key) found.push({ text: `${subject} ${keyText(archive, key)}`, isLocked: key.isLocked });
+    } catch (error) {
+      found.push({ text: `${subject} unreadable (${(error as Error).message})` });
+    }
   }
-  return texts;
+  return found;
 }

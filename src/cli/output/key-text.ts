@@ -17,7 +17,8 @@ export async function newestKeyText(archive: Archive): Promise<string | undefine
   return newest && keyText(archive, newest);
 }
 
-function keyText({ keyring }: Archive, { isLocked, key }: TimelineKey): string {
+/** Says how a timeline is encrypted, and whether the keys at hand open it. */
+export function keyText({ keyring }: Archive, { isLocked, key }: TimelineKey): string {
   if (!isLocked) return encryptionText(key);
   const lack = keyring.first ? 'the key file lacks that key' : 'no --backup-key-file was given';
   return `${encryptionText(key)}, and ${lack}`;
