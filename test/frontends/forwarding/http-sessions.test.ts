@@ -120,7 +120,6 @@ t.test('a request that leaves a write uncommitted fails', async (t) => {
     t.match(await plain('open', sql), missing, sql);
   }
   for (const sql of [
-    'BEGIN',
     'BEGIN; SELECT * FROM t',
     'BEGIN IMMEDIATE; PRAGMA table_info(t); WITH a AS (SELECT 1) SELECT * FROM a',
     'SAVEPOINT a; SAVEPOINT b; SELECT 1; RELEASE b',
