@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { hostOf } from '../../../src/base/address.ts';
 import type { Route } from '../../../src/protocol/relay.ts';
+import { type Answer, chooseCluster, isDecisive } from './cluster-choice.ts';
 import { Connection, type Guard, type GuardedDial } from './connection.ts';
 import { untilAborted } from './deadline.ts';
 import type { DialError } from './dialing/dial-error.ts';
@@ -27,7 +28,7 @@ const lastFound = new Map<string, ClusterIdentity>();
  * may have passed to another cluster since it was last used.
  *
  * A server's cluster is its own. A client's cluster is the one behind the addresses that its user
- * gave, as their names resolve now. While those disagree, the client keeps the cluster that it knows.
+ * gave, as their names resolve now. If those disagree, `chooseCluster` decides.
  */
 export class ClusterGuard implements Guard {
   /** Set by a server, whose cluster never changes. */
@@ -100,9 +101,8 @@ export class ClusterGuard implements Guard {
   /** Records what the leader at the end of an admitted connection has reported. */
   learn({ closed, isIndirect, route }: Connection, members: Members): void {
     if (this.#known === undefined || closed) return;
-    // Beside a tunnel, a recovered copy of the cluster may run at a member's address.
-    const lineage = isIndirect ? undefined : route?.lineage;
-    this.#know({ name: route?.cluster || this.#known.name, lineage, members });
+    const name = route?.cluster || this.#known.name;
+    this.#know({ name, lineage: route?.lineage, members, isIndirect });
   }
 
   #know(cluster: ClusterIdentity): void {
@@ -141,18 +141,19 @@ export class ClusterGuard implements Guard {
     const ending = new AbortController();
     const { signal } = ending;
     const timer = setTimeout(() => ending.abort(), reviewMs);
-    const isKnown = (seen: Sighting | undefined) =>
-      seen !== undefined && isSameCluster(known, seen);
     const visit = async (address: string, expected?: ClusterIdentity) => {
       const connection = await Connection.dial(address, signal, dialFor(expected, dial));
       const seen = await identify(connection, dial.login, expected, signal);
       connection.close();
-      if (expected !== undefined || !isKnown(seen)) return seen;
-      // A server without a name is recognized by the other members, which may have moved.
-      if (hasLeader(seen) && seen.members.length > 1)
-        this.#know({ ...(this.#known ?? known), members: seen.members });
-      ending.abort();
-      return seen;
+      const isGiven = expected === undefined;
+      const answer = { ...answerOf(known, seen, isGiven), seen };
+      if (isGiven && answer.cluster === 'known' && answer.hasLeader) {
+        // A server without a name is recognized by the other members, which may have moved.
+        if (seen.members.length > 1)
+          this.#know({ ...(this.#known ?? known), members: seen.members });
+        ending.abort();
+      }
+      return answer;
     };
     const visitAll = (addresses: readonly string[], expected?: ClusterIdentity) =>
       Promise.all(addresses.map((address) => visit(address, expected).catch(() => undefined)));
@@ -170,15 +171,7 @@ export class ClusterGuard implements Guard {
     );
     try {
       const given = (await Promise.all(visits)).flat();
-      if (given.some(isKnown)) return undefined;
-      const successor = given.find(hasLeader);
-      if (successor !== undefined && !given.includes(undefined)) return successor;
-      // A given server that is down may still belong to the known cluster, if that is running.
-      const others = await members;
-      if (others.some(isKnown)) return undefined;
-      return (
-        successor ?? others.find((seen) => seen && hasLeader(seen) && isRecoveryOf(known, seen))
-      );
+      return chooseCluster(given, isDecisive(given) ? [] : await members)?.seen;
     } finally {
       clearTimeout(timer);
       ending.abort();
@@ -201,8 +194,14 @@ function dialFor(expected: ClusterIdentity | undefined, dial: Dial): Dial {
   return (endpoint, options) => dial(endpoint, { ...options, needsCurrentAddress: true });
 }
 
-function hasLeader(seen: Sighting | undefined): boolean {
-  return seen !== undefined && seen.route.address !== '';
+function answerOf(known: ClusterIdentity, seen: Sighting, isGiven: boolean): Answer {
+  const isRecovered = (isGiven || !known.isIndirect) && isRecoveryOf(known, seen);
+  const other = isRecovered ? 'recovered' : 'unrelated';
+  return { cluster: isSameCluster(known, seen) ? 'known' : other, hasLeader: hasLeader(seen) };
+}
+
+function hasLeader(seen: Sighting): boolean {
+  return seen.route.address !== '';
 }
 
 function unusable(message: string): ClientError {

@@ -11,8 +11,13 @@ export interface ClusterIdentity {
   /** Empty for C servers, for releases before 0.6.0, and for clusters that C servers founded. */
   readonly name: string;
   readonly members: readonly { readonly id: bigint; readonly address: string }[];
-  /** Set if the client may follow `dqlited recover` to a member that its user did not give. */
+  /** A name that survives `dqlited recover`. */
   readonly lineage?: string | undefined;
+  /**
+   * Whether the client reaches the leader through a tunnel or a relay. A recovered copy of the cluster
+   * may then run at a member's address, on the client's side.
+   */
+  readonly isIndirect?: boolean;
 }
 
 /** The cluster that the server at `dialed` has described. */
@@ -35,7 +40,8 @@ export async function identify(
   const { dialed } = connection;
   try {
     const early = login && expected?.name ? await askName(connection, signal) : undefined;
-    if (early?.cluster && early.cluster !== expected?.name && early.lineage !== expected?.lineage) {
+    const mayBeRecovered = !expected?.isIndirect && early?.lineage === expected?.lineage;
+    if (early?.cluster && early.cluster !== expected?.name && !mayBeRecovered) {
       connection.close();
       return { name: early.cluster, members: [], dialed, route: early };
     }
@@ -62,10 +68,10 @@ export function isSameCluster({ members, name }: ClusterIdentity, seen: Sighting
   return members.length === 0 || (others.length > 0 ? others : members).some(isListedBy(seen));
 }
 
-/** Returns true if `dqlited recover` has renamed the cluster, and left the dialed member in place. */
+/** Returns true if `dqlited recover` has renamed the cluster, and left the responding member in place. */
 export function isRecoveryOf({ lineage, members }: ClusterIdentity, seen: Sighting): boolean {
-  const dialed = members.filter(({ address }) => address === seen.dialed);
-  return seen.name !== '' && lineage === seen.route.lineage && dialed.some(isListedBy(seen));
+  const responding = members.filter(({ id }) => id === seen.route.self);
+  return seen.name !== '' && lineage === seen.route.lineage && responding.some(isListedBy(seen));
 }
 
 function isListedBy({ members }: Sighting): (member: Sighting['members'][number]) => boolean {

@@ -116,6 +116,24 @@ t.test(
   },
 );
 
+t.test('a lost server that boots again does not keep clients from the recovered one', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const [first, second] = cluster.nodes;
+  const clients = await Promise.all(
+    [cluster.addresses, [second.address]].map((servers) => connect({ servers, database: 'app' })),
+  );
+  t.teardown(() => clients.map((client) => client.close()));
+  for (const client of clients) await client.exec('CREATE TABLE IF NOT EXISTS rows (v)');
+  await cluster.untilApplied();
+  await cluster.kill();
+  t.equal((await recover(first)).code, 0);
+  await cluster.start(second);
+  await cluster.start(first);
+  for (const client of clients)
+    await client.exec('INSERT INTO rows VALUES (1)', [], { timeoutMs: 30_000 });
+  t.equal(await countRows([first.address]), 3);
+});
+
 t.test('a recovery writes a changed address into the directory', async (t) => {
   const cluster = await TestCluster.of(t, 1);
   const [node] = cluster.nodes as [Node];
