@@ -4,8 +4,10 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
+import { errorTable } from '../../src/base/errors.ts';
 import { claimPorts } from '../../src/cli/demo/cluster.ts';
 import { DemoLoad, demoDatabase } from '../../src/cli/demo/load.ts';
+import { ScriptedServer } from '../client/scripted-server.ts';
 import { daemonFor, program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 
@@ -149,6 +151,16 @@ t.test('an acknowledged write that is missing counts as lost', async (t) => {
   client.close();
 
   t.match(await load.check(), { lost: 1, acknowledged: load.acknowledged });
+});
+
+t.test('the load starts although an election leaves its first statement in doubt', async (t) => {
+  const server = await ScriptedServer.for(t);
+  const start = () => DemoLoad.start([server.address], AbortSignal.timeout(deadlineMs));
+  (await start()).close();
+  const create = server.asked.find((sql) => sql.startsWith('CREATE TABLE'));
+  server.fail(create, errorTable.leadershipLost.wire);
+  (await start()).close();
+  t.equal(server.asked.filter((sql) => sql === create).length, 3);
 });
 
 t.test('no server remains when the demo is killed', async (t) => {

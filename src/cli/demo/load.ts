@@ -2,6 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Database } from '../../../packages/client/src/index.ts';
 import { ClientError, type ClientErrorCode } from '../../../packages/client/src/internal.ts';
 import { Failure } from '../../base/errors.ts';
+import { anySignal } from '../../base/signals.ts';
 
 /** The database that the demo's workload writes to. */
 export const demoDatabase = 'demo';
@@ -71,7 +72,8 @@ export class DemoLoad {
       connections: writerCount + 1,
     });
     try {
-      await database.exec(createSql, [], { signal, timeoutMs });
+      const limit = anySignal([signal, AbortSignal.timeout(timeoutMs)]);
+      await untilResponded(() => database.exec(createSql, [], { signal: limit }), limit);
       return new DemoLoad(database);
     } catch (error) {
       database.close();
@@ -158,18 +160,26 @@ export class DemoLoad {
   /** Retries a request until it succeeds. Returns false if the workload is stopped first. */
   async #untilResponded(request: () => Promise<void>): Promise<boolean> {
     const { signal } = this.#ending;
-    while (!signal.aborted) {
-      try {
-        await request();
-        return true;
-      } catch (error) {
-        if (signal.aborted) break;
-        if (!(error instanceof ClientError)) throw error;
-        if (final.has(error.code))
-          throw new Failure(`the load of the demo ended: ${error.message}`);
-        await pause(pauseMs);
-      }
+    try {
+      await untilResponded(request, signal);
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      throw error;
     }
-    return false;
+  }
+}
+
+/** Retries an idempotent request until it succeeds. After an abort, it throws the last error. */
+async function untilResponded(request: () => Promise<unknown>, signal: AbortSignal): Promise<void> {
+  for (;;) {
+    try {
+      await request();
+      return;
+    } catch (error) {
+      if (signal.aborted || !(error instanceof ClientError)) throw error;
+      if (final.has(error.code)) throw new Failure(`the load of the demo ended: ${error.message}`);
+      await pause(pauseMs);
+    }
   }
 }
