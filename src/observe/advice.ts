@@ -8,11 +8,13 @@ import { remedyFor } from './contact-steps.ts';
  * @param waitsBecause why this server is waiting for its cluster, or undefined if it has one
  * @param mayRun whether a member that doesn't respond may be running anyway, for example with an
  *   expired certificate
+ * @param ofStandbys the next step if the voters lack a quorum because of a standby
  */
 export function adviceFor(
   overview: Omit<ClusterOverview, 'advice'>,
   waitsBecause: string | undefined,
   mayRun: (member: MemberOverview) => boolean,
+  ofStandbys: string | undefined,
 ): string[] {
   if (waitsBecause !== undefined)
     return [`this server is waiting for its cluster: ${waitsBecause}`];
@@ -30,7 +32,7 @@ export function adviceFor(
     lacking <= 0 && leader === undefined && voters.length > 0 && !voters.some(mayRun);
   const advice = [
     ...members.filter(isDown).flatMap(adviceForFailure),
-    ...(lacking > 0 ? [adviceForMajority(missing, lacking)] : []),
+    ...(lacking > 0 ? [ofStandbys ?? adviceForMajority(missing, lacking)] : []),
     ...(isElecting ? [adviceForNoLeader(missing)] : []),
     ...adviceForWitness(overview),
     // Do not suggest replacing lost members while there is no quorum, because an empty server could

@@ -9,6 +9,7 @@ import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 import { advisedCommand, byUrgency, type Condition, condition } from './condition-table.ts';
 import { dataSetAside, expiredElsewhere } from './own-conditions.ts';
 import { differingSettings } from './shared-settings.ts';
+import { adviceForStandbys } from './standby-advice.ts';
 import { knownProgress } from './status-report.ts';
 
 /** The inputs to `overviewOf`. */
@@ -89,7 +90,10 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
   const overview = { cluster, leader, members, survives };
   const mayRun = ({ id }: MemberOverview): boolean =>
     deps.isLockedOut === true || deps.expired?.has(id) === true || deps.foreign?.has(id) === true;
-  const ofMembership = adviceFor(overview, deps.waitsBecause, mayRun);
+  const ofStandbys = adviceForStandbys(
+    servers.map((server) => ({ ...server, report: reports.get(server.id)?.member })),
+  );
+  const ofMembership = adviceFor(overview, deps.waitsBecause, mayRun, ofStandbys);
   const found = byUrgency([...ofMembers, ...differingSettings(settingsOf(deps))]);
   const stepsOf = (severity: Condition['severity']): string[] =>
     found.filter((one) => one.severity === severity).map(({ next }) => next);

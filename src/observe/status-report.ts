@@ -65,7 +65,7 @@ export function reasonForNoLeader(
   if (transition.leader !== undefined) return undefined;
   if (raft === undefined) return 'this server is still loading its log';
   if (transition.isOutdated) {
-    return 'this server runs on an outdated copy of its data, and waits for a leader or for all voters: start the other voters';
+    return 'this server runs on an outdated copy of its data, and waits for a leader or for all members: start the others, and run `dqlited status`';
   }
   const add = `\`dqlited cluster add ${self} ${shellWord(address)}\``;
   if (transition.awaitsAdmission) {

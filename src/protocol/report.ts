@@ -124,6 +124,8 @@ export interface MemberReport {
   readonly awaitsAdmission?: boolean | undefined;
   /** Whether the reason is an outdated data directory. Releases before 0.7.0 omit this. */
   readonly isOutdated?: boolean | undefined;
+  /** The end of the member's log, and where it is stored. Releases before 0.8.0 omit this. */
+  readonly log?: LogReport | undefined;
   /** The member's current health problems. Releases before 0.3.0 omit this. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
   /** Identifies the process that writes the archive that the member sees. Releases before 0.7.0 omit this. */
@@ -143,6 +145,13 @@ export interface MemberReport {
   readonly appendMs?: number | undefined;
   /** On the leader, the databases that are limited by their write locks, worst first. */
   readonly contended?: readonly ContendedDatabase[] | undefined;
+}
+
+/** The facts with which an operator chooses the server to recover from. */
+export interface LogReport {
+  readonly directory: string;
+  readonly lastIndex: number;
+  readonly lastTerm: number;
 }
 
 /** Why one server cannot reach another. */
@@ -242,7 +251,7 @@ function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
   const { appendMs, archiving, contended, deltas, failures, refusedMove, silent } = objectOf(value);
-  const { archiveWriter } = objectOf(value);
+  const { archiveWriter, log } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
@@ -257,6 +266,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(hasSetAside === true && { hasSetAside }),
     ...(objectOf(value).awaitsAdmission === true && { awaitsAdmission: true }),
     ...(objectOf(value).isOutdated === true && { isOutdated: true }),
+    ...(log !== undefined && { log: logReportOf(log) }),
     ...(conditions !== undefined && { conditions: arrayOf(conditions).map(conditionOf) }),
     ...(settings !== undefined && { settings: textsOf(settings) }),
     ...(deltas !== undefined && { deltas: deltaReportOf(deltas) }),
@@ -317,6 +327,12 @@ function contendedOf(value: unknown): ContendedDatabase {
   const { database, settings, share } = objectOf(value);
   if (typeof share !== 'number') throw malformed('share');
   return { database: textOf(database), share, settings: arrayOf(settings).map(textOf) };
+}
+
+function logReportOf(value: unknown): LogReport {
+  const { directory, lastIndex, lastTerm } = objectOf(value);
+  if (typeof lastIndex !== 'number' || typeof lastTerm !== 'number') throw malformed('log');
+  return { directory: textOf(directory), lastIndex, lastTerm };
 }
 
 function deltaReportOf(value: unknown): DeltaReport {

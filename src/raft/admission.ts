@@ -17,8 +17,8 @@ import type { Index, ServerId } from './types.ts';
  *
  * If so many servers run on outdated copies that no leader is left, as after a restore of all disks,
  * the newest log wins. An outdated server answers a vote request with its *consent*, which counts
- * only if every voter has voted or consented. No voter then has a newer log or a later term, so the
- * winner needs no proof in step 2.
+ * only if every voter and every standby has voted or consented. No member then has a newer log or a
+ * later term, so the winner needs no proof in step 2.
  */
 
 export function newAdmission(random: Random, isOutdated = false): Admission {

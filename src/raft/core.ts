@@ -54,8 +54,8 @@ export interface Core {
    * server hears from a leader or establishes that there is none.
    */
   inquiry: Inquiry | undefined;
-  /** Rate-limits term increases caused by incoming messages. */
-  termRise: TermRise;
+  /** When and in which term this server started, which limits the terms that it accepts. */
+  readonly start: { readonly at: Instant; readonly term: Term };
   /** The commit index last reported by a leader. It may be ahead of this server's log. */
   leaderCommit: Index;
   /** All entries up to this index are committed. */
@@ -133,16 +133,6 @@ export interface Contact {
    * such gap.
    */
   resumedAt: Instant;
-}
-
-/**
- * The state of the rate limit on term increases: when the current time window began, and what the
- * term was then. The length of a window is `riseMs` in terms.ts.
- */
-interface TermRise {
-  /** The term at `since`, or 0 if the server had no term yet. */
-  readonly from: Term;
-  readonly since: Instant;
 }
 
 /**
@@ -362,6 +352,11 @@ export function servers(core: Core): readonly Server[] {
 
 export function voters(core: Core): readonly Server[] {
   return servers(core).filter((server) => server.role === 'voter');
+}
+
+/** Returns the members that store the log, which are the voters and the standbys. */
+export function replicas(core: Core): readonly Server[] {
+  return servers(core).filter((server) => server.role !== 'spare');
 }
 
 export function findServer(core: Core, id: ServerId): Server | undefined {

@@ -11,6 +11,7 @@ import {
   mayCampaign,
   never,
   randomFraction,
+  replicas,
   restartTimer,
   setVote,
   voters,
@@ -19,8 +20,8 @@ import type { Sender } from './events.ts';
 import { onDenial, tickInquiry } from './inquiry.ts';
 import type { RequestVote, RequestVoteResult, TimeoutNow } from './messages.ts';
 import { majority } from './quorum.ts';
-import { drawTerm } from './term-skip.ts';
-import type { Index, ServerId, Term } from './types.ts';
+import { drawTerm, noteDrawnTerm } from './term-skip.ts';
+import type { Index, Server, ServerId, Term } from './types.ts';
 
 /**
  * Starts an election if the leader has been silent for too long, and retries outstanding vote
@@ -80,10 +81,10 @@ export function suspectLeader(core: Core, peer: ServerId): void {
 
 /**
  * Asks the voters whether this server would win an election, without affecting their terms (Raft
- * dissertation, section 9.6). A sole voter skips the pre-vote.
+ * dissertation, section 9.6). A server that needs nobody's support skips the pre-vote.
  */
 function startPreVote(core: Core): void {
-  if (isSoleVoter(core)) {
+  if (isSoleVoter(core) && (core.admission === undefined || replicas(core).length === 1)) {
     startElection(core, false);
     return;
   }
@@ -118,8 +119,11 @@ function askAgainMs(core: Core, { asked, kind }: Candidate): number {
  * Starts a new term, votes for this server, and requests the other voters' votes (Raft paper,
  * section 5.2).
  */
-function startElection(core: Core, disruptLeader: boolean): void {
-  const skipsTerms = core.doubt !== undefined;
+function startElection(
+  core: Core,
+  disruptLeader: boolean,
+  skipsTerms = core.doubt !== undefined,
+): void {
   const term = skipsTerms ? drawTerm(core, currentTerm(core)) : ((currentTerm(core) + 1) as Term);
   setVote(core, { term, votedFor: core.options.id });
   const candidate: Candidate = {
@@ -162,13 +166,18 @@ function countOwnVote({ admission, options }: Core, candidate: Candidate): void 
 function hasSupport(core: Core, candidate: Candidate): boolean {
   const { consents, granted } = candidate;
   if (hasMajority(core, candidate)) return true;
-  return consents.size > 0 && voters(core).every(({ id }) => granted.has(id) || consents.has(id));
+  return consents.size > 0 && replicas(core).every(({ id }) => granted.has(id) || consents.has(id));
 }
 
 function hasMajority(core: Core, candidate: Candidate): boolean {
   const all = voters(core);
   const granted = all.filter((server) => candidate.granted.has(server.id));
   return granted.length >= majority(all.length);
+}
+
+/** The standbys have a say only in an election that may depend on a consent (see admission.ts). */
+function electorate(core: Core, { consents }: Candidate): readonly Server[] {
+  return core.admission !== undefined || consents.size > 0 ? replicas(core) : voters(core);
 }
 
 function requestVotes(core: Core, candidate: Candidate): void {
@@ -186,7 +195,7 @@ function requestVotes(core: Core, candidate: Candidate): void {
     inquiry: 0,
     ...(candidate.skipsTerms && { skipsTerms: true }),
   };
-  for (const server of voters(core)) {
+  for (const server of electorate(core, candidate)) {
     if (server.id === options.id || candidate.granted.has(server.id)) continue;
     if (message.preVote) outbox.send(server, message);
     else outbox.sendDurably(server, message);
@@ -197,8 +206,8 @@ function requestVotes(core: Core, candidate: Candidate): void {
  * Handles a vote request (Raft paper, sections 5.2 and 5.4.1). This server responds even if it is
  * not a voter in its own configuration: the entry that promotes it may not have arrived yet, and
  * might never arrive without its vote (Raft dissertation, section 4.1: "servers process incoming
- * RPC requests without consulting their current configurations"). The candidate only counts votes
- * from voters.
+ * RPC requests without consulting their current configurations"). Only the votes of voters count
+ * toward a majority.
  */
 export function onRequestVote(core: Core, from: Sender, message: RequestVote): void {
   if (core.admission?.isOutdated === false) {
@@ -222,7 +231,10 @@ export function onRequestVote(core: Core, from: Sender, message: RequestVote): v
     else if (!isUpToDate(core, message)) expediteElection(core);
     return;
   }
-  if (message.term > currentTerm(core)) becomeFollower(core, message.term, undefined);
+  if (message.term > currentTerm(core)) {
+    if (message.skipsTerms) noteDrawnTerm(core, from);
+    becomeFollower(core, message.term, undefined);
+  }
   const { term, votedFor } = core.vote;
   const granted =
     !mayHaveVoted &&
@@ -288,7 +300,7 @@ function expediteElection(core: Core): void {
  * Returns whether this server is the leader, or has heard from the leader so recently that it must
  * not vote for another candidate.
  */
-export function followsLeader(core: Core): boolean {
+function followsLeader(core: Core): boolean {
   const { state } = core;
   if (state.kind === 'leader') return true;
   if (state.kind !== 'follower') return false;
@@ -324,7 +336,7 @@ function respond(core: Core, to: Sender, request: RequestVote, granted: boolean)
   else core.outbox.sendDurably(to, { ...result, granted: false, consent: admission.nonce });
 }
 
-/** Counts a vote, unless it is for another term or comes from a non-voter. */
+/** Counts a vote, unless it is for another term or comes from outside the electorate. */
 export function onRequestVoteResult(core: Core, from: Sender, message: RequestVoteResult): void {
   const { state } = core;
   const own = currentTerm(core);
@@ -339,9 +351,14 @@ export function onRequestVoteResult(core: Core, from: Sender, message: RequestVo
   }
   onDenial(core, from, message);
   if (state.kind !== 'preCandidate' && state.kind !== 'candidate') return;
-  if ((!message.granted && message.consent === undefined) || message.term !== state.term) return;
-  if (message.preVote !== (state.kind === 'preCandidate')) return;
-  if (!voters(core).some((server) => server.id === from.id)) return;
+  if (message.term !== state.term || message.preVote !== (state.kind === 'preCandidate')) return;
+  if (!electorate(core, state).some((server) => server.id === from.id)) return;
+  if (!message.granted && message.consent === undefined) {
+    // A transfer has no pre-vote, so only this rejection shows that a voter may need a drawn term.
+    const mayHelp = state.disruptLeader && !state.skipsTerms && core.options.maxTermSkip > 0;
+    if (mayHelp) startElection(core, true, true);
+    return;
+  }
   if (message.consent === undefined) state.granted.add(from.id);
   else state.consents.set(from.id, message.consent);
   if (state.kind === 'preCandidate' && hasSupport(core, state)) startElection(core, false);

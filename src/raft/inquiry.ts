@@ -5,8 +5,10 @@ import {
   currentTerm,
   formerServers,
   type Inquiry,
+  isSoleVoter,
   never,
   randomFraction,
+  servers,
   voters,
 } from './core.ts';
 import type { Sender } from './events.ts';
@@ -22,7 +24,13 @@ import type { Instant, Server, Term } from './types.ts';
  *
  * To avoid the delay, the server asks every voter whether it is the leader. If they all say no,
  * there can be no lease.
+ *
+ * A sole voter asks its standbys too. It needs nobody's vote, so it would otherwise lead before they
+ * could tell it that its data directory is outdated. That news precedes their responses.
  */
+
+/** The longest time for which an absent standby delays the election of a sole voter. */
+const maxStandbyWaitMs = 3000;
 
 export function newInquiry(
   now: Instant,
@@ -46,7 +54,7 @@ export function tickInquiry(core: Core): void {
     return;
   }
   inquiry.askAt = after(core.now, options.inquiryMs);
-  for (const server of possibleLeaders(core)) {
+  for (const server of polled(core)) {
     if (inquiry.denied.has(server.id)) continue;
     outbox.send(server, {
       kind: 'requestVote',
@@ -72,7 +80,7 @@ export function onDenial(core: Core, from: Sender, message: RequestVoteResult): 
   if (inquiry === undefined || state.kind !== 'follower') return;
   if (message.denial !== inquiry.number) return;
   inquiry.denied.add(from.id);
-  if (!possibleLeaders(core).every(({ id }) => inquiry.denied.has(id))) return;
+  if (!polled(core).every(({ id }) => inquiry.denied.has(id))) return;
   core.inquiry = undefined;
   state.heardAt = never;
   core.formerPromiseUntil = never;
@@ -89,6 +97,22 @@ export function onDenial(core: Core, from: Sender, message: RequestVoteResult): 
  */
 export function mayHaveLeader(core: Core): boolean {
   return core.vote.votedFor !== core.options.id && possibleLeaders(core).length > 0;
+}
+
+/** Returns how long a sole voter that has just started waits for its standbys to respond. */
+export function standbyWaitMs(core: Core): number {
+  if (core.inquiry === undefined || polledStandbys(core).length === 0) return 0;
+  return Math.min(core.options.electionTimeoutMs, maxStandbyWaitMs);
+}
+
+function polled(core: Core): readonly Server[] {
+  const leaders = possibleLeaders(core);
+  const isNew = ({ id }: Server): boolean => !leaders.some((server) => server.id === id);
+  return [...leaders, ...polledStandbys(core).filter(isNew)];
+}
+
+function polledStandbys(core: Core): readonly Server[] {
+  return isSoleVoter(core) ? servers(core).filter(({ role }) => role === 'standby') : [];
 }
 
 /**

@@ -17,7 +17,6 @@ import {
 } from './core.ts';
 import {
   decidingConsents,
-  followsLeader,
   hasWon,
   onRequestVote,
   onRequestVoteResult,
@@ -34,7 +33,7 @@ import {
   onSnapshotArriving,
   useCommitted,
 } from './following.ts';
-import { mayHaveLeader, newInquiry } from './inquiry.ts';
+import { mayHaveLeader, newInquiry, standbyWaitMs } from './inquiry.ts';
 import { becomeLeader, checkQuorum, scheduleHeartbeats } from './leadership.ts';
 import { renewLease } from './lease.ts';
 import { Log } from './log.ts';
@@ -64,7 +63,7 @@ import { spaceIn } from './space.ts';
 import { plainFormat } from './state-format.ts';
 import { type RaftStatus, statusOf } from './status.ts';
 import { newDoubt, reviewDoubt } from './term-skip.ts';
-import { approachTerm, isCredible } from './terms.ts';
+import { isCredible } from './terms.ts';
 import { Timing } from './timing.ts';
 import { advanceTransfer, handOverAsWitness, onTransfer } from './transfer.ts';
 import type { Entry, Index, Instant, SnapshotMeta, Term, Vote } from './types.ts';
@@ -146,7 +145,7 @@ export class Raft {
       lastLeader: undefined,
       contradiction: undefined,
       inquiry: isNew || start.awaitsAdmission ? undefined : newInquiry(now, options, random),
-      termRise: { from: vote.term, since: now },
+      start: { at: now, term: vote.term },
       leaderCommit: 0 as Index,
       commitIndex: log.snapshotIndex,
       heardCommitted: undefined,
@@ -165,10 +164,7 @@ export class Raft {
       },
     };
     if (start.isOutdated) onOutdated(this.#core);
-    // A sole voter starts its election immediately, provided that there can be no other leader.
-    const leadsAtOnce = isSoleVoter(this.#core) && !mayHaveLeader(this.#core);
-    if (leadsAtOnce) this.#core.formerPromiseUntil = never;
-    else startFirstTimer(this.#core, isNew);
+    startFirstTimer(this.#core, isNew);
     this.#transition = transitionOf(this.#core);
   }
 
@@ -272,13 +268,20 @@ function isBeforeFirstLeader(vote: Vote, log: Log): boolean {
 }
 
 /**
- * Starts the initial election timer. A new cluster cannot have a leader yet, so its first election
- * starts right away. Pre-votes keep the servers from disrupting each other.
+ * Starts the initial election timer. A sole voter waits only for its standbys, provided that there
+ * can be no other leader. A new cluster cannot have a leader yet, so its first election starts right
+ * away. Pre-votes keep the servers from disrupting each other.
  */
 function startFirstTimer(core: Core, isNew: boolean): void {
+  const { now, options, state } = core;
+  if (state.kind !== 'follower') return;
+  if (isSoleVoter(core) && !mayHaveLeader(core)) {
+    core.formerPromiseUntil = never;
+    state.electionAt = after(now, standbyWaitMs(core));
+    return;
+  }
   restartTimer(core);
-  if (!isNew || core.state.kind !== 'follower') return;
-  core.state.electionAt = after(core.now, core.state.jitter * core.options.heartbeatMs);
+  if (isNew) state.electionAt = after(now, state.jitter * options.heartbeatMs);
 }
 
 function handle(core: Core, event: Event): void {
@@ -397,9 +400,7 @@ function reasonToIgnore(core: Core, from: Sender, message: PeerMessage): string 
   if (core.contradiction !== undefined)
     return 'the history of this server differs from that of its cluster';
   if (from.id === core.options.id) return 'a peer with our own id';
-  if (isCredible(core, message.term)) return undefined;
-  if (core.options.maxTermSkip > 0 && !followsLeader(core)) approachTerm(core);
-  return 'a term that is too far ahead of ours';
+  return isCredible(core, message.term) ? undefined : 'a term that is too far ahead of ours';
 }
 
 function onPropose(core: Core, event: Extract<Event, { type: 'propose' }>): void {

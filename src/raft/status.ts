@@ -19,6 +19,7 @@ export interface RaftStatus {
   readonly appliedIndex: Index;
   readonly firstIndex: Index;
   readonly lastIndex: Index;
+  readonly lastTerm: Term;
   readonly durableIndex: Index;
   readonly snapshotIndex: Index;
   /** The total payload size of the entries not yet passed to the state machine. */
@@ -63,6 +64,7 @@ export function statusOf(core: Core): RaftStatus {
     appliedIndex: core.appliedIndex,
     firstIndex: log.firstIndex,
     lastIndex: log.lastIndex,
+    lastTerm: log.lastTerm,
     durableIndex: log.durableIndex,
     snapshotIndex: log.snapshotIndex,
     uncommittedBytes: core.unappliedBytes,

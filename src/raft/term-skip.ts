@@ -10,8 +10,9 @@ import type { Term } from './types.ts';
  * it helped to elect a second leader in such a term, the two logs would later be spliced together.
  *
  * A restarted server is therefore in doubt, and votes only in a term that was drawn at random. The
- * doubt ends when the server draws a term itself, or when it has a leader and has heard from a
- * majority of the voters without counting itself. One of those would know of any later election.
+ * doubt ends when the server reaches a term that was drawn after its start, or when it has a leader
+ * and has heard from a majority of the voters without counting itself. One of those would know of
+ * any later election.
  */
 
 export function newDoubt(): Doubt {
@@ -22,6 +23,12 @@ export function newDoubt(): Doubt {
 export function drawTerm(core: Core, term: Term): Term {
   core.doubt = undefined;
   return (term + core.random.int(1, core.options.maxTermSkip)) as Term;
+}
+
+/** Must be called when a candidate's drawn term is about to become this server's term. */
+export function noteDrawnTerm(core: Core, candidate: Sender): void {
+  // This process has seen the candidate in an earlier term, so the draw is no echo from the past.
+  if (core.doubt?.heard.has(candidate.id)) core.doubt = undefined;
 }
 
 /** Must be called after each message has been handled. */

@@ -1,18 +1,20 @@
-import { becomeFollower, type Core, currentTerm } from './core.ts';
+import { type Core, currentTerm } from './core.ts';
 import type { Term } from './types.ts';
 
-/** The highest term accepted from another server. */
-const maxTerm = 2 ** 48;
+/** Every term up to this one is credible. A cluster needs 30 million term skips to pass it. */
+export const freeTerms = 2 ** 44;
 
 /**
- * Messages can raise the term by at most this much per `riseMs`. That is enough for a server that
- * was offline for a year while its cluster held an election every two seconds. A faulty server that
- * sends huge terms would need nine years to reach `maxTerm`.
+ * Beyond `freeTerms`, the highest credible term rises by this much per `riseMs`. A faulty server that
+ * sends huge terms would need centuries to use up the safe integers.
  */
 export const maxTermRise = 2 ** 24;
 const riseMs = 16_000;
 
-/** The daemon's `RaftOptions.maxTermSkip`. Older releases must still find many skips credible. */
+/**
+ * The daemon's `RaftOptions.maxTermSkip`. Releases up to 0.7.0 limit every rise to `maxTermRise`, and
+ * must still find many skips credible.
+ */
 export const maxTermSkip = maxTermRise / 16;
 
 /**
@@ -20,20 +22,11 @@ export const maxTermSkip = maxTermRise / 16;
  * maximum, no further election would be possible.
  */
 export function isCredible(core: Core, term: Term): boolean {
-  const own = currentTerm(core);
-  if (term <= own) return true;
-  // A joining server has no term yet and must accept the cluster's.
-  if (own === 0) return term <= maxTerm;
-  const { from, since } = core.termRise;
-  if (from === 0 || core.now - since >= riseMs) core.termRise = { from: own, since: core.now };
-  return term <= Math.min(maxTerm, core.termRise.from + maxTermRise);
+  const { now, start } = core;
+  return term <= currentTerm(core) || term <= highestTermAfter(start.term, now - start.at);
 }
 
-/**
- * Raises the term as far as `isCredible` has just allowed. A server that has missed many skips
- * (see term-skip.ts) thereby reaches its cluster's term in steps.
- */
-export function approachTerm(core: Core): void {
-  const term = Math.min(maxTerm, core.termRise.from + maxTermRise) as Term;
-  if (currentTerm(core) > 0 && term > currentTerm(core)) becomeFollower(core, term, undefined);
+/** Returns the highest term that a server accepts `uptimeMs` after it has started in `term`. */
+export function highestTermAfter(term: Term, uptimeMs = 0): number {
+  return Math.max(term, freeTerms) + maxTermRise * (1 + Math.floor(uptimeMs / riseMs));
 }

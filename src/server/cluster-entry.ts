@@ -149,6 +149,11 @@ export class ClusterEntry {
       hasSetAside,
       awaitsAdmission,
       isOutdated,
+      log: node?.raft && {
+        directory: directory.path,
+        lastIndex: node.raft.lastIndex,
+        lastTerm: node.raft.lastTerm,
+      },
       refusedMove: node?.refusedMove,
       appendMs: node?.typicalAppendMs,
       deltas: {

@@ -159,7 +159,7 @@ t.test('membership requests become changes of Raft, and return its outcome', asy
   await ask(frame(13, Buffer.concat([uint64(4), uint64(2)]), 128));
   await ask(frame(14, uint64(4), 128));
   await ask(request.transfer(0));
-  await ask(request.transfer(2));
+  await ask(request.transfer(1));
   t.strictSame(harness.consensus.changes, [
     { kind: 'add', id: 4n, address: 'd:4' },
     { kind: 'assign', id: 4n, role: 'standby' },
@@ -168,8 +168,10 @@ t.test('membership requests become changes of Raft, and return its outcome', asy
     { kind: 'assign', id: 4n, role: 'spare', force: true },
     { kind: 'remove', id: 4n, force: true },
   ]);
-  t.strictSame(harness.consensus.transfers, [undefined, 2n]);
+  t.strictSame(harness.consensus.transfers, [undefined, 1n]);
   t.strictSame(new Set(responses), new Set(['empty']));
+  await ask(request.transfer(2));
+  t.equal(responses.at(-1), 'failure 1 leadership transfer failed', 'another server leads');
 
   responses.length = 0;
   await ask(request.add(0, 'd:4'));

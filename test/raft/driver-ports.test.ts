@@ -420,7 +420,7 @@ t.test('no snapshot is taken while one is being restored', async (t) => {
 /** A leader whose standby needs snapshot 9, and says so when `reject` is called. */
 async function shippingBench() {
   const disk = { snapshot: metaAt(9, 1, withStandby), entries: [] };
-  const bench = await benchOf(withStandby, {}, disk).start();
+  const bench = await benchOf(withStandby, { inquiryMs: Number.POSITIVE_INFINITY }, disk).start();
   const reject = async () => {
     bench.receive(2, 'appendEntriesResult term=2 rejected=9 last=0');
     await settled();

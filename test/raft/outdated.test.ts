@@ -33,6 +33,31 @@ t.test('consents elect a leader only together with every other voter', async (t)
   t.same([server.status.lastIndex, server.status.commitIndex], [3, 3], 'it counts at once');
 });
 
+t.test('consents elect no leader against a standby', async (t) => {
+  const server = new SingleServer({ roles: { 2: 'voter', 3: 'standby' }, inquiryMs: 100 });
+  server.tick(0).step({ type: 'outdated' }).tick(2000);
+  t.same([server.state, server.recipients], ['preCandidate', [3]]);
+  t.equal(server.vote(3, { granted: false }).tick(5000).state, 'preCandidate');
+  t.equal(server.vote(3).vote(3).state, 'leader');
+
+  const roles = { 1: 'voter', 2: 'voter', 3: 'standby' };
+  const second = new SingleServer({ roles }).tick(2000).vote(1, consent(7));
+  t.same([second.state, second.tick(100).recipients], ['preCandidate', [1, 3]]);
+  t.equal(second.vote(3).state, 'candidate');
+});
+
+t.test('a restarted sole voter asks its standbys before it leads', async (t) => {
+  const started = (role: string, setup = {}) =>
+    new SingleServer({ roles: { 2: 'voter', 3: role }, inquiryMs: 100, ...setup }).tick(0);
+  const server = started('standby');
+  t.same([server.state, server.recipients], ['follower', [3]]);
+  server.vote(3, { term: 3, preVote: true, denial: reply(server).inquiry });
+  t.equal(server.tick(50).state, 'leader');
+  const alone = started('standby', { electionTimeoutMs: 60_000 });
+  t.same([alone.tick(2999).state, alone.tick(1).state], ['follower', 'leader']);
+  t.equal(started('spare').state, 'leader');
+});
+
 t.test('a consent beside a majority admits nobody', async (t) => {
   const server = new SingleServer().tick(2000).vote(1).vote(3, consent(7)).vote(1);
   t.equal(server.state, 'leader');

@@ -219,8 +219,8 @@ t.test('a follower that reports progress with its snapshot keeps the leader in o
 
 t.test('a snapshot with an absurd term is discarded, and its arrival has no effect', (t) => {
   const server = serverOf(three);
-  server.step({ type: 'snapshotArriving', from: peer(2), term: term(2 ** 40) });
-  t.equal(server.install(9, 1, { term: 2 ** 40 }).effects.discard?.meta.index, 9);
+  server.step({ type: 'snapshotArriving', from: peer(2), term: term(2 ** 48) });
+  t.equal(server.install(9, 1, { term: 2 ** 48 }).effects.discard?.meta.index, 9);
   t.equal(server.raft.term, 1);
   server.step({ type: 'snapshotArriving', from: peer(2), term: term(2) });
   t.equal(server.raft.term, 2);

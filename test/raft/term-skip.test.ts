@@ -1,5 +1,5 @@
 import t from 'tap';
-import { maxTermRise } from '../../src/raft/terms.ts';
+import { maxTermSkip } from '../../src/raft/terms.ts';
 import { SingleServer } from './single-server.ts';
 
 /** Its draws are 501. */
@@ -46,10 +46,28 @@ t.test('a follower that has heard from a majority skips no terms', async (t) => 
   t.equal(nextTerm(restarted().hear().vote(3, { term: 3, granted: false })), 503);
 });
 
-t.test('a server that has missed many skips reaches the term in steps', async (t) => {
-  const term = 2 + 1.5 * maxTermRise;
-  const server = restarted().wait(1000);
-  t.equal(server.hear({ term }).raft.term, 2 + maxTermRise);
-  t.equal(server.wait(16_000).hear({ term }).raft.term, term);
-  t.equal(restarted().hear().hear({ term }).raft.term, 2, 'but not while it has a leader');
+t.test('a term that was drawn after the restart ends the doubt', async (t) => {
+  const transfer = { preVote: false, disruptLeader: true };
+  const grantsNext = (server: SingleServer) => {
+    server.ask({ ...transfer, term: 77, skipsTerms: true }, 1);
+    server.ask({ ...transfer, term: 77, skipsTerms: true }, 1);
+    return server.grants({ ...transfer, term: 78 });
+  };
+  t.ok(grantsNext(restarted().hear({}, 1)));
+  t.notOk(grantsNext(restarted()), 'the request may be older than this process');
+});
+
+t.test('a transfer that a voter rejects is repeated once, in a drawn term', async (t) => {
+  const server = restarted().hear().vote(3, { term: 2, granted: false }).timeoutNow();
+  t.has(server.sent[0].message, { term: 3, disruptLeader: true, skipsTerms: undefined });
+  server.vote(3, { granted: false });
+  t.has(server.sent[0].message, { term: 504, disruptLeader: true, skipsTerms: true });
+  t.same(server.vote(3, { granted: false }).sent, []);
+  t.equal(server.vote(1, { term: 504 }).state, 'leader');
+});
+
+t.test('a server that has missed any number of skips follows at once', async (t) => {
+  const term = 2 + 1_000_000 * maxTermSkip;
+  t.has(restarted().hear({ term }).raft.transition, { term, leader: { id: 1n } });
+  t.equal(restarted().hear().hear({ term }).raft.term, term);
 });

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { maxTermRise } from '../../src/raft/terms.ts';
+import { freeTerms, maxTermRise } from '../../src/raft/terms.ts';
 import { stallsPerTimeout } from '../../src/raft/timing.ts';
 import { id, index, term } from './cluster.ts';
 import { threeVoters } from './marked-entries.ts';
@@ -130,28 +130,19 @@ t.test('a voter whose removal may be uncommitted may still be the leader', async
   t.same(server.step({ type: 'committed', ticket: 1, entry }).tick().recipients, [3]);
 });
 
-t.test('messages raise the term by a limited amount in 16 s, and never past 2^48', async (t) => {
+t.test('messages raise a huge term by a limited amount in 16 s', async (t) => {
   const server = new SingleServer();
   const accepts = (term: number) => server.hear({ term }).raft.term === term;
-  t.same([accepts(3 + maxTermRise), accepts(2 + maxTermRise)], [false, true]);
+  const [first, second] = [freeTerms + maxTermRise, freeTerms + 2 * maxTermRise];
+  t.same([accepts(first + 1), accepts(first)], [false, true]);
   server.wait(15_999);
-  t.notOk(accepts(3 + maxTermRise));
+  t.notOk(accepts(first + 1));
   server.wait(1);
-  t.same([accepts(3 + 2 * maxTermRise), accepts(2 + 2 * maxTermRise)], [false, true]);
-  t.notOk(accepts(3 + 2 * maxTermRise));
-  server.timeoutNow().vote(1, { term: 3 + 2 * maxTermRise });
+  t.same([accepts(second + 1), accepts(second)], [false, true]);
+  server.timeoutNow().vote(1, { term: second + 1 });
   t.equal(server.state, 'leader', 'the term of its own election is not limited');
-});
-
-t.test('a joining server accepts any term up to 2^48, and then limits the rise', async (t) => {
-  const accepted = (...terms: number[]) => {
-    const server = new SingleServer({ entries: [], vote: { term: 0 } });
-    return terms.map((term) => server.hear({ term }).raft.term === term);
-  };
-  const max = 2 ** 48;
-  t.same(accepted(max + 1, max, max + 1), [false, true, false]);
-  const first = 2 ** 40;
-  t.same(accepted(first, first + maxTermRise + 1, first + maxTermRise), [true, false, true]);
+  const restarted = new SingleServer({ vote: { term: second } });
+  t.equal(restarted.hear({ term: second + maxTermRise }).raft.term, second + maxTermRise);
 });
 
 t.test('a leader that returns in a new term no longer counts as silent', async (t) => {

@@ -186,10 +186,14 @@ function addChanges(cluster: Command, terminal: Terminal): void {
     )
     .action(async (server: string | undefined, options: ServersOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
-      const id = server === undefined ? 0n : (await memberOf(server, options, signal)).id;
+      const target = server === undefined ? undefined : await memberOf(server, options, signal);
       const members = new Cluster(options.servers, options.dial);
-      await members.transfer(id, signal);
-      say(terminal, `${await members.leader(signal)} is now the leader`);
+      await members.transfer(target?.id ?? 0n, signal);
+      // C dqlite and older releases report success as soon as they have stepped down.
+      const leader = await members.leader(signal);
+      if (target !== undefined && leader !== target.address)
+        throw new Failure(`${leader} leads instead of ${target.address}: run the command again`);
+      say(terminal, `${leader} is now the leader`);
     });
 }
 

@@ -209,6 +209,9 @@ export function* transfer(session: Session, { id }: RequestOf<'transfer'>): Step
   const to = id === 0n ? undefined : serverId(id);
   yield* session.task.pause((task) => waitForPromise(consensus.transfer(to), task), undefined);
   session.login.audit('cluster changed', { kind: 'transfer', id });
+  // This server has stepped down, but any voter may win the election.
+  if (to !== undefined && (yield* currentLeader(session))?.id !== to)
+    throw DqliteError.of('transferFailed');
   session.reply({ kind: 'empty', unused: 0n });
 }
 

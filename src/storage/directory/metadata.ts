@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { ServerId, Term } from '../../base/ids.ts';
-import { maxTermRise } from '../../raft/terms.ts';
+import { highestTermAfter } from '../../raft/terms.ts';
 import type { Vote } from '../../raft/types.ts';
 import { type Disk, readWhole, renameOrRemove, writeWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
@@ -109,8 +109,8 @@ export async function loadMetadata(
       throw lost(join(directory, 'metadata2'), what);
     }
     const [older, newer] = one.version < two.version ? [one, two] : [two, one];
-    // Raft never accepts such a rise, so the other servers would ignore this one forever.
-    if (older.vote.term > 0 && newer.vote.term > older.vote.term + maxTermRise) {
+    // The other servers would not find such a term credible, and would ignore this one.
+    if (older.vote.term > 0 && newer.vote.term > highestTermAfter(older.vote.term)) {
       const what = `term ${newer.vote.term} cannot follow term ${older.vote.term}`;
       throw lost(join(directory, metadataName(newer.version)), what);
     }

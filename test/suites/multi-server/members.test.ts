@@ -92,6 +92,26 @@ t.test('a transfer to the current leader succeeds at once', async (t) => {
   t.match(ended, { code: 0, err: `${address} is now the leader\n` });
 });
 
+t.test('transfers end at their targets after a bare majority has restarted', ciOnly, async (t) => {
+  const cluster = await TestCluster.empty(t, ['--voters', '5']);
+  for (let at = 0; at < 5; at++) await cluster.add();
+  await cluster.untilRoles({ voter: 5 });
+  await cluster.untilApplied();
+  await cluster.kill();
+  const running = cluster.nodes.slice(0, 3);
+  await Promise.all(running.map((node) => cluster.start(node)));
+  const transferTo = async ({ address }: Node) => {
+    const ended = await dqlited(['cluster', 'transfer', address, '--servers', address]);
+    t.match(ended, { code: 0, err: `${address} is now the leader\n` });
+  };
+  for (const node of running) await transferTo(node);
+  // This server hears from too few voters to rule out an election that it has forgotten.
+  await cluster.kill([running[1]]);
+  await cluster.start(running[1]);
+  await transferTo(running[0]);
+  await transferTo(running[2]);
+});
+
 t.test('a voter whose data directory was emptied gets the log again', async (t) => {
   // The test needs the same leader throughout, because a new one would not know that the wiped
   // member had acknowledged entries before.

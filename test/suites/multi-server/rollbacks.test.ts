@@ -2,7 +2,7 @@
 
 import { cp } from 'node:fs/promises';
 import t from 'tap';
-import { membersKnownBy, reportOf } from '../../../src/admin/cluster.ts';
+import { Cluster, membersKnownBy, reportOf } from '../../../src/admin/cluster.ts';
 import { readIdentity } from '../../../src/storage/directory/app-files.ts';
 import { readCommitNote } from '../../../src/storage/directory/commit-note.ts';
 import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
@@ -96,6 +96,34 @@ for (const where of ['its own address', 'a new address']) {
     await t.resolves(sql(servers.addresses[2], 'DELETE FROM orders'), 'it votes again');
   });
 }
+
+t.test("an only voter that is rolled back leaves a standby's writes alone", async (t) => {
+  const [servers, shelf] = [await Listed.of(t, 2), await Listed.of(t, 1)];
+  await servers.startAll();
+  const leader = await new Cluster(servers.addresses).leader(AbortSignal.timeout(60_000));
+  const voter = servers.addresses.indexOf(leader);
+  const standby = 1 - voter;
+  const count = 'SELECT count(*) FROM orders';
+  await sql(servers.addresses[voter], 'CREATE TABLE orders (v)');
+  await snapshot(servers, voter, shelf.directory(0));
+  await writeUntilSeen(servers, voter, standby);
+  const url = `http://${servers.addresses[standby]}/app?format=csv`;
+  const rows = /\d+/.exec(await (await fetch(url, { method: 'POST', body: count })).text())[0];
+  await servers.lose(voter);
+  await copy(shelf.directory(0), servers.directory(voter));
+  await servers.start(voter);
+  const command = `run \`dqlited recover ${servers.directory(standby)}\``;
+  await untilStatusSays(servers.directory(voter), new RegExp(`has newer writes.*${command}`));
+
+  await Promise.all([servers.kill(standby), servers.kill(voter)]);
+  await servers.start(voter);
+  await untilStatusSays(servers.directory(voter), /a standby may have newer writes: start/);
+  await servers.lose(voter);
+  t.same(await asideDirectories(servers.directory(standby)), []);
+  t.equal((await dqlited(['recover', servers.directory(standby)])).code, 0);
+  await servers.startAll();
+  t.equal(await sql(servers.addresses[voter], count), rows);
+});
 
 t.test('a cluster starts from snapshots of all its disks, with the newest data', async (t) => {
   const [servers, restored] = [await startedCluster(t), await Listed.of(t, 3)];

@@ -11,7 +11,7 @@ t.setTimeout(3600 * 1000);
 t.test(
   'copies, rollbacks and moves splice no logs, and lose no write that they need not',
   async (t) => {
-    const totals = { runs: 0, writes: 0, outdated: 0, clones: 0, forks: 0, setAside: 0 };
+    const totals: Record<string, number> = {};
     for (let at = 0; at < seeds; at++) {
       // Whole groups of four, because the seed's remainder decides on the kinds of faults.
       if (!isInThisPart(at >> 2)) continue;
@@ -21,7 +21,8 @@ t.test(
         const { lines } = await runCopies(seed, true);
         return t.fail(`seed ${seed}: ${error.stack}\n${lines.slice(-150).join('\n')}`);
       }
-      for (const [name, count] of Object.entries({ runs: 1, ...counts })) totals[name] += count;
+      for (const [name, count] of Object.entries({ runs: 1, ...counts }))
+        totals[name] = (totals[name] ?? 0) + count;
     }
     t.comment(JSON.stringify(totals));
     if (seeds >= 200) t.notOk(Object.values(totals).includes(0), 'every kind of outcome occurred');

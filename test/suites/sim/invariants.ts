@@ -41,6 +41,7 @@ const invariants = {
   'only an outdated directory is taken for one': /is wrongly taken for/,
   'clusters stay apart': /of the other cluster/,
   'the cluster recovers after the last fault': /after the last fault/,
+  'a transfer ends at its target': /does not end there/,
   'a majority serves clients in time': /does not complete within/,
   'concurrent transactions keep their rule': /not true any more|has the bookings/,
 } as const;

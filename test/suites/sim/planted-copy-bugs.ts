@@ -26,7 +26,7 @@ export const copyBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/raft/election.ts',
     patches: [
       {
-        find: 'voters(core).every(({ id }) => granted.has(id) || consents.has(id))',
+        find: 'replicas(core).every(({ id }) => granted.has(id) || consents.has(id))',
         replace: 'granted.size + consents.size >= majority(voters(core).length)',
       },
     ],
@@ -34,6 +34,37 @@ export const copyBugs: Readonly<Record<string, PlantedBug>> = {
     world: 'copies',
     isRare: true,
     violates: ['acknowledged writes are kept'],
+  },
+  'a restarted sole voter leads without asking its standbys': {
+    file: 'src/raft/raft.ts',
+    patches: [{ find: 'after(now, standbyWaitMs(core))', replace: 'now' }],
+    why: 'a rolled-back voter overrules a running standby that has every write',
+    world: 'copies',
+    isRare: true,
+    violates: ['acknowledged writes are kept'],
+  },
+  'outdated voters elect a leader without their standbys': {
+    file: 'src/raft/election.ts',
+    patches: [{ find: 'replicas(core).every(', replace: 'voters(core).every(' }],
+    why: 'a voter that knows that it is outdated leads, and a standby sets newer writes aside',
+    world: 'copies',
+    isRare: true,
+    violates: ['acknowledged writes are kept'],
+  },
+  'a transfer is not repeated in a drawn term': {
+    file: 'src/raft/election.ts',
+    patches: [{ find: 'if (mayHelp) startElection(core, true, true);', replace: '' }],
+    why: 'a restarted voter refuses its vote, and any server wins after a timeout',
+    world: 'copies',
+    isRare: true,
+    violates: ['a transfer ends at its target'],
+  },
+  'every rise of the term is limited': {
+    file: 'src/raft/terms.ts',
+    patches: [{ find: 'Math.max(term, freeTerms)', replace: 'term' }],
+    why: 'a member that has missed many restarts ignores its leader for minutes',
+    world: 'copies',
+    violates: ['the cluster recovers after the last fault'],
   },
   'a server accepts peers of another cluster': {
     file: 'src/cluster/peers/peers.ts',

@@ -10,7 +10,15 @@ export const ownCluster = 'own';
 
 /** Checks what must hold even though disks go back in time. */
 export class CopyChecker {
-  readonly counts = { writes: 0, outdated: 0, clones: 0, forks: 0, setAside: 0 };
+  readonly counts = {
+    writes: 0,
+    outdated: 0,
+    clones: 0,
+    forks: 0,
+    setAside: 0,
+    transfers: 0,
+    keptByStandby: 0,
+  };
   /** The directories that the operator has used, except for snapshots on the shelf. */
   readonly directories = new Set<Directory>();
   readonly #wires: Wires;
@@ -138,12 +146,13 @@ export class CopyChecker {
       ({ directory: { vote } }) => vote.term === term && vote.votedFor === leader.directory.id,
     );
     const voters = configuration.servers.filter(({ role }) => role === 'voter');
-    if (voters.every(({ id }) => electors.some(({ directory }) => directory.id === id))) return;
+    const hasElected = ({ id }) => electors.some(({ directory }) => directory.id === id);
+    if (configuration.servers.every(hasElected)) return;
     const isExposed = (process: ServerProcess) =>
       this.#witnesses.get(process)?.some((witness) => !witness.isDead) ||
       electors.some((one) => one !== process && this.#isEvidence(this.#memories.get(one), process));
     // The server that made the quorum may have died since.
-    const isComplete = electors.length > voters.length / 2;
+    const isComplete = voters.filter(hasElected).length > voters.length / 2;
     const culprits = electors.filter(({ directory }) => directory.isBehind);
     const isHeld = [...this.directories].some(({ entries }) => holds(entries, lost));
     if (isComplete && isHeld && culprits.every(isExposed))

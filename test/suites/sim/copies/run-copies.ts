@@ -1,4 +1,6 @@
 import { type Random, seededRandom } from '../../../../src/base/random.ts';
+import { majority as majorityOf } from '../../../../src/raft/quorum.ts';
+import { maxTermSkip } from '../../../../src/raft/terms.ts';
 import type { Server } from '../../../../src/raft/types.ts';
 import { takeTurns } from '../turns.ts';
 import { Violation } from '../violation.ts';
@@ -9,7 +11,10 @@ import { electionTimeoutMs, ServerProcess, type Surroundings } from './server-pr
 import { Wires } from './wires.ts';
 
 const writeEveryMs = 700;
-const recoveryMs = 60 * electionTimeoutMs;
+/** The longest time for which a healed cluster may go without progress. */
+const recoveryMs = 20 * electionTimeoutMs;
+/** A transfer that takes longer has waited for an election timeout. */
+const transferMs = electionTimeoutMs / 2;
 
 /** Runs one seed. `keepsTrace` makes the outcome list every event. */
 export async function runCopies(seed: number, keepsTrace = false) {
@@ -22,7 +27,8 @@ export async function runCopies(seed: number, keepsTrace = false) {
 /**
  * A cluster whose careless operator copies, rolls back and moves data directories, while servers
  * crash, pause and are cut off. A server of a second cluster, with the same ids, takes vacated
- * addresses. In every fourth seed, directories only move, and so nothing may be lost.
+ * addresses. In every fourth seed, directories only move, and so nothing may be lost. Those seeds
+ * end with restarts of a bare majority, and with transfers among its servers.
  */
 class CopyWorld implements Surroundings {
   readonly clock = new VirtualClock();
@@ -46,8 +52,8 @@ class CopyWorld implements Surroundings {
     this.#hasCopies = seed % 4 !== 0;
     this.wires = new Wires(this.random);
     this.checker = new CopyChecker(this.wires, this.fail);
-    const voters = this.#happens(15) ? 5 : 3;
-    const count = voters + Number(this.#happens(10));
+    const voters = this.#happens(15) ? 1 : this.#happens(20) ? 5 : 3;
+    const count = voters + (voters === 1 ? this.random.int(1, 2) : Number(this.#happens(10)));
     this.#addresses = Array.from({ length: count + 4 }, (_, at) => `host${at + 1}:9001`);
     this.#founders = this.#addresses.slice(0, count).map((address, at) => ({
       id: BigInt(at + 1),
@@ -80,6 +86,10 @@ class CopyWorld implements Surroundings {
       await this.#wait(this.random.int(1000, 4000));
     }
     await this.#recover();
+    if (this.#hasCopies) return;
+    await this.#restartMajority();
+    await this.#transferAround();
+    await this.#bringBack();
   }
 
   async #takeSnapshots(): Promise<void> {
@@ -140,7 +150,8 @@ class CopyWorld implements Surroundings {
   #startStranger(address: string): void {
     const self = this.#founders.find((one) => one.address === address);
     const isFirst = this.#processes().every(({ directory }) => directory.cluster === ownCluster);
-    if (self === undefined || !isFirst) return;
+    // An only voter would rightly lead the other cluster.
+    if (self === undefined || !isFirst || this.#founders[1].role !== 'voter') return;
     const stranger = foundedDirectory('other', self, this.#founders);
     new ServerProcess(this, stranger, address, []);
   }
@@ -156,6 +167,49 @@ class CopyWorld implements Surroundings {
       places.set(directory, free.includes(directory.address) ? directory.address : free[0]);
     }
     this.#start(this.#current, places);
+    await this.#untilProgress();
+  }
+
+  /** Restarts a bare majority, while the others stay down for what may be very many restarts. */
+  async #restartMajority(): Promise<void> {
+    for (const process of this.#processes()) process.kill();
+    const voters = this.#current.filter((_, at) => this.#founders[at].role === 'voter');
+    const majority = voters.slice(0, majorityOf(voters.length));
+    // The terms are all that those restarts would leave behind.
+    const skipped = this.random.int(0, 1) * this.random.int(1, 1000) * maxTermSkip;
+    for (const one of majority) one.vote = { term: one.vote.term + skipped, votedFor: undefined };
+    this.#start(majority);
+    await this.#untilProgress();
+    if (this.#happens(50)) return;
+    const { directory } = this.#pick(this.#processes());
+    this.#processes()
+      .find((one) => one.directory === directory)
+      .kill();
+    this.#start([directory]);
+    await this.#untilProgress();
+  }
+
+  async #transferAround(): Promise<void> {
+    for (let round = 0; round < 3 && this.#processes().length > 1; round++) {
+      const leader = this.#processes().find(({ transition }) => transition.ready);
+      const target = this.#pick(this.#processes().filter((one) => one !== leader));
+      this.log(() => `${leader.address} transfers leadership to ${target.address}`);
+      leader.transferTo(target);
+      await this.#wait(transferMs, () => target.transition.ready);
+      if (!target.transition.ready)
+        throw new Violation(`the transfer to ${target.address} does not end there`);
+      this.checker.counts.transfers++;
+      await this.#untilProgress();
+    }
+  }
+
+  async #bringBack(): Promise<void> {
+    this.#start(this.#current.filter((one) => !this.#isRunning(one)));
+    await this.#untilProgress();
+  }
+
+  /** Waits until all running servers have applied new writes, or until the operator must decide. */
+  async #untilProgress(): Promise<void> {
     const { counts } = this.checker;
     const wanted = counts.writes + 2;
     // A clone waits for the operator's decision.
@@ -169,11 +223,23 @@ class CopyWorld implements Surroundings {
       new Set(this.#processes().map(({ applied }) => applied.at(-1)?.index)).size === 1;
     const isOver = () => hasClone() || (counts.writes >= wanted && hasAll());
     await this.#wait(recoveryMs, isOver);
-    if (!isOver() && !lacksHistory()) {
+    if (!isOver() && !lacksHistory() && !this.#awaitsRecovery()) {
       for (const process of this.#processes()) this.log(() => process.describe());
       throw new Violation('the servers do not agree on new writes after the last fault');
     }
     if (!this.#hasCopies && counts.forks > 0) throw new Violation('write 0 is lost');
+  }
+
+  /** Returns whether outdated voters leave the newest log to a standby, which takes `recover`. */
+  #awaitsRecovery(): boolean {
+    const last = ({ entries }: Directory) => entries.at(-1) ?? { index: 0, term: 0 };
+    const [newest] = this.#current.toSorted(
+      (a, b) => last(b).term - last(a).term || last(b).index - last(a).index,
+    );
+    const isStandby = this.#founders[this.#current.indexOf(newest)].role === 'standby';
+    const isWaiting = isStandby && this.#current.some(({ record }) => record?.isOutdated);
+    this.checker.counts.keptByStandby = Number(isWaiting);
+    return isWaiting;
   }
 
   #start(directories: readonly Directory[], places = new Map<Directory, string>()): void {
@@ -192,7 +258,8 @@ class CopyWorld implements Surroundings {
   #writeRegularly(): void {
     this.checker.compare();
     for (const process of this.#processes()) {
-      if (process.transition?.ready && !process.clock.paused) process.write(++this.#lastWrite);
+      const { ready, transferring } = process.transition ?? {};
+      if (ready && !transferring && !process.clock.paused) process.write(++this.#lastWrite);
     }
     this.clock.after(writeEveryMs, () => this.#writeRegularly());
   }

@@ -90,6 +90,10 @@ export class ServerProcess {
     this.node.driver.request({ type: 'propose', term: this.transition.term, proposals });
   }
 
+  transferTo({ directory }: ServerProcess): void {
+    this.node.driver.request({ type: 'transfer', ticket: 0, to: directory.id });
+  }
+
   /** Returns whom this server takes for the members, and how it is connected to them. */
   describe(): string {
     const { peers, refusedMove } = this.node.status();
