@@ -92,7 +92,7 @@ export class StoredStringsFinder implements StoredStrings {
     const examination = this.#examined.get(database);
     if (examination === undefined || examination.schemaCookie === database.schemaCookie) return;
     examination.schemaCookie = database.schemaCookie;
-    if (!this.#mayWrite || this.#machine.settings.hasExaminedStrings) return;
+    if (!this.#mayWrite() || this.#machine.settings.hasExaminedStrings) return;
     if (this.#changed.size === 0)
       setTimeout(() => this.#markIfQuoted(), this.#rereadMs / maxRereadShare).unref();
     this.#changed.add(database);
@@ -102,7 +102,7 @@ export class StoredStringsFinder implements StoredStrings {
     const changed = [...this.#changed];
     this.#changed.clear();
     const startedAt = performance.now();
-    const isQuoted = this.#mayWrite && changed.some((one) => objectsIfQuoted(one) !== undefined);
+    const isQuoted = this.#mayWrite() && changed.some((one) => objectsIfQuoted(one) !== undefined);
     this.#rereadMs = performance.now() - startedAt;
     if (isQuoted) void this.#markWhenExamined();
   }
@@ -111,7 +111,8 @@ export class StoredStringsFinder implements StoredStrings {
     const { leadingTerm, settings } = this.#machine;
     if (this.#isMarking) return;
     this.#isMarking = true;
-    const mayContinue = (): boolean => this.#mayWrite && this.#machine.leadingTerm === leadingTerm;
+    const mayContinue = (): boolean =>
+      this.#mayWrite() && this.#machine.leadingTerm === leadingTerm;
     for (const name of [...this.#machine.visibleReplicas().keys()]) {
       if (!mayContinue()) break;
       await (this.examine(name) ?? nextTurn());
@@ -142,7 +143,7 @@ export class StoredStringsFinder implements StoredStrings {
 
   #turnOn(name: string): boolean {
     const { settings } = this.#machine;
-    const isPossible = this.#mayWrite && settings.mayHaveSettings(name) && this.#isUnset(name);
+    const isPossible = this.#mayWrite() && settings.mayHaveSettings(name) && this.#isUnset(name);
     if (isPossible) settings.set(name, setting, 'on');
     return isPossible;
   }
@@ -154,7 +155,7 @@ export class StoredStringsFinder implements StoredStrings {
     return settings.of(name).quotedStrings === 'auto' && !settings.ownValuesOf(name).has(setting);
   }
 
-  get #mayWrite(): boolean {
+  #mayWrite(): boolean {
     const { leadingTerm, refusesWrites, settings, transferring } = this.#machine;
     if (leadingTerm === undefined || refusesWrites || transferring) return false;
     return settings.isReserved(settingsDatabase);

@@ -263,6 +263,8 @@ export class SqliteConnection implements CoreConnection {
       this.#emulated = result;
       return { code: resultCode.ok };
     }
+    if (name === 'double_quoted_strings')
+      return { code: resultCode.ok, text: this.#allowsQuotedStrings ? 'on' : 'off' };
     // A build without `pragmaFunctions` can at least show the emulated settings as text.
     const isReal = name === 'data_version' || name === 'page_size' || this.uses.paused;
     const [value] = isReal || this.core.build.extensions ? [] : emulatedRow(this, name);

@@ -8,7 +8,13 @@ import { sqlite } from '../support/native-sqlite.ts';
 import { frame, request, text, uint64 } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
-const defaults = { transactions: 'locking', changes: false, ids: 'ordered', foreignKeys: 'auto' };
+const defaults = {
+  transactions: 'locking',
+  changes: false,
+  ids: 'ordered',
+  foreignKeys: 'auto',
+  quotedStrings: 'auto',
+};
 const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
 
 const change = (...texts: string[]) =>

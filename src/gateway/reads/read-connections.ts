@@ -146,12 +146,12 @@ export class ReadConnections {
       (one) => one.connection.allowsQuotedStrings === allowsQuotedStrings,
     );
     if (at >= 0) return idle.splice(at, 1)[0];
-    const other = this.#mayOpen ? undefined : idle.pop();
+    const other = this.#mayOpen() ? undefined : idle.pop();
     if (other !== undefined) other.connection.allowsQuotedStrings = allowsQuotedStrings;
     return other;
   }
 
-  get #mayOpen(): boolean {
+  #mayOpen(): boolean {
     return this.#budget.hasCapacity && this.#open.size < this.#budget.limits.perDatabase;
   }
 
@@ -228,7 +228,7 @@ export class ReadConnections {
    */
   #openConnection(user: ReadUser): ReadConnection | undefined {
     const { limits, caches } = this.#budget;
-    if (!this.#mayOpen) return undefined;
+    if (!this.#mayOpen()) return undefined;
     let connection: Connection;
     try {
       connection = user.engine.connect(this.#database, 'reader');

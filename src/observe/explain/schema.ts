@@ -40,15 +40,9 @@ export async function readObjects(query: Query): Promise<SchemaObject[]> {
   return rows.map(([type = '', name = '', table = '', sql = '']) => ({ type, name, table, sql }));
 }
 
-/** Tries the connection's rule, which depends on the server as well as on the database. */
-export function allowsQuotedStrings(query: Query): Promise<boolean> {
-  return rowsOf(query, 'SELECT "a"').then(
-    () => true,
-    (error: Error) => {
-      if (!error.message.startsWith('no such column')) throw error;
-      return false;
-    },
-  );
+/** Returns the connection's rule. A server that does not know this pragma has C dqlite's. */
+export async function allowsQuotedStrings(query: Query): Promise<boolean> {
+  return (await rowsOf(query, 'PRAGMA double_quoted_strings'))[0]?.[0] !== 'off';
 }
 
 async function rowsOf(query: Query, sql: string): Promise<string[][]> {
