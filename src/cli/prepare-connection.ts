@@ -7,7 +7,7 @@ import { addresses } from '../settings/setting-kinds.ts';
 import { problemOfTls, type TlsFiles, tlsFilesOf } from '../settings/tls-files.ts';
 import { findLocalServer, hasLocalServer } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
-import type { ServersOptions } from './shared-options.ts';
+import { noteScheme, type ServersOptions } from './shared-options.ts';
 
 /**
  * Runs before each command that has `--servers`, to locate the server and set the `dial` option. If
@@ -26,6 +26,11 @@ export async function prepareConnection(
   const problem = problemOfTls(options);
   if (problem !== undefined) throw new UsageError(problem);
   const files = tlsFilesOf(options) ?? (await readable(status?.tls?.files));
+  if (options.asksForTls === true && files === undefined) {
+    throw new UsageError(
+      'https:// asks for TLS, for which this command needs a certificate: name yours with --tls-dir',
+    );
+  }
   const dial = await dialWith(files, options.tls !== 'optional');
   const password = options.authToken?.trim();
   command.setOptionValue('dial', password ? dialWithLogin(dial, { user: '', password }) : dial);
@@ -43,6 +48,7 @@ function fallBackOnVariable(command: Command, environment: Terminal['environment
   const reading = addresses.read(environment.DQLITED_SERVERS);
   if (!('value' in reading)) throw new UsageError(`DQLITED_SERVERS must be ${reading.expected}`);
   command.setOptionValueWithSource('servers', reading.value, 'env');
+  noteScheme(command, environment.DQLITED_SERVERS);
 }
 
 async function dialWith(files: TlsFiles | undefined, required: boolean): Promise<Dial> {

@@ -19,6 +19,8 @@ export interface ServersOptions extends TlsSettings {
    */
   readonly dial: Dial;
   readonly authToken?: string;
+  /** Whether a server was given as an https URL. */
+  readonly asksForTls?: boolean;
   readonly timeout: number;
 }
 
@@ -47,7 +49,15 @@ export function serversOption(description: string): Option {
 /** Adds the TLS options, `--auth-token` and `--timeout`. */
 export function withCredentials(command: Command, timeoutMs: number): Command {
   const token = new Option('--auth-token <TOKEN>', 'a signed token').env('DQLITED_AUTH_TOKEN');
+  for (const event of ['option:servers', 'optionEnv:servers', 'option:from']) {
+    command.on(event, (text: string) => noteScheme(command, text));
+  }
   return withTimeout(withTls(command).addOption(token), timeoutMs);
+}
+
+/** Sets `asksForTls` from the text of a list of servers, whose parsed value has no schemes. */
+export function noteScheme(command: Command, text: string): void {
+  if (/https:\/\//i.test(text)) command.setOptionValue('asksForTls', true);
 }
 
 /** Adds the TLS options, which match those of `dqlited start`. */

@@ -100,5 +100,8 @@ function withoutFlagsOfNode(): WorkerOptions {
  */
 function stringifySettings(settings: ServerSettings): Record<string, string> {
   const given = Object.entries(settings).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(given.map(([name, value]) => [name, String(value)]));
+  const texts = Object.fromEntries(given.map(([name, value]) => [name, String(value)]));
+  // This setting needs a unit, but a JavaScript number of milliseconds is unambiguous.
+  if (typeof settings.backupKeep === 'number') texts.backupKeep += ' ms';
+  return texts;
 }

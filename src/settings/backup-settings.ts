@@ -1,4 +1,4 @@
-import { anyText, archiveLocation, duration, path, size } from './setting-kinds.ts';
+import { anyText, archiveLocation, duration, path, retention, size } from './setting-kinds.ts';
 import { optional, setting } from './setting-row.ts';
 
 const second = 1000;
@@ -26,7 +26,7 @@ export const backupSettings = {
     note: 'Each interval that contains writes costs one request to the bucket.',
   }),
   backupKeep: setting({
-    kind: duration(60 * second, 36_500 * day),
+    kind: retention(60 * second, 36_500 * day),
     fallback: 30 * day,
     group: 'backup',
     shares: 'value',

@@ -276,6 +276,19 @@ export function duration(minMs: number, maxMs: number): SettingKind<number> {
   };
 }
 
+/**
+ * A duration after which data is deleted. It needs a unit, because seconds that were read as
+ * milliseconds would destroy nearly everything.
+ */
+export function retention(minMs: number, maxMs: number): SettingKind<number> {
+  const kind = duration(minMs, maxMs);
+  const expected = 'a time with a unit, like "12 h" or "30 days"';
+  return {
+    ...kind,
+    read: (text) => (/^[\d._]+$/.test(bare(text)) ? { expected } : kind.read(text)),
+  };
+}
+
 /** The location of a backup archive: a directory or an S3 URL. */
 export const archiveLocation: SettingKind<string> = {
   placeholder: 'DIR|URL',

@@ -24,7 +24,7 @@ async function writtenArchive(
 ): Promise<{ to: string; hash: string; from: readonly string[] }> {
   const to = await temporaryDirectory(t);
   const daemon = await steadyDaemon(t, [
-    ...['--backup-to', to, '--backup-interval', '100', '--backup-keep', '60000', ...flags],
+    ...['--backup-to', to, '--backup-interval', '100', '--backup-keep', '1min', ...flags],
     ...['--snapshot-threshold', '30'],
   ]);
   const database = await connect({ servers: [daemon.address], database: 'app' });

@@ -45,7 +45,7 @@ t.test(
     const directory = await temporaryDirectory(t);
     const archive = join(directory, 'archive');
     const { address } = await steadyDaemon(t, [
-      ...['--backup-to', archive, '--backup-interval', '100', '--backup-keep', '60000'],
+      ...['--backup-to', archive, '--backup-interval', '100', '--backup-keep', '1min'],
       ...['--snapshot-threshold', String(tenants / 2)],
     ]);
     const sql = async (name, body, at = address) => {

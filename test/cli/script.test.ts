@@ -133,3 +133,11 @@ t.test('a C server gets one statement at a time', async (t) => {
   t.equal(server.asked.at(-1), 'ROLLBACK');
   t.notOk(server.asked.includes('COMMIT;'));
 });
+
+t.test('an argument keeps bytes that are not UTF-8', async (t) => {
+  const line = `exec "$0" sql -s "$1" app --format csv "$(printf "SELECT hex('$2') AS h")"`;
+  const hexOf = (octal: string): string =>
+    execFileSync('sh', ['-c', line, program, daemon.address, octal], { stdio: 'pipe' }).toString();
+  t.match(hexOf('caf\\351'), /^h\s+636166E9\s+$/);
+  t.match(hexOf('\\357\\277\\275'), /^h\s+EFBFBD\s+$/);
+});

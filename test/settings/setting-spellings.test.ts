@@ -151,7 +151,7 @@ t.test('files give the same result however they were saved', async (t) => {
 t.test('a server reads files of PowerShell, and asks for a missing unit', async (t) => {
   const saved = (text, name) => file(savedForms(text)['UTF-16 of PowerShell'], name);
   const access = saved('nobody: { shop: Write }\n', 'access.yaml');
-  const config = saved(`access: ${access}\nbackup:\n  keep: 604800\n`, 'server.yaml');
+  const config = saved(`access: ${access}\nbackup:\n  verify-interval: 604800\n`, 'server.yaml');
   const daemon = await daemonFor(t, ['--config', config]);
   // The log and the "ready" line arrive through different pipes, in either order.
   await until(
@@ -160,11 +160,27 @@ t.test('a server reads files of PowerShell, and asks for a missing unit', async 
   );
   t.match(
     daemon.log(),
-    /backup-keep in \S+ has no unit, so it means 604800 ms: add a unit, .*7 days/,
+    /backup-verify-interval in \S+ has no unit, so it means 604800 ms: add a unit, .*7 days/,
   );
   const options = ['--servers', `http://${daemon.address}/shop/`, '--timeout', '1m'];
   t.match(await dqlited(['sql', 'shop', 'SELECT 6 * 7', ...options]), { code: 0, out: /42/ });
+  const secure = `https://${daemon.address}`;
+  for (const args of [
+    ['sql', 'shop', 'SELECT 1', '-s', secure],
+    ['status', '-s', secure],
+    ['dump', 'shop', '-', '--from', secure],
+  ]) {
+    t.match(await dqlited(args), { code: 2, err: /https:\/\/ asks for TLS.*--tls-dir/ }, args[0]);
+  }
   t.match(await dqlited(['sql', 'other', 'SELECT 1', ...options]), { err: /may not open/ });
+});
+
+t.test('the time for which backups are kept needs a unit', async (t) => {
+  t.throws(
+    () => loadConfig({ backupKeep: '604800' }, {}),
+    /--backup-keep must be a time with a unit/,
+  );
+  t.equal(loadConfig({ backupKeep: '604800 s' }, {}).backupKeep, 7 * day);
 });
 
 t.test('a damaged file or value is read or refused, and no message shows a password', async (t) => {

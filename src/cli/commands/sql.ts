@@ -1,4 +1,4 @@
-import { fstatSync } from 'node:fs';
+import { existsSync, fstatSync, readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import { ClientError, signalOf } from '../../../packages/client/src/internal.ts';
@@ -83,8 +83,7 @@ async function runScripts(session: ShellSession, words: readonly string[]): Prom
   if (words.length === 0) await runInput(session);
   else if (!areScripts(words)) await runShellCommand(words, session);
   else {
-    for (const script of words) {
-      if (script.includes('\ufffd')) say(terminal, lostBytes);
+    for (const script of words.map(exactly)) {
       if (!session.hasQuit) await shellScript(session).read([script]);
     }
   }
@@ -96,12 +95,22 @@ async function runScripts(session: ShellSession, words: readonly string[]): Prom
 }
 
 const missingCommit = 'the open transaction is rolled back: COMMIT is missing';
+
 /**
- * The warning for an argument that may have lost bytes. Node.js replaces invalid UTF-8 in arguments
- * with U+FFFD before the program sees them.
+ * Returns an argument as it was typed. Node.js replaces invalid UTF-8 in arguments with U+FFFD.
+ * @throws UsageError if the original bytes are unavailable
  */
-const lostBytes =
-  'warning: the argument has U+FFFD, which stands for bytes that are not UTF-8; a script on stdin keeps its bytes';
+function exactly(argument: string): string | Buffer {
+  if (!argument.includes('\ufffd')) return argument;
+  const path = '/proc/self/cmdline';
+  const all = existsSync(path) ? readFileSync(path, 'latin1').split('\0') : [];
+  const matches = new Set(all.filter((one) => String(Buffer.from(one, 'latin1')) === argument));
+  const [original] = matches;
+  if (original !== undefined && matches.size === 1) return Buffer.from(original, 'latin1');
+  throw new UsageError(
+    'the argument may have lost bytes that are not UTF-8: pass the script on stdin instead',
+  );
+}
 
 /**
  * Returns true if each argument can be run on its own, as SQL or as a complete dot command. If not,
