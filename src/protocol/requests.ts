@@ -373,7 +373,7 @@ export const requestTable = {
   backupSnapshot: {
     type: 18,
     schemas: [backupSchema],
-    doc: 'Asks for a snapshot in the backup archive. The format is 0, as in INQUIRE. The response is a `report` with the progress, and the client repeats the request until that says `done`: see `src/protocol/backup.ts`.',
+    doc: 'Asks for a snapshot in the backup archive. The format is 0, as in INQUIRE. The response is a `report` with the progress, and the client repeats the request until that says `done`: see `src/protocol/backup.ts`. Format 1 only asks whether the server finds the snapshot `id` in its own storage.',
     fields: { format: uint64, id: text, acknowledges: uint64, forwarded: uint64 },
   },
   archiveHeartbeat: {
