@@ -232,7 +232,7 @@ t.test('the suggested restore names the commits that share its millisecond', asy
 });
 
 t.test('the warning about a cascading drop names the commands', async (t) => {
-  await sql('warned', shop, 'DROP TABLE users');
+  await sql('warned', shop, 'PRAGMA foreign_keys = ON', 'DROP TABLE users');
   const log = await (await fetch(`http://${site.daemon.address}/api/log`)).text();
   t.match(log, /`dqlited history warned`.*`dqlited undo warned ID`/);
 });
@@ -248,7 +248,7 @@ t.test('a value that differs only in case, type or sign is a later write', async
 t.test(
   'a dropped table comes back with its counter, and goes again unless it was used',
   async (t) => {
-    const id = await mistaken('dropped', shop, 'DROP TABLE users');
+    const id = await mistaken('dropped', shop, 'BEGIN; DROP TABLE users; COMMIT');
     const period = await site.period(() => undo('dropped', id, '--yes'));
     t.equal(
       await sql('dropped', "INSERT INTO users (name) VALUES ('di')", users, posts),
@@ -359,7 +359,8 @@ t.test('an import that shrank the database is reversed, across a later import', 
   const small = await site.dump('imported');
   await sql('imported', 'INSERT INTO log SELECT randomblob(3000) FROM generate_series(1, 300)');
   const before = await contentOf('imported');
-  const replace = () => dqlited(['import', 'imported', small, '--skip-check', ...site.servers]);
+  const replace = () =>
+    dqlited(['import', 'imported', small, '--skip-check', '--yes', ...site.servers]);
   const [{ id, tables }] = await site.history('imported', ...(await site.period(replace)));
   t.strictSame(tables, { log: { inserted: 0, updated: 0, deleted: 300 } });
   await replace();

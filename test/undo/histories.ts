@@ -136,8 +136,8 @@ export function historyOf(seed: number): History {
     });
   const rows = names.flatMap((name) => Array.from({ length: 8 }, () => insert(name)));
   const drop = pick([
-    `DROP TABLE ${hot[0]}`,
-    `DROP TABLE ${pick(names)}`,
+    `BEGIN; DROP TABLE ${hot[0]}; COMMIT`,
+    `BEGIN; DROP TABLE ${pick(names)}; COMMIT`,
     'BEGIN; DROP INDEX by_parent; DROP TRIGGER child_deleted; DELETE FROM child; COMMIT',
   ]);
   const vacuum = () => (int(0, 11) === 0 ? ['VACUUM'] : []);

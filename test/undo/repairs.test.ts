@@ -114,7 +114,9 @@ t.test('a copy has the exact values of any kind of table, and changes nothing el
 t.test("a copy needs none of the application's functions or collations", async (t) => {
   const file = join(site.directory, 'own.db');
   const load = async () =>
-    t.match(await dqlited(['import', 'own', file, '--skip-check', ...servers]), { code: 0 });
+    t.match(await dqlited(['import', 'own', file, '--skip-check', '--yes', ...servers]), {
+      code: 0,
+    });
   // Only the sqlite3 shell has `uint` and `sha3`.
   sqlite(
     file,
