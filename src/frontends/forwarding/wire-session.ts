@@ -1,6 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
 import { internalHint } from '../../base/sql-hints.ts';
-import { pragmaOf } from '../../base/sql-kinds.ts';
 import { type Freshness, newest } from '../../gateway/ports/freshness.ts';
 import { Framer } from '../../protocol/framer.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
@@ -81,11 +80,6 @@ export class WireSession implements LinkUser {
    * reject a following COMMIT with that statement's error.
    */
   #hasJustFailed = false;
-  /**
-   * Whether the server sends `sessionState` and supports SET_COUNTS. Older releases of dqlited do
-   * neither.
-   */
-  #reportsState = false;
   /** Whether a SET_COUNTS is pipelined with the next request and its response is still unread. */
   #setsCounts = false;
   /**
@@ -113,8 +107,7 @@ export class WireSession implements LinkUser {
       const all = openFlag.describedRows | openFlag.toldState | flags;
       session.#send({ kind: 'open', filename, flags: all, vfs: '' });
       const { described } = await session.#receive('database');
-      session.#reportsState = (described & supportedFlag.toldState) !== 0;
-      if ((described & supportedFlag.describedRows) !== 0) return session;
+      if ((described & supportedFlag.toldState) !== 0) return session;
       throw DqliteError.of('unrecognizedSchema', 'the leader runs C dqlite or an older dqlited');
     } catch (error) {
       session.close();
@@ -136,9 +129,12 @@ export class WireSession implements LinkUser {
   get reusable(): boolean {
     const { inTransaction, state } = this;
     if (this.#hasJustFailed) return false;
-    if (this.#ended || inTransaction || state.irreplaceable === 1 || state.settings.length > 0)
-      return false;
-    return this.#reportsState || haveSameCounts(state, newState);
+    return !(
+      this.#ended ||
+      inTransaction ||
+      state.irreplaceable === 1 ||
+      state.settings.length > 0
+    );
   }
 
   /**
@@ -147,7 +143,7 @@ export class WireSession implements LinkUser {
    * @throws DqliteError, SessionEnded
    */
   adopt(state: SessionState): Promise<void> | undefined {
-    if (this.#reportsState && !haveSameCounts(state, this.state)) {
+    if (!haveSameCounts(state, this.state)) {
       const { changes, lastInsertRowid, totalChanges } = state;
       requests.write(this.#writer, { kind: 'setCounts', changes, totalChanges, lastInsertRowid });
       this.#setsCounts = true;
@@ -191,7 +187,6 @@ export class WireSession implements LinkUser {
    * @throws DqliteError, SessionEnded, or the reader's error
    */
   async run(sql: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
-    if (!this.#reportsState) this.#guessState(sql);
     this.#send({ kind: 'run', database: 0n, sql: Buffer.from(sql), parameters });
     this.#statement = 'running';
     let refusal: { readonly error: unknown } | undefined;
@@ -216,11 +211,8 @@ export class WireSession implements LinkUser {
     if (isStopped) await this.#receive('empty');
     const ran = this.#expect(response, 'ran');
     this.#hasJustFailed = false;
-    this.#noteEnd(ran);
+    this.inTransaction = ran.inTransaction === 1;
     this.#hasLocked = this.inTransaction && (this.#hasLocked || takesLock(sql));
-    if (!this.#reportsState && ran.rowsAffected > 0n) {
-      this.state = { ...this.state, changes: ran.rowsAffected, lastInsertRowid: ran.lastInsertId };
-    }
     if (refusal !== undefined) throw refusal.error;
     return ran;
   }
@@ -245,7 +237,6 @@ export class WireSession implements LinkUser {
    * @throws DqliteError, SessionEnded
    */
   async inspect(sql: string): Promise<StatementDetails> {
-    if (!this.#reportsState) this.#guessState(sql);
     this.#send({ kind: 'inspect', database: 0n, sql: Buffer.from(sql) });
     return this.#receive('statementDetails');
   }
@@ -281,7 +272,7 @@ export class WireSession implements LinkUser {
     if (response.kind === 'failure') throw failureOf(response.code, response.message);
     if (response.kind === 'locatedFailure') {
       this.#hasJustFailed ||= this.inTransaction && response.inTransaction === 0;
-      this.#noteEnd(response);
+      this.inTransaction = response.inTransaction === 1;
       throw failureOf(response.code, response.message, Number(response.position));
     }
     throw this.#outOfStep(`${response.kind} instead of ${kind}`);
@@ -290,20 +281,6 @@ export class WireSession implements LinkUser {
   #outOfStep(response: string): SessionEnded {
     this.close();
     return new SessionEnded(`the server has sent ${response}`);
-  }
-
-  #noteEnd({ inTransaction, bound }: { inTransaction: number; bound: number }): void {
-    this.inTransaction = inTransaction === 1;
-    if (!this.#reportsState && bound === 1) this.state = { ...this.state, irreplaceable: 1 };
-  }
-
-  /**
-   * Used with older servers, which do not report a session's settings. Their `bound` flag, which
-   * says that the session has state that ties the client to it, misses most settings. So assume
-   * that any PRAGMA with an argument creates such state.
-   */
-  #guessState(sql: string): void {
-    if (pragmaOf(sql)?.argument !== undefined) this.state = { ...this.state, irreplaceable: 1 };
   }
 
   /**
