@@ -15,8 +15,7 @@ export interface ListedDatabase {
    * server started.
    */
   readonly writtenMs: number | undefined;
-  /** The number of tables, or undefined if the server's release is too old to report it. */
-  readonly tables: number | undefined;
+  readonly tables: number;
 }
 
 /**
@@ -38,15 +37,13 @@ export async function listDatabasesOn(
   signal: AbortSignal | undefined,
 ): Promise<readonly ListedDatabase[]> {
   connection.send({ kind: 'list', format: 2n });
-  const response = await connection.receive(signal);
-  const { databases } =
-    response.kind === 'databases' ? response : connection.expect(response, 'databasesWithTables');
+  const { databases } = connection.expect(await connection.receive(signal), 'databasesWithTables');
   const listed = databases.map((database) => ({
     name: textOfName(database.name),
     exactName: database.name,
     sizeBytes: database.sizeBytes,
     writtenMs: database.writtenMs === 0 ? undefined : database.writtenMs,
-    tables: 'tables' in database ? Number(database.tables) : undefined,
+    tables: database.tables,
   }));
   return listed.sort((a, b) => (a.name < b.name ? -1 : 1));
 }

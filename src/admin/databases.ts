@@ -19,12 +19,6 @@ export type CopyProgress = (doneBytes: number, totalBytes: number) => void;
 /** The size of the chunks in which a database is uploaded. */
 const partBytes = 1024 ** 2;
 
-/**
- * The maximum number of concurrent queries that count a database's tables. They are needed only
- * with older releases, which don't report table counts.
- */
-const maxConcurrentCounts = 16;
-
 const countTables =
   "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
 
@@ -43,17 +37,8 @@ export class Databases {
   }
 
   /** Lists all databases with their table counts. */
-  async list(): Promise<readonly ListedDatabase[]> {
-    const listed = [...(await this.#listed())];
-    const waiting = listed.entries();
-    const count = async (): Promise<void> => {
-      for (const [i, database] of waiting) {
-        if (database.tables !== undefined) continue;
-        listed[i] = { ...database, tables: await this.#tablesOf(database.name) };
-      }
-    };
-    await Promise.all(Array.from({ length: maxConcurrentCounts }, count));
-    return listed;
+  list(): Promise<readonly ListedDatabase[]> {
+    return this.#leader.withRetries(() => this.#leader.listDatabases());
   }
 
   /** See `askForSqlFeatures`. */
@@ -214,12 +199,8 @@ export class Databases {
     return { before: before.sizeBytes, after: after?.sizeBytes ?? 0 };
   }
 
-  #listed(): Promise<readonly ListedDatabase[]> {
-    return this.#leader.withRetries(() => this.#leader.listDatabases());
-  }
-
   async #find(name: string): Promise<ListedDatabase | undefined> {
-    return (await this.#listed()).find((database) => database.name === name);
+    return (await this.list()).find((database) => database.name === name);
   }
 
   /**
@@ -290,23 +271,10 @@ export class Databases {
   }
 
   async #copySettings(from: string, to: string): Promise<void> {
-    for (const [name, value] of await this.#ownSettings(from)) {
+    const own = await askForSettings(this.#leader, from, undefined, 'own');
+    for (const [name, value] of Object.entries(own ?? {})) {
       await askForSettings(this.#leader, to, { name, value });
     }
-  }
-
-  async #ownSettings(name: string): Promise<[string, string][]> {
-    const ask = (format: 'own' | 'effective'): Promise<Settings | undefined> =>
-      askForSettings(this.#leader, name, undefined, format).catch((error: unknown) => {
-        if (error instanceof SettingsUnknown) return undefined;
-        throw error;
-      });
-    const own = await ask('own');
-    if (own !== undefined) return Object.entries(own);
-    // A leader before 0.5.0 knows only the built-in defaults.
-    const builtIn: Settings = withDefaults(new Map());
-    const all = Object.entries((await ask('effective')) ?? {});
-    return all.filter(([setting, value]) => value !== builtIn[setting]);
   }
 
   /**
