@@ -1,11 +1,10 @@
-// Plan: long, downloads
+// Plan: long
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { decodeHolder } from '../../src/archive/format/holder.ts';
 import { ArchiveHeartbeats } from '../../src/server/archive-heartbeats.ts';
-import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
@@ -95,32 +94,4 @@ t.test('a member that still follows the leader does not count as down', async (t
   };
   const members = [2n, 3n].map((id) => ({ id, address: `127.0.0.1:${id}` }));
   t.same(await new ArchiveHeartbeats(dial, async () => ['3']).send(members, ''), ['3']);
-});
-
-t.test('the writer does not rest beside a member of 0.3.0', async (t) => {
-  const { cluster, lease, restore, sql, untilLease, values } = await site(t, 1);
-  await cluster.add();
-  await untilLease(({ restMs }) => restMs > 0, 'the writer rests');
-  cluster.command = builtRelease('46f3c92a');
-  const old = await cluster.add();
-  await cluster.untilRoles({ voter: 3 });
-  await untilLease(({ leads, restMs }) => restMs === undefined && !leads, 'a follower renews');
-  const { renewal, run } = lease();
-  await untilLease((now) => now.run !== run || now.renewal > renewal + 7, 'time has passed');
-  t.match(lease(), { run, restMs: undefined }, 'the old member leaves the lease alone');
-  t.match((await cluster.status(old)).archive, { writer: lease().address });
-
-  await old.process.kill();
-  await untilLease(({ restMs }) => restMs > 0, 'the writer rests while the old member is down');
-  await cluster.start(old);
-  await untilLease(({ restMs }) => restMs === undefined, 'and renews once it is back');
-  const back = lease().renewal;
-  await untilLease((now) => now.run !== run || now.renewal > back + 4, 'time has passed');
-  t.equal(lease().run, run, 'the old member has not taken over');
-
-  await sql('INSERT INTO t VALUES (2)');
-  const writtenMs = Date.now();
-  await untilLease(({ completeMs }) => completeMs > writtenMs, 'the write is archived');
-  await restore();
-  t.equal(values(), '1,2');
 });

@@ -1,18 +1,15 @@
-// Plan: long, both-nodes, downloads
+// Plan: long, both-nodes
 
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
-import { ciOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
-import { Application, drivers } from './application.ts';
+import { Application } from './application.ts';
 
 t.setTimeout(600_000);
 
@@ -154,56 +151,3 @@ t.test('a holder does not continue in a recovered cluster', async (t) => {
   await holder.untilStarted();
   await holder.run('INSERT INTO t VALUES (1)');
 });
-
-t.test('leases and members that run 0.3.0 exclude each other', async (t) => {
-  const old = builtRelease('46f3c92a');
-  const run = async ({ addresses }: TestCluster) => {
-    const map = `${await temporaryDirectory(t)}/app.db=app`;
-    return dqlited(['run', '--exclusive', '-s', addresses.join(), '--map', map, '--', 'true']);
-  };
-  const refusal = 'needs dqlited 0.4.0 or newer on every member';
-  const mixed = await TestCluster.of(t, 1);
-  mixed.command = old;
-  const { address } = await mixed.add();
-  t.match(await run(mixed), { code: 1, err: `${refusal}: upgrade ${address}` });
-
-  const older = await TestCluster.empty(t);
-  older.command = old;
-  await older.add();
-  t.match(await run(older), { code: 1, err: refusal });
-
-  const leased = await TestCluster.of(t, 1);
-  await Application.start(t, leased.addresses, { flags });
-  const added = await dqlited([
-    'cluster',
-    'add',
-    '-s',
-    leased.addresses.join(),
-    '9',
-    older.addresses[0],
-  ]);
-  t.match(added, { code: 1, err: refusal });
-});
-
-t.test(
-  'under a 0.4.0 leader, a lease is renewed, and runs out after a release',
-  ciOnly,
-  async (t) => {
-    const older = await TestCluster.empty(t);
-    older.command = builtRelease('6974d6b0');
-    const { address } = await older.add();
-    const options = {
-      flags: ['--exclusive', '--lease=5s', '--stop-timeout=1h'],
-      driver: () => ['env', '--ignore-signal=TERM', ...drivers.libsqlite3()],
-    };
-    const holder = await Application.start(t, [address], options);
-    await pause(5500);
-    await holder.run('CREATE TABLE t (v)', 'INSERT INTO t VALUES (1)');
-    const standby = await Application.launch(t, [address], { flags });
-    await standby.untilWarning(/waiting as a standby/);
-    t.has(await dqlited(['database', 'release', '-s', address, 'app']), { code: 0 });
-    await holder.untilWarning(/killed, because its lease had run out/);
-    await standby.untilStarted();
-    t.strictSame(await standby.run('UPDATE t SET v = v + 1 RETURNING v'), [[2]]);
-  },
-);

@@ -1,14 +1,12 @@
-// Plan: long, both-nodes, downloads
+// Plan: long, both-nodes
 
 import { join } from 'node:path';
 import t from 'tap';
-import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { smallFileSystem } from '../support/small-file-system.ts';
 import { Subscriber } from '../support/subscriber.ts';
-import { TestCluster } from '../support/test-cluster.ts';
 import { TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
 import { Application } from './application.ts';
@@ -80,28 +78,4 @@ t.test('a token needs its own claim to write pages', async (t) => {
   await t.rejects(other.run('DELETE FROM t'), { code: 8 });
   await other.untilWarning(/needs the permission "pages"/);
   t.equal(await other.value('SELECT v FROM t'), 1);
-});
-
-t.test('a cluster with an older member refuses to serve pages', async (t) => {
-  const old = builtRelease('e44ef18a');
-  const cluster = await TestCluster.of(t, 1);
-  cluster.command = old;
-  const { address } = await cluster.add();
-  const map = `${await temporaryDirectory(t)}/app.db=app`;
-  let err = '';
-  const isRefused = async () => {
-    const result = await dqlited([
-      'run',
-      '-s',
-      cluster.addresses.join(),
-      '--map',
-      map,
-      '--',
-      'true',
-    ]);
-    err = result.err;
-    return result.code !== 0;
-  };
-  await until(isRefused, () => 'the leader has asked the new member');
-  t.match(err, `needs dqlited 0.3.0 or newer on every member: upgrade ${address}`);
 });

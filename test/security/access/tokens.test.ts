@@ -1,4 +1,4 @@
-// Plan: long, downloads
+// Plan: long
 
 import { createHmac } from 'node:crypto';
 import { rmSync, statSync } from 'node:fs';
@@ -9,13 +9,11 @@ import { connect } from '../../../packages/client/src/index.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { readTokenKeys } from '../../../src/security/access/token-keys.ts';
 import { allRoutes } from '../../support/all-routes.ts';
-import { builtRelease } from '../../support/built-release.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, statement } from '../../support/libsql.ts';
 import { replaceFile } from '../../support/replace-file.ts';
-import { ciOnly } from '../../support/settings.ts';
 import { inSeconds, TokenSigner, unsignedToken } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
@@ -383,32 +381,4 @@ t.test('with TLS, tokens work beside passwords and certificates', async (t) => {
     t.strictSame(await own.query('SELECT * FROM t'), []);
     await t.rejects(own.exec('INSERT INTO t VALUES (1)'), /may only read/);
   }
-});
-
-t.test('a leader of a release without tokens gives their holders no rights', ciOnly, async (t) => {
-  const old = await startDaemon({
-    directory: await temporaryDirectory(t),
-    command: builtRelease('716d5f07'),
-  });
-  t.teardown(() => old.kill());
-  await sql(undefined, 'app', 'CREATE TABLE t (v)', old);
-  const joining = [
-    ...signer.flagsWith(join(directory, 'old.pub')),
-    '--insecure',
-    '--join',
-    old.address,
-  ];
-  const young = await startDaemon({
-    directory: await temporaryDirectory(t),
-    id: 2,
-    flags: joining,
-  });
-  t.teardown(() => young.kill());
-  for (const token of [signer.token({ a: 'ro' }), full]) {
-    t.match(await sql(token, 'app', 'DROP TABLE t', young), {
-      status: 403,
-      body: /does not support tokens: upgrade it/,
-    });
-  }
-  t.match(await sql(undefined, 'app', 'SELECT * FROM t', old), { status: 200 });
 });

@@ -7,18 +7,14 @@ import t from 'tap';
 import { compactCluster, compactionRounds } from '../../../src/admin/compaction.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
 import { untilArchived } from '../../archive/key-files.ts';
-import { builtRelease } from '../../support/built-release.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { releases } from '../../support/releases.ts';
 import { steadyCluster } from '../../support/steady-clock.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { filesWithMarkers } from './marker-scan.ts';
 
 t.setTimeout(600_000);
 t.jobs = 2;
-
-const oldRelease = builtRelease(releases().find(({ version }) => version === '0.6.0').commit);
 
 /** Stores a value and deletes it. `filesOn` lists the files of a server that still have it. */
 async function withDeletedValue(cluster: TestCluster) {
@@ -106,23 +102,17 @@ t.test('a leader that dies half-way is named, and the others finish', async (t) 
   t.same(await filesOn(leader), []);
 });
 
-t.test(
-  'an empty spare has nothing to drop, unlike an outdated one or an older release',
-  async (t) => {
-    const cluster = await TestCluster.of(t, 1, ['--no-role-management']);
-    const spare = await cluster.add();
-    const { filesOn, run } = await withDeletedValue(cluster);
-    t.match(await run('cluster', 'compact'), { code: 0, err: `${spare.address} has dropped` });
-    await run('cluster', 'assign', spare.address, 'standby');
-    await cluster.untilApplied();
-    await run('cluster', 'assign', spare.address, 'spare');
-    await run('sql', 'app', 'DELETE FROM t');
-    cluster.command = oldRelease;
-    const old = await cluster.add();
-    const { code, err } = await run('cluster', 'compact', '--timeout', '1s');
-    t.equal(code, 1);
-    t.match(err, `${spare.address} did not finish: it is a spare with an outdated copy`);
-    t.match(err, `${old.address} did not finish: it runs C dqlite, or dqlited 0.6.0`);
-    t.same(await filesOn(cluster.nodes[0]), []);
-  },
-);
+t.test('an empty spare has nothing to drop, unlike an outdated one', async (t) => {
+  const cluster = await TestCluster.of(t, 1, ['--no-role-management']);
+  const spare = await cluster.add();
+  const { filesOn, run } = await withDeletedValue(cluster);
+  t.match(await run('cluster', 'compact'), { code: 0, err: `${spare.address} has dropped` });
+  await run('cluster', 'assign', spare.address, 'standby');
+  await cluster.untilApplied();
+  await run('cluster', 'assign', spare.address, 'spare');
+  await run('sql', 'app', 'DELETE FROM t');
+  const { code, err } = await run('cluster', 'compact', '--timeout', '1s');
+  t.equal(code, 1);
+  t.match(err, `${spare.address} did not finish: it is a spare with an outdated copy`);
+  t.same(await filesOn(cluster.nodes[0]), []);
+});

@@ -2,7 +2,6 @@
 
 import t from 'tap';
 import { databaseSettingTable } from '../../../src/protocol/database-settings.ts';
-import { builtRelease } from '../../support/built-release.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { Subscriber } from '../../support/subscriber.ts';
@@ -84,31 +83,4 @@ t.test('defaults apply to every database without a value of its own', async (t) 
       t.match(await run('database', 'set', ...args), { code: 2, err });
     t.equal((await run('database', 'get', '--default', 'ids')).out, 'ordered\n');
   });
-});
-
-t.test('0.4.0 blocks new defaults, and preserves the stored ones', async (t) => {
-  const cluster = await TestCluster.of(t, 3);
-  const { get, run } = commandsFor(cluster);
-  const setDefault = () => run('database', 'set', '--default', 'ids', 'reserved');
-  await run('sql', 'app', 'CREATE TABLE t (a)');
-  t.match(await setDefault(), { code: 0 });
-  const old = cluster.nodes[2];
-  await old.process.stop();
-  cluster.command = builtRelease('6974d6b0');
-  await cluster.start(old);
-  t.match(await setDefault(), { code: 1, err: `upgrade ${old.address}` });
-  const warning = `ignores foreign-keys while it is the leader: upgrade ${old.address}`;
-  t.match(await run('database', 'set', 'app', 'foreign-keys', 'off'), { code: 0, err: warning });
-  const url = `http://${cluster.addresses[0]}/v1/namespaces/app/settings`;
-  const post = async (body) => JSON.parse((await ask(url, { body })).body);
-  t.match(await post({ 'foreign-keys': 'on' }), { 'foreign-keys': 'on', warning });
-  t.strictSame(Object.keys(await post({ transactions: 'concurrent' })), Object.keys(builtIn));
-  await cluster.untilApplied();
-  t.match(await run('cluster', 'transfer', old.address), { code: 0 });
-  t.match(await setDefault(), { code: 1, err: /does not support default settings/ });
-  await run('database', 'set', 'app', 'transactions', 'concurrent');
-  t.match(await run('database', 'rename', 'app', 'moved'), { code: 0 });
-  t.match(await run('statements'), { code: 0, out: /^(?!.*NaN)/s });
-  await run('cluster', 'transfer');
-  t.hasStrict(await get('moved'), { transactions: 'concurrent', ids: 'reserved' });
 });

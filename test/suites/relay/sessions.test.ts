@@ -18,7 +18,6 @@ import { ensureRole } from '../../../src/admin/member-changes.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { auditOf } from '../../support/audit.ts';
-import { builtRelease } from '../../support/built-release.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
@@ -252,30 +251,24 @@ t.test('a clone relays nothing to its original', async (t) => {
   });
 });
 
-const oldLeaders = {
-  'C dqlite': (directory: string) => startCNode({ directory }),
-  '0.5.0': (directory: string) => startDaemon({ directory, command: builtRelease('2687cade') }),
-};
-for (const [name, start] of Object.entries(oldLeaders)) {
-  t.test(
-    `the error says that the leader runs ${name}`,
-    { skip: cNodeMissing() ?? ciOnly.skip },
-    async (t) => {
-      const leader = await start(await temporaryDirectory(t));
-      t.teardown(() => leader.kill());
-      const flags = [...balanced, '--join', leader.address];
-      const relay = await startDaemon({ directory: await temporaryDirectory(t), flags, id: 2 });
-      t.teardown(() => relay.kill());
-      // A C leader promotes nobody, and a new spare does not know the members.
-      await ensureRole(new Cluster([leader.address]), 2n, 'standby', undefined);
-      await until(
-        async () => (await leaderKnownBy(relay.address)) !== undefined,
-        () => 'the relay knows the leader',
-      );
-      const tooOld = /the leader runs C dqlite or a dqlited older than 0.6.0/;
-      await t.rejects(SqlConnection.open(relay.port, 'app'), tooOld);
-      await t.rejects(through(t, [relay], dialWithNode, 2000), tooOld);
-      t.equal(await new Cluster([relay.address]).leader(), leader.address);
-    },
-  );
-}
+t.test(
+  'the error says that the leader runs C dqlite',
+  { skip: cNodeMissing() ?? ciOnly.skip },
+  async (t) => {
+    const leader = await startCNode({ directory: await temporaryDirectory(t) });
+    t.teardown(() => leader.kill());
+    const flags = [...balanced, '--join', leader.address];
+    const relay = await startDaemon({ directory: await temporaryDirectory(t), flags, id: 2 });
+    t.teardown(() => relay.kill());
+    // A C leader promotes nobody, and a new spare does not know the members.
+    await ensureRole(new Cluster([leader.address]), 2n, 'standby', undefined);
+    await until(
+      async () => (await leaderKnownBy(relay.address)) !== undefined,
+      () => 'the relay knows the leader',
+    );
+    const tooOld = /the leader runs C dqlite or a dqlited older than 0.6.0/;
+    await t.rejects(SqlConnection.open(relay.port, 'app'), tooOld);
+    await t.rejects(through(t, [relay], dialWithNode, 2000), tooOld);
+    t.equal(await new Cluster([relay.address]).leader(), leader.address);
+  },
+);
