@@ -3,6 +3,7 @@ import { entryFormats, knownArchiveFormat, knownFormats, type Report } from './r
 /** The fields with which this version announces its capabilities in a `Report`. */
 export const ownCapabilities = {
   formats: knownFormats,
+  // Without this, a writer of release 0.7.0 would start a new archive in format 1.
   archiveFormat: knownArchiveFormat,
   pageAccess: true,
   leases: true,
@@ -17,8 +18,6 @@ const capabilities = {
   parts: ({ formats = 0 }) => formats >= entryFormats.parts,
   /** Every kind of log entry that this version can write. */
   allEntries: ({ formats = 0 }) => formats >= knownFormats,
-  /** The archive format that this version writes. */
-  archiveFormat: ({ archiveFormat = 1 }) => archiveFormat >= knownArchiveFormat,
   /** The page requests of `dqlited run`. */
   pageAccess: ({ pageAccess }) => pageAccess === true,
   /** The leases of `dqlited run --exclusive`. */

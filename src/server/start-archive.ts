@@ -22,7 +22,6 @@ import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
 import { NewestEntryQueries } from '../cluster/members/newest-entry.ts';
 import type { Consensus } from '../gateway/ports/consensus.ts';
-import { supports } from '../protocol/capabilities.ts';
 import type { Server } from '../protocol/log.ts';
 import { archiveNameOf } from '../protocol/report.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
@@ -100,27 +99,12 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
     isVacant: async (address: string) =>
       deps.config.confirmMove === deps.identity.address ||
       isVacant(address, AbortSignal.timeout(vacancyTimeoutMs)),
-    membersKnowFormat: () => membersKnowFormat(deps),
     obstacleToKey: () => obstacleToKey(deps, fingerprints[0]),
     rememberEncryption: () => markEncrypted(deps.directory),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };
   const known = { knownCreatedMs, keys, wasEncrypted: wasEncrypted(deps.directory) };
   return new ArchiveThread({ ...data, ...known }, responses, nodeClock, deps.logger);
-}
-
-/**
- * Returns true if every member supports the current archive format. An unreachable member is
- * assumed to run an old release.
- */
-async function membersKnowFormat(deps: ArchiveDependencies): Promise<boolean> {
-  const signal = AbortSignal.timeout(reportTimeoutMs);
-  const reports = await Promise.all(
-    otherMembers(deps).map(({ address }) =>
-      reportOf(address, undefined, signal, deps.dial).catch(() => undefined),
-    ),
-  );
-  return reports.every((report) => supports(report, 'archiveFormat'));
 }
 
 /**

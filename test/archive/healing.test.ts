@@ -1,6 +1,7 @@
 // Plan: long
 
 import t from 'tap';
+import { logName } from '../../src/archive/format/names.ts';
 import { removeExpired } from '../../src/archive/writer/expiry.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
@@ -77,14 +78,21 @@ t.test('losing a timeline along with the lease does not hide the earlier ones', 
 });
 
 t.test('an outage just before the upgrade of the format leaves no gap', async (t) => {
-  const { site } = await siteWithWrites({ membersKnowFormat: async () => false });
+  const { objects, site } = await siteWithWrites();
   const [server] = site.servers;
   server.isAlive = false;
+  // Rewrite the archive in format 1, which has no hashes.
+  const timeline = await site.copy().newestTimeline();
+  for await (const piece of timeline.log(0)) {
+    const { entries } = await timeline.readLog(piece);
+    objects.set(logName('cluster', piece), await timeline.packLog({ entries, chain: undefined }));
+  }
+  for (const name of site.names(/digests\//)) objects.delete(name);
   await site.write(10);
   const { acknowledgedMs, index } = site.log.writes.at(-3);
   server.source.hear(20);
   server.source.takeSnapshot();
-  site.start(0, { membersKnowFormat: async () => true });
+  site.start();
   await site.write(10);
   t.equal(await site.restore({ beforeMs: acknowledgedMs + 1 }), index);
   t.match(await site.restoreRanges(), [{ timeline: 1 }, { cause: 'upgrade' }]);

@@ -48,7 +48,6 @@ function world() {
       clock,
       wallClockMs: () => log.wallMs,
       startedAt: clock.now(),
-      membersKnowFormat: async () => true,
       digestDatabases: () => source.digestDatabases(),
       onTimeline() {},
       intervalMs: 1000,

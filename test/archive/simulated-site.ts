@@ -100,7 +100,6 @@ export class SimulatedSite {
       },
       wallClockMs: () => log.wallMs,
       startedAt: this.clock.now(),
-      membersKnowFormat: async () => true,
       digestDatabases: () => source.digestDatabases(),
       obstacleToKey: async () =>
         this.servers.every((one) => one.log !== log || (one.isAlive && one.keys[0] === keys[0]))

@@ -88,8 +88,6 @@ export class SimulatedWorld {
   #cutOff: number | undefined;
   /** The offset of each server's clock from the true time. */
   readonly #clockErrorsMs = [0, 0, 0];
-  /** Until this time, one member acts as an older release that supports only archive format 1. */
-  readonly #oldUntil: number;
   /** The time up to which the archive has been reported as complete. */
   #claimedMs = 0;
   #problem: string | undefined;
@@ -112,7 +110,6 @@ export class SimulatedWorld {
     this.#aim = plan === undefined ? aims[seed % aims.length] : undefined;
     const mayLose = plan === undefined && (this.#aim === undefined || this.#aim === 'copies');
     this.#isWhole = !mayLose || int(0, 1) === 0;
-    this.#oldUntil = mayLose && int(0, 2) === 0 ? int(0, 3 * minute) : 0;
     const trailing = this.#isWhole ? 100_000 : int(20, 3000);
     this.#members = [1, 2, 3].map(() => new SimulatedMember(this.#log, this.#clock, trailing));
     this.#keepMs = int(0, 1) === 0 ? 1000 * minute : 2 * minute;
@@ -349,7 +346,6 @@ export class SimulatedWorld {
         clock,
         wallClockMs: () => this.#log.wallMs + this.#clockErrorsMs[at],
         startedAt: this.#clock.now(),
-        membersKnowFormat: async () => this.#clock.now() >= this.#oldUntil,
         digestDatabases: () => member.digestDatabases(),
         onTimeline: () => this.findings.timelines++,
         intervalMs: this.#intervalMs,

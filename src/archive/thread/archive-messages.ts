@@ -41,7 +41,6 @@ export interface ArchiveThreadData {
 export type MainThreadQueries = Pick<
   ArchiveWriterDependencies,
   | 'newestEntry'
-  | 'membersKnowFormat'
   | 'obstacleToKey'
   | 'digestDatabases'
   | 'rememberArchive'

@@ -56,7 +56,6 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     newestEntry: () => main.call('newestEntry'),
     otherAddresses: () => main.call('otherAddresses'),
     isVacant: (address) => main.call('isVacant', address),
-    membersKnowFormat: () => main.call('membersKnowFormat'),
     obstacleToKey: () => main.call('obstacleToKey'),
     digestDatabases: () => main.call('digestDatabases'),
     sendHeartbeat: (heartbeat) => main.call('sendHeartbeat', heartbeat),

@@ -66,10 +66,7 @@ const staleMs = 10_000;
 const minConfirmMs = 500;
 /** Servers retain this many archived entries, so that the next writer can compare its log. */
 const overlapEntries = 32;
-/**
- * How often the members are asked whether they support the newer archive format, while some still
- * run an old release.
- */
+/** How often a writer looks whether it can end a timeline in format 1. */
 const formatCheckMs = 5000;
 
 /** How often a writer with an outdated key looks whether the rotation can take its next step. */
@@ -175,7 +172,7 @@ export class ArchiveWriter {
       repeat(readingMs, async () => this.#timelineWriter()?.keepDigests()),
       repeat(readingMs, async () => this.#timelineWriter()?.merge()),
       repeat(Math.max(pauseMs, minConfirmMs), async () => this.#timelineWriter()?.confirm()),
-      repeat(formatCheckMs, () => this.#upgrade()),
+      repeat(formatCheckMs, async () => this.#upgrade()),
       repeat(rotationCheckMs, () => this.#rotate()),
       repeat(readingMs, async () => this.#maintenance()?.check()),
       repeat(readingMs, async () => this.#maintenance()?.verify()),
@@ -520,12 +517,11 @@ export class ArchiveWriter {
     this.#rotation = undefined;
   }
 
-  /** Stops writing in archive format 1 once it has caught up and all members support format 2. */
-  async #upgrade(): Promise<void> {
+  /** Stops writing in archive format 1 once it has caught up. */
+  #upgrade(): void {
     const timelineWriter = this.#timelineWriter();
     if (timelineWriter?.watermark === undefined || timelineWriter.plan.chain !== undefined) return;
-    if ((await this.#deps.membersKnowFormat()) && timelineWriter === this.#timelineWriter())
-      this.#endWriting();
+    this.#endWriting();
   }
 
   async #candidate(): Promise<Candidate> {

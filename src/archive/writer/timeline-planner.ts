@@ -239,10 +239,9 @@ export class TimelinePlanner {
     end: TimelineEnd,
     watermarkIndex: number,
   ): Promise<{ readonly chain: Chain | undefined } | TimelineCause | undefined> {
-    const { membersKnowFormat, source } = this.#deps;
+    const { source } = this.#deps;
     const hasNext = (await source.read((end.index + 1) as Index, 0)).entries !== undefined;
     if (end.index === 0 && timeline.name === firstTimeline && !end.hasMore) {
-      if (!(await membersKnowFormat())) return { chain: undefined };
       return hasNext ? { chain: emptyChain } : 'first';
     }
     const continuity = await continuityOf(timeline, end, source);
@@ -250,9 +249,7 @@ export class TimelinePlanner {
     this.#shorterSince = undefined;
     if (continuity === 'diverged') return continuity;
     const chain = await timeline.chainAt(end.index);
-    const hasLostStart = end.index === 0 && (await membersKnowFormat());
-    if (chain === undefined && !hasLostStart && timeline.name === firstTimeline) {
-      if (!(await membersKnowFormat())) return { chain };
+    if (chain === undefined && end.index > 0 && timeline.name === firstTimeline) {
       const canContinue = continuity === 'continues' && hasNext;
       return canContinue && (await this.#defersUpgrade(end)) ? { chain } : 'upgrade';
     }

@@ -18,8 +18,6 @@ export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUplo
   readonly otherAddresses: () => Promise<readonly string[]>;
   /** Checks whether the network says that no process is at an address. */
   readonly isVacant: (address: string) => Promise<boolean>;
-  /** Checks whether all members support archive format 2. */
-  readonly membersKnowFormat: () => Promise<boolean>;
   /**
    * Checks that every member that archives has the same first key as this server. Resolves to the
    * reason why not, or to undefined if all have it.
