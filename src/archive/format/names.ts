@@ -72,9 +72,8 @@ export const firstTimeline: TimelineName = '000001';
 const indexDigits = 16;
 
 /**
- * The index of a dummy log piece that is written to the first timeline once an archive has later
- * timelines. It makes releases that support only format 1 reject the archive, rather than mistake
- * the first timeline for the current one.
+ * The index of a dummy log piece, which releases up to 0.7.0 added to the first timeline of an
+ * archive that has later ones. Readers skip it.
  */
 export const fenceIndex = 9e15 as Index;
 

@@ -212,15 +212,8 @@ export class Timeline {
     return this.#readJson<TimelineStart>(`${this.#directory}/timeline`);
   }
 
-  /**
-   * Makes this timeline visible to restores. Also writes a dummy log object in an unknown format to
-   * the first timeline. Older releases read only the first timeline, and the dummy object makes
-   * them reject the archive rather than restore outdated data.
-   */
+  /** Makes this timeline visible to restores. */
   async publish(start: TimelineStart): Promise<void> {
-    const fence = { first: names.fenceIndex, last: names.fenceIndex, timeMs: 0 };
-    const unknownFormat = await pack([Buffer.alloc(24, 0xff)], this.#key);
-    await this.#store.put(names.logName(this.#cluster, fence), unknownFormat);
     await this.#writeJson(`${this.#directory}/timeline`, { format: 2, ...start });
     await this.#writeJson(`${this.#directory}/timeline-copy`, { format: 2, ...start });
   }
