@@ -1,4 +1,5 @@
 import type { Value } from '../protocol/values.ts';
+import { floatLiteral } from './float-literal.ts';
 
 /**
  * The approximate maximum length of the values in one statement. It is well below the default of
@@ -19,12 +20,11 @@ interface Cell {
 /**
  * Returns an expression that selects a column for `RowDumper`. Text and blobs are sent as a blob,
  * which preserves invalid UTF-8, after the first letter of their type. The server does not quote
- * them, because that could exceed --max-value-size. A floating-point zero is sent as a float,
- * because `quote` drops its sign.
+ * them, because that could exceed --max-value-size. A float is sent as it is, for `floatLiteral`.
  */
 export function selectionOf(column: string): string {
   const tagged = `CASE typeof(${column}) WHEN 'text' THEN 't' || ${column} WHEN 'blob' THEN 'b' || ${column} ELSE '=' || quote(${column}) END`;
-  return `iif(typeof(${column}) = 'real' AND ${column} = 0, ${column}, CAST(${tagged} AS BLOB))`;
+  return `iif(typeof(${column}) = 'real', ${column}, CAST(${tagged} AS BLOB))`;
 }
 
 /**
@@ -88,8 +88,8 @@ function concatenationOf(first: number, last: number): string {
 
 function cellOf(value: Value): Cell {
   if (value.type !== 'blob') {
-    const isNegative = value.type === 'float' && Object.is(value.value, -0);
-    return { type: 'literal', bytes: Buffer.from(isNegative ? '-0.0' : '0.0') };
+    const literal = value.type === 'float' ? floatLiteral(value.value) : 'NULL';
+    return { type: 'literal', bytes: Buffer.from(literal) };
   }
   const { buffer, byteOffset, length } = value.value;
   const bytes = Buffer.from(buffer, byteOffset + 1, length - 1);

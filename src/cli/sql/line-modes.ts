@@ -4,6 +4,7 @@
  */
 import { escapedLines } from '../../base/terminal-text.ts';
 import { isNull, textOf } from '../../formats/cells.ts';
+import { floatLiteral } from '../../formats/float-literal.ts';
 import { enclosed, encodedText, joined, type Text, writeText } from '../../formats/long-text.ts';
 import type { RowPrinter, RowTarget } from '../../formats/row-printers.ts';
 import { quotedName } from '../../formats/sql-names.ts';
@@ -24,10 +25,10 @@ const plain = (value: Value): Text => (isNull(value) ? '' : textOf(value));
 
 function literal(value: Value): Text {
   if (value.type === 'null' || isNull(value)) return 'NULL';
-  if (value.type === 'float' && !Number.isFinite(value.value))
-    return value.value > 0 ? '9e999' : '-9e999';
+  if (value.type === 'float') return floatLiteral(value.value);
   if (typeof value.value !== 'string') return textOf(value);
-  if (value.type === 'textWithNul' || value.rawText !== undefined) {
+  // `sqlite3` drops a carriage return at the end of a line.
+  if (value.type === 'textWithNul' || value.rawText !== undefined || value.value.includes('\r')) {
     return enclosed(
       'CAST(',
       textOf({ type: 'blob', value: value.rawText ?? Buffer.from(value.value) }),
