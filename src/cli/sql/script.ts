@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ClientError } from '../../../packages/client/src/internal.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
+import { dispensableTableOf } from '../../base/internal-tables.ts';
 import { say } from '../output/terminal.ts';
 import { type Chunks, scriptBytes } from './script-encoding.ts';
 import { type ScriptItem, ScriptReader, type Statement } from './script-reader.ts';
@@ -27,6 +28,8 @@ export class Script {
   /** Whether the open transaction began before this script. */
   #isInOuterTransaction: boolean;
   #hasWarnedOfEncoding = false;
+  /** The internal tables for which statements have been skipped. */
+  readonly #skipped = new Set<string>();
 
   constructor(session: ShellSession, runCommand: (line: string) => Promise<void>, file?: string) {
     this.#runCommand = runCommand;
@@ -128,6 +131,7 @@ export class Script {
     const progress = await session.runner.runTogether(statements, session.limit());
     if (progress?.error === undefined) return progress?.count;
     const { count, error } = progress;
+    if (this.#skips(statements[count], error)) return count + 1;
     // If the outcome is unknown, any number of these statements may have been committed, so report
     // the whole range.
     const isInDoubt = error instanceof ClientError && error.code === 'leadershipLost';
@@ -140,10 +144,25 @@ export class Script {
       if ('sql' in item) await this.#session.run(item);
       else await this.#runCommand(item.command);
     } catch (error) {
+      if ('sql' in item && this.#skips(item, error)) return;
       throw this.#located(error, item.line, item.line);
     } finally {
       this.#isInOuterTransaction &&= this.#session.runner.inTransaction;
     }
+  }
+
+  /** Returns true, with a warning, if the script can continue without a statement that failed. */
+  #skips(statement: Statement | undefined, error: unknown): boolean {
+    if (statement === undefined || !(error instanceof ClientError)) return false;
+    const { line, sql } = statement;
+    const table = dispensableTableOf(sql.toString('latin1', 0, 64), error.message);
+    if (table === undefined) return false;
+    if (!this.#skipped.has(table)) {
+      const warning = `skipping statements for ${table}, because SQLite manages its internal tables itself`;
+      say(this.#session.terminal, `warning: ${this.#describeLines(line, line)}: ${warning}`);
+    }
+    this.#skipped.add(table);
+    return true;
   }
 
   /** Adds the affected line numbers to an error's message. */

@@ -1,3 +1,5 @@
+import { DqliteError } from '../../../base/errors.ts';
+import { dispensableTableOf } from '../../../base/internal-tables.ts';
 import { internalHint } from '../../../base/sql-hints.ts';
 import { transactionControlOf } from '../../../base/sql-kinds.ts';
 import type { Text } from '../../../formats/long-text.ts';
@@ -7,7 +9,7 @@ import { runBound } from '../../forwarding/bound-statement.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
 import { runSteps } from '../../forwarding/run-steps.ts';
 import { mayWrite } from '../../forwarding/statement-effects.ts';
-import { noReader, type Rows, type RowsReader } from '../../forwarding/wire-session.ts';
+import { noReader, type Ran, type Rows, type RowsReader } from '../../forwarding/wire-session.ts';
 import type { ResponseSize } from '../sql/response-size.ts';
 import { failureAfterCommits, failureOfStatement, missingCommit } from './failure.ts';
 import { HeldText, type ResultTarget } from './response-text.ts';
@@ -22,6 +24,8 @@ export interface PlainRequest {
   readonly format: ResultFormat;
   readonly size: ResponseSize;
 }
+
+const nothingRan = { rowsAffected: 0n, lastInsertId: 0n } as Ran;
 
 /**
  * Runs a request's only statement, and writes its rows or change counts.
@@ -61,6 +65,9 @@ async function runStatement(
     if (statements.count === 1 && session.inTransaction) throw missingCommit();
     await printer.end(ran);
   } catch (error) {
+    const isScript = statements.count > 1 && error instanceof DqliteError;
+    if (isScript && dispensableTableOf(statement.sql, error.message))
+      return printer.end(nothingRan);
     throw await failureOfStatement(error, statements, index);
   }
 }
