@@ -2,6 +2,7 @@ import { hasKeyword } from '../base/sql-kinds.ts';
 import { statementSpans } from '../base/sql-statements.ts';
 import type { Value } from '../protocol/values.ts';
 import { RowDumper, selectionOf } from './sql-dump-rows.ts';
+import { type DamagedTable, dumpUpToDamage, salvageByRowid } from './sql-dump-salvage.ts';
 import { isOneOf, quotedName, quotedText } from './sql-names.ts';
 
 /** Reads a database within a single transaction, and receives the generated script. */
@@ -20,6 +21,8 @@ export interface DumpSource {
    * error.
    */
   checkEmpty(): Promise<void>;
+  /** Recognizes the error of a query that met a damaged page. Without this, it ends the dump. */
+  isDamage?(error: unknown): boolean;
 }
 
 /** Selects what a dump contains. */
@@ -39,16 +42,18 @@ interface SchemaEntry {
 
 /**
  * Writes the database, or some of its tables, as a script that `sqlite3` and `dqlited sql` can run.
+ * Returns the tables that lack rows in it, because they are damaged.
  */
 export async function dumpAsSql(
   source: DumpSource,
   { preservesRowids, tables }: DumpOptions,
-): Promise<void> {
+): Promise<string[]> {
   const entries = await schemaOf(source, tables);
   if (entries.length === 0) await source.checkEmpty();
   const hasVirtual = entries.some(({ isVirtual }) => isVirtual);
   const header = tables.length === 0 ? await headerPragmasOf(source) : '';
   const ignoresChecks = await violatesChecks(source, entries);
+  const damaged: string[] = [];
   const rows = new RowDumper((piece) => source.write(piece));
   await source.write(`PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n${header}`);
   if (ignoresChecks) await source.write('PRAGMA ignore_check_constraints=ON;\n');
@@ -57,12 +62,37 @@ export async function dumpAsSql(
     await source.write(createStatementFor(entry, tables));
     if (entry.type !== 'table' || entry.isVirtual) continue;
     const filter = entry.name === 'sqlite_sequence' ? isOneOf('name', tables) : '1';
-    await dumpRows(source, rows, { table: entry.name, filter, preservesRowids });
+    if (await dumpRows(source, rows, { table: entry.name, filter, preservesRowids })) continue;
+    damaged.push(entry.name);
+    await source.write('-- This table is damaged, so some of its rows are missing.\n');
   }
   await rows.end();
   if (ignoresChecks) await source.write('PRAGMA ignore_check_constraints=OFF;\n');
   if (hasVirtual) await source.write('PRAGMA writable_schema=RESET;\n');
   await source.write('COMMIT;\n');
+  return damaged;
+}
+
+/**
+ * Writes the CREATE statements of the named objects, or of all, as a script. SQLite creates its
+ * internal tables and the shadow tables of virtual tables by itself, so these are left out, or are
+ * written as comments if they were asked for.
+ */
+export async function dumpSchema(
+  source: Pick<DumpSource, 'query' | 'singleQuoted' | 'write'>,
+  names: readonly string[],
+): Promise<void> {
+  const singleQuoted = await source.singleQuoted();
+  await source.query(
+    `SELECT sql, name GLOB 'sqlite_*' OR name IN (SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'shadow')
+     FROM sqlite_schema WHERE sql NOT NULL AND (${isOneOf('name', names)} OR ${isOneOf('tbl_name', names)}) ORDER BY rowid`,
+    async (row) => {
+      const [sql = '', isImplied] = row.map(textIn);
+      const statement = terminated(singleQuoted.get(sql) ?? sql);
+      if (isImplied !== '1') await source.write(statement);
+      else if (names.length > 0) await source.write(statement.replace(/^(?=.)/gm, '-- '));
+    },
+  );
 }
 
 /** Returns the statements that set the application's fields in the database header. */
@@ -85,8 +115,10 @@ async function violatesChecks(
     if (type !== 'table' || isVirtual || !hasKeyword(sql, 'CHECK')) continue;
     const query = `SELECT 1 FROM pragma_quick_check(${quotedText(name)}, 'main') WHERE quick_check LIKE 'CHECK %'`;
     const isViolated = await queryBoolean(source, query, true).catch((error: Error) => {
+      if (source.isDamage?.(error)) return true;
       // The rows can be dumped even if the check needs something that only the application has.
       if (!/^(unknown function|no such (function|collation))/.test(error.message)) throw error;
+      return false;
     });
     if (isViolated) return true;
   }
@@ -139,16 +171,21 @@ function createStatementFor(
     const values = ["'table'", quotedText(name), quotedText(name), 0, quotedText(sql)].join(',');
     return `INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql) VALUES(${values});\n`;
   }
+  return terminated(sql);
+}
+
+function terminated(sql: string): string {
   // Strip any trailing comment from a view's definition, because it would swallow the semicolon.
   const [span] = statementSpans(sql);
   return `${sql.slice(0, span?.end)};\n`;
 }
 
+/** Returns false if the table is damaged, in which case only its readable rows are written. */
 async function dumpRows(
   source: DumpSource,
   rows: RowDumper,
   { filter, preservesRowids, table }: { table: string; filter: string; preservesRowids: boolean },
-): Promise<void> {
+): Promise<boolean> {
   const columns: string[] = [];
   const taken = new Set<string>();
   await source.query(
@@ -161,18 +198,67 @@ async function dumpRows(
   // Find a name by which to select the rowid. If the table has columns with all three of these
   // names, the rowid is inaccessible.
   const rowid = ['rowid', '_rowid_', 'oid'].find((name) => !taken.has(name));
+  const hidden = rowid !== undefined && (await hasHiddenRowid(source, table)) ? rowid : undefined;
+  const select = async (
+    selected: string,
+    clauses: string,
+    onRow: Parameters<DumpSource['query']>[1],
+  ): Promise<boolean> => {
+    const sql = `SELECT ${selected} FROM main.${quotedName(table)} NOT INDEXED ${clauses}`;
+    return (
+      (await unlessDamaged(
+        source,
+        source.query(sql, onRow, true).then(() => true),
+      )) ?? false
+    );
+  };
+  const dump = async (clauses: string, id: string | undefined, verb = 'INSERT') => {
+    const written = id === undefined ? columns : [id, ...columns];
+    const names = id === undefined ? '' : `(${written.join()})`;
+    const start = Buffer.from(`${verb} INTO ${quotedName(table)}${names} VALUES(`);
+    let count = 0;
+    const isWhole = await select(written.map(selectionOf).join(', '), clauses, (row) => {
+      count++;
+      return rows.insert(start, row);
+    });
+    return { count, isWhole };
+  };
   const writesRowid =
-    rowid !== undefined &&
-    (await hasHiddenRowid(source, table)) &&
-    (preservesRowids || (await wouldBeRenumbered(source, table, rowid)));
-  if (writesRowid) columns.unshift(rowid);
-  const names = writesRowid ? `(${columns.join()})` : '';
-  const start = Buffer.from(`INSERT INTO ${quotedName(table)}${names} VALUES(`);
+    hidden !== undefined &&
+    (preservesRowids ||
+      ((await unlessDamaged(source, wouldBeRenumbered(source, table, hidden))) ?? true));
+  const { count, isWhole } = await dump(`WHERE ${filter}`, writesRowid ? hidden : undefined);
+  if (isWhole) return true;
+  // A row that is dumped twice, or one from a stale page, must not keep the others from loading.
+  const damaged: DamagedTable = {
+    select,
+    dump: (clauses) => dump(clauses, hidden, 'INSERT OR IGNORE'),
+  };
+  const reverse = await reverseKeyOf(source, table);
+  if (reverse === '' && rowid !== undefined) await salvageByRowid(damaged, rowid, count);
+  else await dumpUpToDamage(damaged, '', count);
+  if (reverse !== '') await dumpUpToDamage(damaged, `ORDER BY ${reverse}`, 0);
+  return false;
+}
+
+function unlessDamaged<T>(source: DumpSource, reading: Promise<T>): Promise<T | undefined> {
+  return reading.catch((error: unknown) => {
+    if (source.isDamage?.(error) !== true) throw error;
+    return undefined;
+  });
+}
+
+/** Returns the order that scans a WITHOUT ROWID table backward, or '' for any other table. */
+async function reverseKeyOf(source: DumpSource, table: string): Promise<string> {
+  const terms: string[] = [];
   await source.query(
-    `SELECT ${columns.map(selectionOf).join(', ')} FROM main.${quotedName(table)} NOT INDEXED WHERE ${filter}`,
-    (row) => rows.insert(start, row),
-    true,
+    `SELECT name, coll, iif("desc", 'ASC', 'DESC') FROM pragma_index_xinfo(${quotedText(table)}, 'main') WHERE key`,
+    (row) => {
+      const [name = '', collation = '', direction] = row.map(textIn);
+      terms.push(`${quotedName(name)} COLLATE ${quotedName(collation)} ${direction}`);
+    },
   );
+  return terms.join();
 }
 
 /** Whether a user's table has a rowid that is not an INTEGER PRIMARY KEY. */

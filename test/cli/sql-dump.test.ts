@@ -1,7 +1,7 @@
 // Plan: long
 
 /** Whatever `.dump` writes loads into a server with default settings, and into `sqlite3`. */
-import { createWriteStream } from 'node:fs';
+import { createWriteStream, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import t from 'tap';
@@ -28,11 +28,16 @@ async function download(name) {
   return contentOf(path);
 }
 
+/** SQLite 3.40 misreads the shortest decimals of the first three. */
+const awkwardFloats = '(503.844144), (-284.608981), (5.480711755492537e-306), (5e-324), (-0.0)';
+
 const databases = {
   blob: `CREATE TABLE t (v BLOB NOT NULL CHECK (length(v) > 1e6)) STRICT; INSERT INTO t VALUES (randomblob(${megabytes}e6))`,
   texts: `CREATE TABLE t (k PRIMARY KEY, v) WITHOUT ROWID; INSERT INTO t VALUES
     (printf('%.*c', 400000, '€'), printf('%.*c', 1100000, '''')), ('', CAST(randomblob(1100000) AS TEXT)), (x'', 9e999)`,
   wide: `CREATE TABLE t AS SELECT ${Array.from({ length: 10 }, (_, i) => `randomblob(900000) AS c${i}`)}, '' AS e, NULL AS n`,
+  floats: `CREATE TABLE t AS WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 600)
+    SELECT pow(10, i - 320) * sqrt(i) / 7 AS v FROM n; INSERT INTO t VALUES ${awkwardFloats}`,
   header: 'PRAGMA user_version=7; PRAGMA application_id=-5',
   unchecked:
     'CREATE TABLE t (v CHECK (v > 0)); PRAGMA ignore_check_constraints=ON; INSERT INTO t VALUES (0)',
@@ -99,4 +104,105 @@ t.test("a dumped file that needs an application's function loads by default", as
   t.match(await load(), { code: 0, err: named });
   sqlite(path, 'DELETE FROM t');
   t.match(await load(), { code: 1, err: /--force/ }, 'but not once another program has changed it');
+});
+
+t.test('the output of .mode insert loads exactly into sqlite3', async (t) => {
+  const table = 'CREATE TABLE t (v);';
+  await sql('inserts', `${table} INSERT INTO t VALUES ${awkwardFloats}, ('a' || char(13, 10))`);
+  const script = join(directory, 'inserts.sql');
+  await sql('inserts', `.output ${script}`, '.mode insert t', 'SELECT * FROM t');
+  const native = join(directory, 'inserts-native.db');
+  sqlite(native, table, `.read ${script}`);
+  t.equal(contentOf(native), await download('inserts'));
+});
+
+t.test('the output of .schema loads, and so does that of sqlite3', async (t) => {
+  await sql(
+    'schema',
+    `CREATE TABLE users (id INTEGER PRIMARY KEY AUTOINCREMENT, v UNIQUE); ANALYZE;
+    CREATE VIRTUAL TABLE search USING fts5(text); CREATE TABLE search_log (v)`,
+    'CREATE VIEW v AS SELECT 1 -- comment',
+    'CREATE TABLE orders (id)',
+  );
+  const names = "SELECT name FROM sqlite_schema WHERE name <> 'sqlite_stat1' ORDER BY 1";
+  const namesIn = async (database) => (await sql(database, '.mode list', names)).out;
+  const expected = await namesIn('schema');
+  t.match(expected, /orders.*search_data.*search_log.*sqlite_sequence/s);
+  const script = join(directory, 'schema.sql');
+  await sql('schema', `.output ${script}`, '.schema');
+  t.match(await sql('schema2', `.read ${script}`), { code: 0, err: /^$/ });
+  t.equal(await namesIn('schema2'), expected);
+  const native = join(directory, 'schema-native.db');
+  t.equal(sqlite(native, `.read ${script}`, names), expected);
+
+  writeFileSync(script, sqlite(native, 'ANALYZE', '.schema'));
+  t.match(await sql('schema3', `.read ${script}`), { code: 0, err: /skipping .* sqlite_sequence/ });
+  t.equal(await namesIn('schema3'), expected);
+  t.match(await sql('schema', '.schema sqlite_sequence'), { out: /^-- CREATE TABLE sqlite_seq/ });
+});
+
+t.test('a dump with internal tables that the server lacks loads', async (t) => {
+  const samples = "INSERT INTO sqlite_stat4 VALUES('t','i','1 1','0 0','0 0',X'030909');\n";
+  const body = `BEGIN TRANSACTION;\nCREATE TABLE t(v);\nINSERT INTO t VALUES(1);\nANALYZE sqlite_schema;
+    INSERT INTO sqlite_stat1 VALUES('t','i','1 1');\n${samples.repeat(3)}DELETE FROM sqlite_sequence;
+    INSERT INTO t VALUES(2);\nCREATE INDEX i ON t(v);\nCOMMIT;\n`;
+  const { code, err } = await sqlCommand(address, ['stat4'], body);
+  t.strictSame([code, err.match(/sqlite_\w+/g)], [0, ['sqlite_stat4', 'sqlite_sequence']]);
+  const response = await fetch(`http://${address}/stat4_http`, { method: 'POST', body });
+  t.equal(response.status, 200, await response.text());
+  const query = 'SELECT sum(v), (SELECT stat FROM sqlite_stat1) FROM t INDEXED BY i';
+  for (const name of ['stat4', 'stat4_http']) {
+    t.match(await sql(name, '.mode list', query), { out: '3|1 1\n' });
+  }
+  for (const needed of [
+    "INSERT INTO sqlite_sequence VALUES('t',5)",
+    'SELECT * FROM sqlite_stat4',
+  ]) {
+    t.match(await sql('stat4', needed), { code: 1, err: /no such table/ });
+  }
+});
+
+t.test('a dump continues past damaged pages, and reports them', async (t) => {
+  const path = join(directory, 'damaged.db');
+  const fill = (table) =>
+    `INSERT INTO ${table} SELECT value, printf('${table}%0100d', value) FROM generate_series(1, 2000)`;
+  const tables = ['hidden', 'keyed', 'clustered', 'ends'];
+  sqlite(
+    path,
+    'CREATE TABLE hidden (k, v CHECK (k > 0)); CREATE INDEX by_k ON hidden (k)',
+    'CREATE TABLE keyed (k INTEGER PRIMARY KEY, v); CREATE TABLE ends (k, v)',
+    'CREATE TABLE clustered (k, v, PRIMARY KEY (k DESC)) WITHOUT ROWID',
+    ...tables.map(fill),
+    "CREATE TABLE intact (v); INSERT INTO intact VALUES ('row')",
+  );
+  const bytes = readFileSync(path);
+  /** Zeroes the leaves that hold these rows of a table, and returns the keys that remain. */
+  const damage = (table, keys) => {
+    const lost = keys.flatMap((key) => {
+      const start = bytes.lastIndexOf(table + String(key).padStart(100, '0')) & ~4095;
+      const page = bytes.toString('latin1', start, start + 4096);
+      bytes.fill(0, start, start + 4096);
+      return Array.from(page.matchAll(new RegExp(`${table}(\\d{100})`, 'g')), ([, k]) => Number(k));
+    });
+    return Array.from({ length: 2000 }, (_, i) => i + 1).filter((key) => !lost.includes(key));
+  };
+  const kept = {
+    hidden: damage('hidden', [500, 1500]),
+    keyed: damage('keyed', [700, 740]),
+    clustered: damage('clustered', [1000]),
+    ends: damage('ends', [2, 1000, 2000]),
+  };
+  writeFileSync(path, bytes);
+  await dqlited(['import', '-s', address, '--skip-check', 'damaged', path]);
+  const { code, err, out } = await sql('damaged', '.dump');
+  t.equal(code, 1);
+  t.match(err, 'lacks rows of hidden, keyed, ends, clustered;');
+  t.match(await sqlCommand(address, ['salvaged'], out), { code: 0, err: /^$/ });
+  const list = async (query) => (await sql('salvaged', '.mode list', query)).out.trim();
+  for (const table of tables) {
+    const isRight = table === 'clustered' ? '1' : 'k = rowid';
+    const keys = await list(`SELECT k FROM ${table} WHERE ${isRight} ORDER BY k`);
+    t.strictSame(keys.split('\n').map(Number), kept[table], table);
+  }
+  t.equal(await list('SELECT * FROM intact, pragma_integrity_check'), 'row|ok');
 });

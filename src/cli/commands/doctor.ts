@@ -112,7 +112,7 @@ function salvageText({ databases, hasAllDatabases, index, reachedIndex, timeMs }
     if (incompleteTables.length === 0) continue;
     warn(`incomplete tables and indexes: ${incompleteTables.join(', ')}`);
     lines.push(
-      `  to copy the readable rows: sqlite3 ${escaped(shellWord(path))} .recover | sqlite3 NEW.db`,
+      `  to save the readable rows: dqlited import damaged ${escaped(shellWord(path))} --skip-check && dqlited sql damaged .dump > rows.sql`,
     );
   }
   const table =

@@ -1,8 +1,9 @@
+import { ClientError } from '../../../packages/client/src/internal.ts';
 import { checkExists } from '../../admin/check-exists.ts';
 import { Databases, NoSuchDatabase } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
-import { Failure, UsageError } from '../../base/errors.ts';
-import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
+import { Failure, isCorruptionCode, UsageError } from '../../base/errors.ts';
+import { type DumpSource, dumpAsSql, dumpSchema } from '../../formats/sql-dump.ts';
 import { isOneOf } from '../../formats/sql-names.ts';
 import { singleQuotedForDump } from '../../observe/explain/single-quoted.ts';
 import { say } from '../output/terminal.ts';
@@ -15,12 +16,36 @@ const tableTimeoutMs = 3_600_000;
  * Implements `.dump`, which prints a consistent snapshot of the database or of some of its tables.
  */
 export async function printDump(session: ShellSession, args: readonly string[]): Promise<void> {
-  const { options, output, runner } = session;
+  const { runner } = session;
   const tables = args.filter((word) => !word.startsWith('--'));
   const flags = args.filter((word) => word.startsWith('--'));
   const unknown = flags.find((flag) => flag !== '--preserve-rowids');
   if (unknown !== undefined) throw new UsageError(`.dump has no option ${unknown}`);
   const wanted = { tables, preservesRowids: flags.length > 0 };
+  const dump = async (): Promise<void> => {
+    await warnOfMissingTables(session, tables);
+    const damaged = await dumpAsSql(sourceOf(session), wanted);
+    if (damaged.length === 0) return;
+    throw new Failure(
+      `${runner.database} is damaged, so the dump lacks rows of ${damaged.join(', ')}; it has the other tables whole, and can be loaded into a new database`,
+    );
+  };
+  if (runner.inTransaction) return dump();
+  await runner.query('BEGIN', () => {}, session.limit());
+  try {
+    await dump();
+  } finally {
+    await runner.rollBack();
+  }
+}
+
+/** Implements `.schema`. */
+export function printSchema(session: ShellSession, names: readonly string[]): Promise<void> {
+  return dumpSchema(sourceOf(session), names);
+}
+
+function sourceOf(session: ShellSession): DumpSource {
+  const { options, output, runner } = session;
   const source: DumpSource = {
     query: (sql, onRow, isLong) =>
       runner.query(
@@ -30,6 +55,7 @@ export async function printDump(session: ShellSession, args: readonly string[]):
       ),
     write: (piece) => output.write(piece),
     singleQuoted: () => singleQuotedForDump(source.query),
+    isDamage: (error) => error instanceof ClientError && isCorruptionCode(error.wire ?? 0),
     async checkEmpty() {
       // Don't check that the database exists if the open transaction has written anything, because
       // that transaction may be the one that creates it.
@@ -41,17 +67,7 @@ export async function printDump(session: ShellSession, args: readonly string[]):
       });
     },
   };
-  const dump = async (): Promise<void> => {
-    await warnOfMissingTables(session, tables);
-    await dumpAsSql(source, wanted);
-  };
-  if (runner.inTransaction) return dump();
-  await runner.query('BEGIN', () => {}, session.limit());
-  try {
-    await dump();
-  } finally {
-    await runner.rollBack();
-  }
+  return source;
 }
 
 /**

@@ -9,7 +9,7 @@ import { escaped } from '../../base/terminal-text.ts';
 import { rowFormats } from '../../formats/row-printers.ts';
 import { isOneOf } from '../../formats/sql-names.ts';
 import { memberTable } from '../output/member-table.ts';
-import { printDump } from './dump-command.ts';
+import { printDump, printSchema } from './dump-command.ts';
 import { lineModes } from './line-modes.ts';
 import { Script } from './script.ts';
 import type { Mode } from './shell-output.ts';
@@ -59,11 +59,7 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
     usage: '[NAME]',
     doc: 'show the CREATE statements of all tables, indexes, views and triggers, or of one',
     counts: [0, 1],
-    run: (session, names) =>
-      list(
-        session,
-        `SELECT sql || ';' FROM sqlite_schema WHERE sql NOT NULL AND (${isOneOf('name', names)} OR ${isOneOf('tbl_name', names)}) ORDER BY rowid`,
-      ),
+    run: printSchema,
   },
   databases: {
     usage: '',
