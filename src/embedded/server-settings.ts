@@ -263,7 +263,7 @@ export interface ServerSettings {
   readonly maxLogSize?: number | string;
   /**
    * Whether commits are logged as differences from the previous pages.
-   * The leader writes deltas only while all members have this on. With `off`, a server also removes the deltas from its data directory, which a downgrade to 0.3.0 requires.
+   * The leader writes deltas only while all members have this on.
    * Default: `on`
    */
   readonly pageDeltas?: 'on' | 'off';

@@ -1,4 +1,4 @@
-import type { ContactFailure, DeltaReport } from '../protocol/report.ts';
+import type { ContactFailure } from '../protocol/report.ts';
 import type { Bottleneck } from './bottlenecks.ts';
 import type { Condition } from './condition-table.ts';
 
@@ -28,8 +28,6 @@ export type MemberOverview = {
   /** Set if a server of another cluster responds at the member's address. */
   readonly isForeign?: true;
   readonly version: string | undefined;
-  /** Absent if the member doesn't respond, or runs a release without page deltas. */
-  readonly deltas?: Pick<DeltaReport, 'areStored' | 'isOn'>;
   /**
    * The number of log entries that the member is missing, according to the leader or, failing that,
    * to the member itself. Undefined if neither knows.

@@ -206,9 +206,6 @@ function memberOf(
     ...(foreign?.has(id) && { isForeign: true }),
     state: report?.member?.state,
     version: report?.version,
-    ...(report?.member?.deltas && {
-      deltas: { isOn: report.member.deltas.isOn, areStored: report.member.deltas.areStored },
-    }),
     lag:
       knownProgress(log)?.lag ??
       (logs.length === 0 && role !== 'spare' ? report?.member?.lag : undefined),

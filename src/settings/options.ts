@@ -147,7 +147,7 @@ export const settings = {
     group: 'storage',
     shares: 'nothing',
     doc: 'Whether commits are logged as differences from the previous pages',
-    note: 'The leader writes deltas only while all members have this on. With `off`, a server also removes the deltas from its data directory, which a downgrade to 0.3.0 requires.',
+    note: 'The leader writes deltas only while all members have this on.',
   }),
   maxCatchUpLog: setting({
     kind: size(0, 1024 * gibibyte),
