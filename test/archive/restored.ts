@@ -7,6 +7,8 @@ import type { ArchiveLocation } from '../../src/archive/format/archive-location.
 import { findArchive } from '../../src/archive/format/find-archive.ts';
 import { DatabaseFiles } from '../../src/archive/restore/database-files.ts';
 import { restore } from '../../src/archive/restore/restore.ts';
+import { pageBytes } from '../../src/protocol/commands.ts';
+import { unusedPages } from '../../src/vfs/free-pages.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 
@@ -40,9 +42,14 @@ export async function restoredFiles(
   }
 }
 
-/** Hashes a file in the same way as `dumpHash`. */
+/** Hashes a file in the same way as `dumpHash`, whose dump has blank free pages. */
 export function hashOfFile(path: string | undefined): string | undefined {
-  return path && createHash('sha256').update(readFileSync(path)).digest('hex');
+  if (path === undefined) return undefined;
+  const bytes = readFileSync(path);
+  const pageOf = (number: number) => bytes.subarray((number - 1) * pageBytes, number * pageBytes);
+  const unused = unusedPages(bytes.length / pageBytes, (number, page) => page.set(pageOf(number)));
+  for (const number of unused) pageOf(number).fill(0);
+  return createHash('sha256').update(bytes).digest('hex');
 }
 
 /** Runs SQL in the system's sqlite3 shell. */

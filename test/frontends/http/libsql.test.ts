@@ -215,6 +215,7 @@ t.test('a request that names no database is refused until `default` exists', asy
   };
   for (const [path, body] of Object.entries(bodies))
     t.match(await post(base + path, body), { status: 404, body: refusal }, path);
+  t.match(JSON.parse((await post(base, bodies['/'])).body), { error: refusal }, 'what JDBC shows');
   const client = await HranaSocket.open(`ws://${daemon.address}`);
   t.match(await client.hello(), { message: refusal });
 

@@ -128,7 +128,7 @@ t.test('an error says what and where', async (t) => {
   });
   const unique = await curl('/app', 'INSERT INTO notes (id) VALUES (1)', '-w', '%{http_code}');
   t.match(unique, /"code":"SQLITE_CONSTRAINT_PRIMARYKEY".*\n400$/);
-  t.match(await curl('/app', ' -- nothing'), 'has no SQL statement');
+  t.match(await curl('/app', ' -- nothing\n'), 'has no SQL statement');
 });
 
 t.test('a long result is sent while it is made', async (t) => {

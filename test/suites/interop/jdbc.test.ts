@@ -34,9 +34,10 @@ t.test(
       ...signer.flagsWith(join(await temporaryDirectory(t), 'jwt.pub')),
       '--insecure',
     ]);
-    await fetch(`http://${cluster.addresses[0]}/v1/namespaces/default/create`, {
+    await fetch(`http://${cluster.addresses[0]}/default`, {
       method: 'POST',
       headers: { authorization: `Bearer ${signer.token()}` },
+      body: 'PRAGMA user_version = 1',
     });
     const paths = ['/app', '/db/app/', ''];
     const urls = cluster.addresses.map((address, i) => `http://${address}${paths[i]}`);

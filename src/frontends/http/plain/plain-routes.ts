@@ -45,7 +45,7 @@ async function serveSql(exchange: Exchange, deps: PlainDependencies): Promise<vo
   if (named === undefined && !statements.isLibsql) {
     throw malformed('name a database: in the path, like /app, or in the header x-namespace');
   }
-  const opening = named ?? (await deps.defaultOpening(identity));
+  const opening = named ?? (await deps.defaultOpening(identity).catch(rethrowForLibsql));
   const format: ResultFormat = statements.isLibsql ? 'libsql' : rowFormat;
   const type = contentTypes[statements.isLibsql ? 'json' : rowFormat];
   const accepted = freshnessOf(exchange);
@@ -72,4 +72,8 @@ async function serveSql(exchange: Exchange, deps: PlainDependencies): Promise<vo
   } finally {
     session.finish();
   }
+}
+
+function rethrowForLibsql(error: unknown): never {
+  throw withErrorField(failureOf(error));
 }
