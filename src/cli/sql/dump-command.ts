@@ -27,7 +27,7 @@ export async function printDump(session: ShellSession, args: readonly string[]):
     const damaged = await dumpAsSql(sourceOf(session), wanted);
     if (damaged.length === 0) return;
     throw new Failure(
-      `${runner.database} is damaged, so the dump lacks rows of ${damaged.join(', ')}; it has the other tables whole, and can be loaded into a new database`,
+      `corruption in database "${runner.database}": the dump lacks rows of ${damaged.join(', ')}; it has the other tables whole, and can be loaded into a new database`,
     );
   };
   if (runner.inTransaction) return dump();
