@@ -1,7 +1,7 @@
 // With `secure_delete`, SQLite fills each page that it frees with zeros. Replicating those zeros would
-// make a DROP TABLE need as much disk and memory as the table itself, so a transaction overwrites only
-// its first few freed pages (see `WriteTransaction`). The others keep their contents in the page store,
-// where SQLite never reads them, and are blanked in every file that is made from the database.
+// make a DROP TABLE need as much disk and memory as the table itself, so only a transaction that frees
+// few pages overwrites them (see `WriteTransaction`). Other freed pages keep their contents in the page
+// store, where SQLite never reads them, and are blanked in every file that is made from the database.
 
 import { pageBytes } from '../protocol/commands.ts';
 import { freePageCount, freePages } from './page-one.ts';
@@ -9,18 +9,14 @@ import { freePageCount, freePages } from './page-one.ts';
 /** A page of zeros. Never write to it. */
 export const blankPage: Uint8Array = new Uint8Array(pageBytes);
 
-/** A set of page numbers that takes one bit for each page of the database. */
+/** A set of page numbers that stays small if it holds millions of adjacent ones. */
 export class PageSet {
   size = 0;
-  readonly #bits: Uint8Array;
-
-  /** @param pageCount the highest number that the set can hold */
-  constructor(pageCount: number) {
-    this.#bits = new Uint8Array((pageCount >>> 3) + 1);
-  }
+  /** Each value has one bit for each of 32 pages. */
+  readonly #words = new Map<number, number>();
 
   has(page: number): boolean {
-    return ((this.#bits[page >>> 3] ?? 0) & (1 << (page & 7))) !== 0;
+    return ((this.#words.get(page >>> 5) ?? 0) & (1 << (page & 31))) !== 0;
   }
 
   add(page: number): void {
@@ -31,20 +27,14 @@ export class PageSet {
     if (this.has(page)) this.#flip(page, -1);
   }
 
-  copy(): PageSet {
-    const copy = new PageSet(this.#bits.length * 8 - 1);
-    copy.#bits.set(this.#bits);
-    copy.size = this.size;
-    return copy;
-  }
-
   *[Symbol.iterator](): Generator<number> {
-    const end = this.#bits.length * 8;
-    for (let page = 1; this.size > 0 && page < end; page++) if (this.has(page)) yield page;
+    for (const [word, bits] of this.#words) {
+      for (let bit = 0; bit < 32; bit++) if (bits & (1 << bit)) yield word * 32 + bit;
+    }
   }
 
   #flip(page: number, added: number): void {
-    this.#bits[page >>> 3] = (this.#bits[page >>> 3] ?? 0) ^ (1 << (page & 7));
+    this.#words.set(page >>> 5, (this.#words.get(page >>> 5) ?? 0) ^ (1 << (page & 31)));
     this.size += added;
   }
 }
@@ -58,7 +48,7 @@ export function unusedPages(
   pageCount: number,
   copyPage: (number: number, target: Uint8Array) => void,
 ): PageSet {
-  const leaves = new PageSet(pageCount);
+  const leaves = new PageSet();
   const listing: number[] = [];
   let expected = 0;
   const read = (number: number): Uint8Array | undefined => {
@@ -75,5 +65,5 @@ export function unusedPages(
   // The header counts the trunk pages too, but not page 1.
   const isSound =
     leaves.size + listing.length - 1 === expected && !listing.some((page) => leaves.has(page));
-  return isSound ? leaves : new PageSet(0);
+  return isSound ? leaves : new PageSet();
 }

@@ -2,7 +2,7 @@ import t from 'tap';
 import { maxOverwrittenPages } from '../../src/vfs/versions/write-transaction.ts';
 import { Harness } from './harness.ts';
 
-const rows = 10 * maxOverwrittenPages;
+const rows = 40 * maxOverwrittenPages;
 const numbers = `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT ${rows})`;
 const fill = `CREATE TABLE t (i INTEGER PRIMARY KEY, v);
   ${numbers} INSERT INTO t SELECT i, printf('%d%.9000c', i, 'x') FROM n`;

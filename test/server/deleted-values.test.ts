@@ -1,10 +1,10 @@
 // Plan: long, both-engines
 
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { until } from '../support/until.ts';
 
@@ -79,4 +79,23 @@ t.test('a dump keeps every page if the freelist is corrupt', async (t) => {
   writeFileSync(file, bytes);
   await run('import', '--skip-check', 'corrupt', file);
   t.equal(secretsIn(await download('corrupt')), 2, 'the row and its index entry');
+});
+
+t.test('a small deletion needs no vacuum before the files are compacted', async (t) => {
+  const data = await temporaryDirectory(t);
+  const server = await startDaemon({ directory: data });
+  t.teardown(() => server.kill());
+  const command = (...args: string[]) => dqlited([...args, '-s', server.address]);
+  const secrets = () =>
+    readdirSync(data, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .reduce(
+        (sum, { name, parentPath }) => sum + secretsIn(readFileSync(join(parentPath, name))),
+        0,
+      );
+  await command('sql', 'app', `${table('t', 1, 2000)} DELETE FROM t WHERE rowid = 1`);
+  t.ok(secrets() > 0, 'the log has the value');
+  t.match(await command('cluster', 'compact'), { code: 0 });
+  t.equal(await server.stop(), 0);
+  t.equal(secrets(), 0);
 });

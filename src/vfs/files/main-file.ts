@@ -360,7 +360,7 @@ export class MainFile {
     if (this.#lost()) return resultCode.leadershipLost;
     if (this.#transaction === undefined) return resultCode.ok;
     if (this.#isConcurrent) return resultCode.busySnapshot;
-    if (!this.#transaction.storeBlankPagesInUse()) {
+    if (!this.#transaction.storeBlankPages()) {
       this.#refusal = this.#transaction.refusal;
       return resultCode.full;
     }

@@ -20,8 +20,8 @@ import { type PageCapacity, refusalOfChange, refusalOfGrowth } from '../page-sto
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from './version.ts';
 
-/** A transaction overwrites this many of the pages that it frees. See free-pages.ts. */
-export const maxOverwrittenPages = 32;
+/** A transaction that frees more pages than this does not overwrite them. See free-pages.ts. */
+export const maxOverwrittenPages = 8;
 
 /**
  * Collects the pages that a transaction changes. When the transaction ends, they are either
@@ -49,14 +49,11 @@ export class WriteTransaction {
   /** Set when the transaction commits. */
   annotation: Annotation | undefined;
   readonly #capacity: PageCapacity;
-  readonly #originalCount: number;
   readonly #database: PagedDatabase;
   readonly #memory: PageMemory;
   /** Maps page numbers to slots. */
   #slots = new Map<number, number>();
-  /** How many pages of zeros SQLite has written over pages of `base`. */
-  #blankWrites = 0;
-  /** Those of them beyond `maxOverwrittenPages`, which have no slot. */
+  /** The pages that SQLite has overwritten with zeros. They have no slot before the commit. */
   #blanked: PageSet | undefined;
 
   constructor(database: PagedDatabase, base: Version) {
@@ -64,7 +61,6 @@ export class WriteTransaction {
     this.#memory = database.store.memory;
     this.base = base;
     this.pageCount = base.pageCount;
-    this.#originalCount = base.pageCount;
     this.#capacity = database.capacity;
   }
 
@@ -99,35 +95,35 @@ export class WriteTransaction {
    * exceed a limit.
    */
   write(number: number, source: Uint8Array, pointer: number): boolean {
-    const isOld = number <= Math.min(this.pageCount, this.#originalCount);
+    const isOld = number <= Math.min(this.pageCount, this.base.pageCount);
     const isBlank =
       isOld &&
       source[pointer] === 0 &&
       Buffer.compare(source.subarray(pointer, pointer + pageBytes), blankPage) === 0;
-    if (!isBlank || ++this.#blankWrites <= maxOverwrittenPages)
-      return this.#store(number, source, pointer);
+    if (!isBlank) return this.#store(number, source, pointer);
     this.#discard(number);
-    this.#blanked ??= new PageSet(this.#originalCount);
+    this.#blanked ??= new PageSet();
     this.#blanked.add(number);
     return true;
   }
 
   /**
-   * Call this before the transaction commits. It stores the pages of zeros that are not free, such as
-   * the end of a `zeroblob`. Returns false like `write`.
+   * Call this before the transaction commits. It stores the pages of zeros if they are few, and
+   * otherwise only those that are not free, such as the end of a `zeroblob`. Returns false like `write`.
    */
-  storeBlankPagesInUse(): boolean {
+  storeBlankPages(): boolean {
     const blanked = this.#blanked;
     if (blanked === undefined) return true;
-    const inUse = blanked.copy();
-    for (const leaves of freePages((number) => this.page(number) ?? this.originalPage(number))) {
-      for (const number of leaves) inUse.delete(number);
-      if (inUse.size === 0) return true;
+    if (blanked.size > maxOverwrittenPages) {
+      // A trunk page is never among the leaves, so it still reads as zeros during this walk.
+      for (const leaves of freePages((number) => this.page(number) ?? this.originalPage(number))) {
+        for (const number of leaves) blanked.delete(number);
+        if (blanked.size === 0) break;
+      }
     }
-    for (const number of inUse) {
-      if (number <= this.pageCount && !this.#store(number, blankPage, 0)) return false;
-    }
-    return true;
+    return [...blanked].every(
+      (number) => number > this.pageCount || this.#store(number, blankPage, 0),
+    );
   }
 
   #store(number: number, source: Uint8Array, pointer: number): boolean {
