@@ -144,10 +144,10 @@ t.test('live applies patches, and its caller may change the rows that it gets', 
   }
 });
 
-t.test('live takes full results from 0.2.0, and repeats none after a reconnect', async (t) => {
+t.test('live takes full results between patches, and repeats none after a reconnect', async (t) => {
   const ok = 'HTTP/1.1 200 OK\r\n\r\n';
   const full = (rows: string) => `{"columns":["n"],"types":[""],"rows":[${rows}]}\n`;
-  const { own, requests } = await scripted(t, [
+  const { own } = await scripted(t, [
     `${ok}${full('[1]')}{"patch":[{"from":0,"count":1},{"rows":[[2]]}]}\n{"error":{"code":"CERTIFICATE_ENDED","message":""}}\n`,
     ok + full('[1],[2]'),
     ok + full('[1],[2]') + full('[3]'),
@@ -158,10 +158,6 @@ t.test('live takes full results from 0.2.0, and repeats none after a reconnect',
     if (results.at(-1) === '3') break;
   }
   t.match(results.join(' '), /^(1 )?1,2 3$/);
-  // The request's first `format` parameter must be `typed`, for compatibility with release 0.2.0.
-  // That release looks only at the first one, and rejects the request if it does not know that
-  // format.
-  t.equal(new URL(requests[0] ?? '', 'http://server').searchParams.get('format'), 'typed');
 });
 
 t.test('changes gives whole commits once, and continues after the last one', async (t) => {

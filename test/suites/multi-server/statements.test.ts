@@ -67,7 +67,7 @@ t.test('statement statistics on three servers', async (t) => {
     for (const run of frontEnds) {
       for (let i = 1; i <= rounds; i++) {
         await run(`SELECT note FROM orders WHERE id IN (${'1, '.repeat(i)}2) -- secret`);
-        await run(`SELECT id FROM orders WHERE printf('%d secret', customer) = "${i} secret"`);
+        await run(`SELECT id FROM orders WHERE printf('%d secret', customer) = '${i} secret'`);
         await run(`UPDATE orders SET note = 'secret' WHERE id = ${i}`);
       }
       await run("INSERT INTO orders VALUES (1, x'5ec4e7', 'secret')");

@@ -74,6 +74,8 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   await check('explain', ['app', 'SELECT * FROM t'], 'SCAN');
   await check('dump', ['app', 'app.db']);
   await check('import', ['imported', 'app.db']);
+  await check('database create', ['created']);
+  await check('database drop', ['created', '--yes']);
   await check('database copy', ['imported', 'copied']);
   await check('database rename', ['copied', 'renamed']);
   await check('database vacuum', ['renamed']);
