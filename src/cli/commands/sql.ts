@@ -1,10 +1,11 @@
-import { existsSync, fstatSync, readFileSync } from 'node:fs';
+import { fstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import { ClientError, signalOf } from '../../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import { type RowFormat, rowFormats } from '../../formats/row-printers.ts';
+import { system } from '../../runtime/native/system.ts';
 import { choice } from '../../settings/setting-kinds.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
@@ -102,8 +103,7 @@ const missingCommit = 'the open transaction is rolled back: COMMIT is missing';
  */
 function exactly(argument: string): string | Buffer {
   if (!argument.includes('\ufffd')) return argument;
-  const path = '/proc/self/cmdline';
-  const all = existsSync(path) ? readFileSync(path, 'latin1').split('\0') : [];
+  const all = system.rawArguments();
   const matches = new Set(all.filter((one) => String(Buffer.from(one, 'latin1')) === argument));
   const [original] = matches;
   if (original !== undefined && matches.size === 1) return Buffer.from(original, 'latin1');

@@ -25,6 +25,7 @@ export const linuxSystem: OperatingSystem = {
   residentBytes: () => process.memoryUsage.rss(),
   cgroupsFile: '/proc/self/cgroup',
   mountsFile: '/proc/self/mountinfo',
+  rawArguments: () => readFileSync('/proc/self/cmdline', 'latin1').split('\0'),
   descriptors,
   maxDescriptors,
   descriptorsBelow: (directory) =>

@@ -3,6 +3,8 @@
  * for each.
  */
 export interface OperatingSystem {
+  /** Returns the bytes of this process's arguments as Latin-1, or none if they are unknown. */
+  rawArguments(): readonly string[];
   /** Whether Unix sockets can have names outside the file system. */
   readonly hasAbstractSockets: boolean;
   /** Returns the ids of this process's threads, or an empty list if they are unavailable. */

@@ -13,6 +13,7 @@ const maxGap = 256;
  */
 export const portableSystem: OperatingSystem = {
   hasAbstractSockets: false,
+  rawArguments: () => [],
   threads: () => [],
   // Not supported: these systems set the priority for the whole process, which may be the user's
   // own application.
