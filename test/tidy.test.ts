@@ -41,7 +41,7 @@ const imports = {
   'sqlite-bridge/server':
     'protocol vfs sql replica gateway/ports gateway/waiting gateway/reads gateway/writes gateway/sessions gateway/requests observe',
   client: 'protocol',
-  admin: 'protocol vfs runtime/native client',
+  admin: 'formats protocol vfs runtime/native client',
   'archive/store': '',
   'archive/format': 'archive/store protocol storage',
   'archive/restore': 'archive/format protocol replica runtime/native storage vfs',

@@ -11,13 +11,11 @@ import { asStandaloneFile } from './dump.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { type LoadedFile, loadFile, type Replaces } from './load.ts';
 import { integerOf, LockedDatabase } from './locked-database.ts';
+import { wholePages } from './rebuilt-copy.ts';
 import { askForSqlFeatures, type SqlFeatures } from './sql-features.ts';
 
 /** Receives the number of bytes copied so far, and the size of the database. */
 export type CopyProgress = (doneBytes: number, totalBytes: number) => void;
-
-/** The size of the chunks in which a database is uploaded. */
-const partBytes = 1024 ** 2;
 
 const countTables =
   "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
@@ -307,22 +305,6 @@ function bothExist(from: string, to: string, cause: Error): Failure {
   return new Failure(
     `the rename was interrupted (${cause.message}), but no write was lost: ${to} has a complete copy, and ${from} may exist too, with later writes; compare them, and drop one`,
   );
-}
-
-async function* wholePages(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let held: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of chunks) {
-    held.push(chunk);
-    bytes += chunk.length;
-    if (bytes < partBytes) continue;
-    const all = Buffer.concat(held);
-    const whole = bytes - (bytes % pageBytes);
-    yield all.subarray(0, whole);
-    held = [all.subarray(whole)];
-    bytes -= whole;
-  }
-  if (bytes > 0) yield Buffer.concat(held);
 }
 
 function translateExistsError(name: string, error: unknown): unknown {

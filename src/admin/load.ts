@@ -9,6 +9,7 @@ import { loadCondition } from '../protocol/load-condition.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { LockedDatabase, schemaCookieOf } from './locked-database.ts';
+import { type ForeignIndex, withRebuiltCopy } from './rebuilt-copy.ts';
 
 /** An SQLite file with a page size of 4096 bytes. */
 export interface LoadedFile {
@@ -18,6 +19,8 @@ export interface LoadedFile {
    * left unchanged.
    */
   readonly pages: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+  /** The indexes that the leader must rebuild first. */
+  readonly foreignIndexes?: readonly ForeignIndex[];
 }
 
 /** What a load may replace. An empty database is one without tables. */
@@ -54,7 +57,14 @@ const maxInFlight = 8;
  * necessary. On failure the database is unchanged, unless the error says that the outcome is
  * unknown. It is therefore safe to retry with `LeaderAccess.withRetries`.
  */
-export async function loadFile(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
+export function loadFile(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
+  const { foreignIndexes = [] } = file;
+  if (foreignIndexes.length === 0) return loadPages(file, to);
+  const upload = (database: string) => loadPages(file, { ...to, database, replaces: 'nothing' });
+  return withRebuiltCopy(to, foreignIndexes, upload, (copy) => loadPages(copy, to));
+}
+
+async function loadPages(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
   const { leader } = to;
   const digest = new PagesDigest(await loadHashing());
   let cookie: bigint | undefined;

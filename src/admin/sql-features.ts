@@ -1,13 +1,12 @@
 import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { labelOf, replacedPragma } from '../base/missing-sql.ts';
 import { internalHint } from '../base/sql-hints.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
-/** The names, in lower case, of what a server's SQLite has. */
+/** What a server's SQLite has. See `labelOf`. */
 export interface SqlFeatures {
-  readonly function: readonly string[];
-  readonly collation: readonly string[];
-  readonly module: readonly string[];
-  /** The built-in functions that an extension has replaced. */
+  readonly all: readonly string[];
+  /** The definitions of SQLite and dqlited that an extension has replaced. */
   readonly replaced: readonly string[];
 }
 
@@ -21,9 +20,7 @@ export function askForSqlFeatures(leader: LeaderAccess, database: string): Promi
         try {
           for await (const { rows } of opened.query(internalHint + pragma, [], leader.signal)) {
             for (const row of rows) {
-              found.push(
-                row.map((one) => (one.type === 'null' ? '' : String(one.value).toLowerCase())),
-              );
+              found.push(row.map((one) => (one.type === 'null' ? '' : String(one.value))));
             }
           }
         } catch (error) {
@@ -34,13 +31,19 @@ export function askForSqlFeatures(leader: LeaderAccess, database: string): Promi
       };
       const functions = await list('PRAGMA function_list');
       const named = (isBuiltIn: string): string[] =>
-        functions.filter((row) => row[1] === isBuiltIn).map(([name = '']) => name);
+        functions
+          .filter((row) => row[1] === isBuiltIn)
+          .map(([name = '']) => labelOf('function', name));
       const [builtIn, added] = [named('1'), named('0')];
+      const collations = await usableCollations(await list('PRAGMA collation_list'), list);
+      const modules = (await list('PRAGMA module_list')).map(([name = '']) =>
+        labelOf('module', name),
+      );
+      const [[listed] = []] = await list(`PRAGMA ${replacedPragma}`);
       return {
-        function: [...builtIn, ...added],
-        collation: await usableCollations(await list('PRAGMA collation_list'), list),
-        module: (await list('PRAGMA module_list')).map(([name = '']) => name),
-        replaced: added.filter((name) => builtIn.includes(name)),
+        all: [...builtIn, ...added, ...collations, ...modules],
+        // A leader of 0.7.0 lacks the pragma.
+        replaced: listed ? JSON.parse(listed) : added.filter((name) => builtIn.includes(name)),
       };
     }),
   );
@@ -54,7 +57,7 @@ async function usableCollations(
   const usable: string[] = [];
   for (const [, name = ''] of rows) {
     const results = await list(`SELECT NULL = '' COLLATE "${name.replaceAll('"', '""')}"`);
-    if (results.length > 0) usable.push(name);
+    if (results.length > 0) usable.push(labelOf('collation', name));
   }
   return usable;
 }

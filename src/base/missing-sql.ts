@@ -1,3 +1,5 @@
+import { foldedName } from './sql-tokens.ts';
+
 /** The virtual table modules and function prefixes that only the engine `sqlite-full` has. */
 const ofFullEngine = /^(fts[34]\w*|geopoly\w*|vec0|vec_\w+|matchinfo|offsets|optimize)$/i;
 
@@ -21,3 +23,11 @@ export function missingSqlHint(message: string): string {
   if (kind === undefined || name === undefined) return '';
   return `; to add this ${kind}, start the servers with ${flagFor(kind, name)}`;
 }
+
+/** Names a function, collation or module. As in SQLite, only the case of ASCII letters is ignored. */
+export function labelOf(kind: string, name: string): string {
+  return `the ${kind} ${foldedName(name)}`;
+}
+
+/** The pragma with which a server lists, as JSON, the `labelOf` each definition that it replaces. */
+export const replacedPragma = 'dqlited_replaced';

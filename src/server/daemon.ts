@@ -85,7 +85,12 @@ export class Daemon {
       resources = await openResources(deps);
       // `sql` is not initialized yet, which is safe: the change feeds need SQLite only to process
       // commits, and the Raft thread delivers none before `startSql` returns.
-      replication = await createReplication(deps, resources, () => sql.currentEngine());
+      replication = await createReplication(
+        deps,
+        resources,
+        () => sql.currentEngine(),
+        loaded?.trial.foreign.replaced,
+      );
       const entry = await ClusterEntry.prepare(deps, resources, replication);
       const { consensus } = replication.raft;
       resources.memberDial.guard.own = () => ({
@@ -341,6 +346,7 @@ export class Daemon {
       config,
       identity,
       cluster: this.#entry.archiveName,
+      replaced: this.#sql.loaded?.trial.foreign.replaced,
       log,
       logger,
       consensus: raft.consensus,

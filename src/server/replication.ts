@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import { archivedEndAfterCrash } from '../admin/offline/archived-end.ts';
+import { labelOf } from '../base/missing-sql.ts';
 import { type StoppableClock, stoppableClock } from '../base/stoppable-clock.ts';
 import type { Trace } from '../base/trace.ts';
 import { Feeds } from '../changes/feed/feeds.ts';
@@ -66,6 +67,7 @@ export async function createReplication(
   deps: DaemonDependencies,
   resources: Resources,
   currentEngine: () => Engine,
+  replaced: readonly string[] = [],
 ): Promise<Replication> {
   const { config, fatal, logger } = deps;
   const { access, memberDial: dial, directory, disk, identity, tls } = resources;
@@ -118,7 +120,16 @@ export async function createReplication(
     retention: { keepMs: config.changesKeep, maxBytes: config.changesMaxSize },
     machine,
     schemaQueries: {
-      storedKeyOf: (table, sql) => currentEngine().storedKeyOf(table, sql),
+      omitsVectors: true,
+      // The feed must not assume the order of a collation that an extension has replaced.
+      storedKeyOf: (table, sql) =>
+        currentEngine()
+          .storedKeyOf(table, sql)
+          ?.map((field) =>
+            replaced.includes(labelOf('collation', field.collation))
+              ? { ...field, collation: `replaced ${field.collation}` }
+              : field,
+          ),
       defaultsOf: (columns) => currentEngine().defaultsOf(columns),
     },
     cluster: async () => (await directory.founding())?.cluster,

@@ -46,6 +46,8 @@ export interface ArchiveDependencies {
   readonly cluster: string;
   /** The cluster's current name, which differs from `cluster` after a recovery. */
   readonly clusterName: string | undefined;
+  /** See `Holder.replaced`. */
+  readonly replaced: readonly string[] | undefined;
   /** The data directory. */
   readonly directory: string;
   /** The port for reading the committed log. Undefined if there is no archive. */
@@ -177,6 +179,7 @@ function threadData({
   config,
   identity,
   log,
+  replaced,
 }: ArchiveDependencies):
   | Omit<ArchiveThreadData, 'knownCreatedMs' | 'keys' | 'wasEncrypted'>
   | undefined {
@@ -186,7 +189,12 @@ function threadData({
   return {
     location,
     cluster,
-    self: { server: String(identity.id), address: identity.address, cluster: clusterName },
+    self: {
+      server: String(identity.id),
+      address: identity.address,
+      cluster: clusterName,
+      replaced,
+    },
     dataDir: resolve(config.dataDir),
     verifyIntervalMs: config.backupVerifyInterval,
     verifyBytesPerSecond: config.backupVerifyRate,

@@ -1,5 +1,6 @@
 import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
+import { replacedPragma } from '../base/missing-sql.ts';
 import { endOfBeginConcurrent, firstKeyword, leadingTokens, pragmaOf } from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
@@ -257,6 +258,8 @@ export class SqliteConnection implements CoreConnection {
 
   /** Called through the VFS for a pragma on the main database. Returns undefined to leave it to SQLite. */
   handlePragma(name: string): PragmaResult | undefined {
+    if (name === replacedPragma && this.core.threadsHave !== undefined)
+      return { code: resultCode.ok, text: JSON.stringify(this.core.threadsHave.replaced) };
     if (name === 'delete_database') {
       const result = markForDeletion(this.file);
       if (typeof result === 'string') return { code: resultCode.error, text: result };

@@ -1,3 +1,4 @@
+import { foldedName } from '../base/sql-tokens.ts';
 import { PageStore } from '../vfs/page-store.ts';
 import { Database } from '../vfs/versions/database.ts';
 import type { DefaultValue, KeyField } from './engine.ts';
@@ -26,10 +27,11 @@ export function storedKeyOf(
 ): KeyField[] | undefined {
   loadDefinition(connection, table, sql);
   try {
-    const query = 'SELECT cid, lower(coll), "desc" FROM pragma_index_xinfo(?) WHERE key';
+    // This runs on the main thread, so it must call no function that an extension may replace.
+    const query = 'SELECT cid, coll, "desc" FROM pragma_index_xinfo(?) WHERE key';
     const fields = runOwn(connection, query, table).map(([column, collation, isDescending]) => ({
       column: Number(column),
-      collation: String(collation),
+      collation: foldedName(String(collation)),
       isDescending: isDescending === 1n,
     }));
     return fields.length === 0 ? undefined : fields;

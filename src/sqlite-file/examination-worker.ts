@@ -2,7 +2,8 @@ import { once } from 'node:events';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { SqlFeatures } from '../admin/sql-features.ts';
 import { Failure, isExpected, UsageError } from '../base/errors.ts';
-import { DamagedFile, ExaminedFile } from './examined-file.ts';
+import { labelOf } from '../base/missing-sql.ts';
+import { ExaminedFile } from './examined-file.ts';
 import type { ExaminationData, FromExamination } from './messages.ts';
 import { describeMissing, flagsFor, type MissingFeature } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
@@ -26,21 +27,7 @@ function serverFeatures(): Promise<SqlFeatures | undefined> {
 async function missingOnServer(missing: MissingFeature[]): Promise<MissingFeature[]> {
   if (missing.length === 0) return missing;
   const features = await serverFeatures();
-  return missing.filter(
-    ({ kind, name }) => kind === 'tokenizer' || !features?.[kind].includes(name.toLowerCase()),
-  );
-}
-
-/** An index on a built-in function that the server replaces, such as `lower`, only looks corrupt. */
-async function check(examined: ExaminedFile): Promise<void> {
-  try {
-    examined.check(isQuick);
-  } catch (error) {
-    if (!(error instanceof DamagedFile && error.concernsIndexEntry)) throw error;
-    const { replaced = [] } = (await serverFeatures()) ?? {};
-    if (!examined.storesResultsOf(replaced)) throw error;
-    examined.check(true);
-  }
+  return missing.filter(({ kind, name }) => !features?.all.includes(labelOf(kind, name)));
 }
 
 async function examine(): Promise<void> {
@@ -56,13 +43,25 @@ async function examine(): Promise<void> {
         `${name} needs ${describeMissing(missing)}, which dqlited lacks: start the servers with ${flagsFor(missing)}. \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it, except in a program that provides it under \`dqlited run\``,
       );
     }
+    const { indexes } = examined;
+    const { replaced = [] } = (indexes.length > 0 ? await serverFeatures() : undefined) ?? {};
+    const labels = (features: MissingFeature[]) =>
+      features.map((one) => labelOf(one.kind, one.name));
+    const [foreign, absent] = [[...replaced, ...labels(examined.missing)], labels(missing)];
+    const foreignIndexes = indexes.filter(
+      ({ needs }) =>
+        needs.some((one) => foreign.includes(one)) && !needs.some((one) => absent.includes(one)),
+    );
     // If the file has to be rebuilt with a different page size (`image` is undefined), run the
     // integrity check first, because a rebuild could mask corruption.
-    if (image === undefined) await check(examined);
+    if (image === undefined) examined.check(isQuick, replaced);
     const { file, pageCount } = image ?? examined.rebuild();
     given = file;
-    tell({ type: 'image', image: { overlay: file.state, pageCount, missing, conversions } });
-    if (image !== undefined) await check(examined);
+    tell({
+      type: 'image',
+      image: { overlay: file.state, pageCount, missing, conversions, foreignIndexes },
+    });
+    if (image !== undefined) examined.check(isQuick, replaced);
   } finally {
     sqlite.close(given);
   }

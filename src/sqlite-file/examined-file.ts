@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../base/errors.ts';
-import { SqlLexer } from '../base/sql-lexer.ts';
+import { labelOf } from '../base/missing-sql.ts';
 import { quotedName } from '../formats/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { looksLikeDump } from '../protocol/library-version.ts';
@@ -10,6 +10,7 @@ import {
   addedFunctionNames,
   addedTableFunctionNames,
 } from '../sql-extensions/functions/added-functions.ts';
+import { computedColumns, type DependentIndex, dependentIndexes, isAbout } from './index-needs.ts';
 import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
@@ -38,13 +39,6 @@ export class DamagedFile extends Failure {
     );
     this.finding = finding;
   }
-
-  /** True if a wrong result of a function could explain the finding. */
-  get concernsIndexEntry(): boolean {
-    return /missing from index|non-unique entry in index|wrong # of entries in index/.test(
-      this.finding,
-    );
-  }
 }
 
 /** A user-supplied file, opened with SQLite. `name` is its path as the user typed it. */
@@ -58,6 +52,7 @@ export class ExaminedFile {
   readonly #file: OverlayFile;
   readonly #database: Database;
   readonly #features: MissingFeatures;
+  #indexes: readonly DependentIndex[] | undefined;
 
   /**
    * Checkpoints the file's write-ahead log or rolls back its hot journal, and reads the schema. All
@@ -98,16 +93,9 @@ export class ExaminedFile {
     });
   }
 
-  /** Returns true if a table or an index calls one of the functions, which are in lower case. */
-  storesResultsOf(functions: readonly string[]): boolean {
-    const query = "SELECT sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql NOT NULL";
-    return this.#database.selectValues(query).some((sql) => {
-      const lexer = new SqlLexer(String(sql));
-      for (let name = ''; lexer.next(); name = lexer.unquoted().toLowerCase()) {
-        if (lexer.is('(') && functions.includes(name)) return true;
-      }
-      return false;
-    });
+  get indexes(): readonly DependentIndex[] {
+    this.#indexes ??= this.#translatingErrors(() => dependentIndexes(this.#database));
+    return this.#indexes;
   }
 
   /** The features that the schema needs, and that a server lacks unless its operator adds them. */
@@ -130,30 +118,63 @@ export class ExaminedFile {
   }
 
   /**
-   * Runs SQLite's integrity check. A row that violates a CHECK constraint does not count as
-   * corruption.
+   * Runs SQLite's integrity check, and returns a description of each part that it had to skip. A row
+   * that violates a CHECK constraint does not count as corruption.
    * @param isQuick only count index entries, instead of comparing them with the rows
+   * @param replaced the definitions that differ on the servers. See `labelOf`
    * @throws Failure
    */
-  check(isQuick: boolean): void {
-    const kinds = new Set(this.#features.all.map(({ kind }) => kind));
-    // A function or collation that the schema needs but SQLite lacks has been replaced with a stub.
-    // In that case fall back to a quick check, because stubs compute wrong values for indexes and
-    // generated columns, which a full check would report as corruption.
-    const hasStandIns = kinds.has('function') || kinds.has('collation');
-    const findings = this.#translatingErrors(() => {
-      this.#database.exec('PRAGMA ignore_check_constraints=ON');
-      const pragma = isQuick || hasStandIns ? 'quick_check' : 'integrity_check';
-      return this.#database.selectValues(`PRAGMA ${pragma}`).map(String);
-    });
-    if (this.#file.hasGap) throw this.#truncatedError();
+  check(isQuick: boolean, replaced: readonly string[] = []): string[] {
+    const { all } = this.#features;
+    const unknown = new Set([...replaced, ...all.map(({ kind, name }) => labelOf(kind, name))]);
+    const lacking = (needs: readonly string[]): string[] => needs.filter((one) => unknown.has(one));
+    const isUnknown = ({ needs }: { needs: readonly string[] }): boolean =>
+      lacking(needs).length > 0;
+    // Stubs and replaced definitions compute other values, so findings about these mean nothing.
+    const indexes = this.indexes.filter(isUnknown);
+    const columns = this.#translatingErrors(() => computedColumns(this.#database)).filter(
+      isUnknown,
+    );
+    const virtual = all.filter(({ isVirtualTable }) => isVirtualTable);
     const isHarmless = (finding: string): boolean =>
       finding === 'ok' ||
-      (hasStandIns && /^NULL value in |not in PRIMARY KEY order/.test(finding)) ||
-      (kinds.has('tokenizer') && finding.startsWith('unable to validate'));
-    const damage = findings.find((finding) => !isHarmless(finding));
-    if (damage === undefined) return;
-    throw new DamagedFile(this.#name, damage.replace(/^\*\*\* .*\n/, '').split('\n')[0] ?? damage);
+      indexes.some((index) => isAbout(finding, index)) ||
+      columns.some(({ name }) => finding.endsWith(` value in ${name}`)) ||
+      (virtual.length > 0 && finding.startsWith('unable to validate'));
+    const damage = this.#translatingErrors(() => {
+      this.#database.exec('PRAGMA ignore_check_constraints=ON');
+      // Each row may cause harmless findings, which must not use up SQLite's limit on them.
+      const maxFindings = indexes.length + columns.length > 0 ? 2 ** 31 - 1 : 100;
+      const check = this.#database.prepare(
+        `PRAGMA ${isQuick ? 'quick' : 'integrity'}_check(${maxFindings})`,
+      );
+      try {
+        while (check.step()) if (!isHarmless(String(check.get(0)))) return String(check.get(0));
+        return undefined;
+      } finally {
+        check.finalize();
+      }
+    });
+    if (this.#file.hasGap) throw this.#truncatedError();
+    if (damage !== undefined) {
+      throw new DamagedFile(
+        this.#name,
+        damage.replace(/^\*\*\* .*\n/, '').split('\n')[0] ?? damage,
+      );
+    }
+    const described = (what: string, needs: readonly string[]): string =>
+      `${what}, which needs ${lacking(needs).join(' and ')}`;
+    return [
+      ...indexes
+        .filter(({ isTable }) => isTable || !isQuick)
+        .map(({ isTable, name, needs, table }) =>
+          described(isTable ? `the order of the table ${table}` : `the index ${name}`, needs),
+        ),
+      ...columns.map(({ name, needs }) => described(`the column ${name}`, needs)),
+      ...virtual.map(({ kind, name, table }) =>
+        described(`the virtual table ${table}`, [labelOf(kind, name)]),
+      ),
+    ];
   }
 
   /**

@@ -2,14 +2,24 @@ import { UsageError } from '../base/errors.ts';
 import { examine } from './examine.ts';
 import { DamagedFile } from './examined-file.ts';
 
+/** See `ExaminedFile.check`. */
+interface CheckOptions {
+  readonly isQuick?: boolean | undefined;
+  readonly replaced?: readonly string[] | undefined;
+  readonly onSkipped?: (parts: readonly string[]) => void;
+}
+
 /**
  * Runs SQLite's integrity check on a file of any size, on the current thread. Returns the first
  * problem found, or undefined if the file is intact.
- * @param isQuick see `ExaminedFile.check`
  */
-export async function findDamage(path: string, isQuick = false): Promise<string | undefined> {
+export async function findDamage(
+  path: string,
+  { isQuick = false, onSkipped, replaced }: CheckOptions = {},
+): Promise<string | undefined> {
   try {
-    await examine(path, (file) => file.check(isQuick));
+    const skipped = await examine(path, (file) => file.check(isQuick, replaced));
+    onSkipped?.(skipped);
     return undefined;
   } catch (error) {
     if (error instanceof DamagedFile) return error.finding;

@@ -1,3 +1,4 @@
+import type { ForeignIndex } from '../admin/rebuilt-copy.ts';
 import type { MissingFeature } from './missing-features.ts';
 import type { OverlayState } from './overlay-file.ts';
 
@@ -20,6 +21,7 @@ export interface ExaminedImage {
   readonly overlay: OverlayState;
   readonly pageCount: number;
   readonly missing: readonly MissingFeature[];
+  readonly foreignIndexes: readonly ForeignIndex[];
   readonly conversions: readonly string[];
 }
 

@@ -1,5 +1,5 @@
 import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
-import { flagFor } from '../base/missing-sql.ts';
+import { flagFor, labelOf } from '../base/missing-sql.ts';
 import { quotedName } from '../formats/sql-names.ts';
 
 /** A feature that a schema needs and plain SQLite lacks. */
@@ -42,11 +42,12 @@ export class MissingFeatures {
   constructor(api: Sqlite3Static, database: Database) {
     this.#api = api;
     this.#database = database;
-    const schema = "SELECT name, sql FROM sqlite_schema WHERE type IN ('table', 'view')";
+    const schema =
+      "SELECT name, type = 'table' AND rootpage = 0 FROM sqlite_schema WHERE type IN ('table', 'view')";
     for (const row of database.selectArrays(schema)) {
-      const [name, definition] = [String(row[0]), String(row[1])];
-      if (/^create virtual table\b/i.test(definition)) this.#virtualTables.add(name);
-      this.#probe(name, definition);
+      const name = String(row[0]);
+      if (row[1] === 1) this.#virtualTables.add(name);
+      this.#probe(name);
     }
   }
 
@@ -54,7 +55,7 @@ export class MissingFeatures {
     return [...this.#found.values()];
   }
 
-  #probe(table: string, definition: string): void {
+  #probe(table: string): void {
     const database = this.#database;
     const name = quotedName(table);
     const compile = (sql: string): void =>
@@ -75,7 +76,7 @@ export class MissingFeatures {
     compile(`UPDATE ${name} SET ${assignments.join()}`);
     compile(`DELETE FROM ${name} WHERE 1`);
     // Run a search as well, because FTS5 loads its tokenizer only when it has text to tokenize.
-    if (/^create virtual table\b.*\busing\s+fts5\b/is.test(definition)) {
+    if (this.#virtualTables.has(table)) {
       this.#attempt(table, () => database.exec(`SELECT 1 FROM ${name}('word') LIMIT 1`));
     }
   }
@@ -95,7 +96,7 @@ export class MissingFeatures {
         // A missing function or collation is replaced with a stub and reported once. Modules and
         // tokenizers cannot be stubbed, so they are reported once for each table that needs them.
         const hasStandIn = missing.kind === 'function' || missing.kind === 'collation';
-        const key = `${missing.kind} ${missing.name.toLowerCase()} ${hasStandIn ? '' : table}`;
+        const key = `${labelOf(missing.kind, missing.name)} ${hasStandIn ? '' : table}`;
         if (this.#found.has(key)) return;
         const isVirtualTable = !hasStandIn && this.#virtualTables.has(table);
         this.#found.set(key, { ...missing, isVirtualTable });

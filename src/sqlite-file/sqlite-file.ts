@@ -24,7 +24,7 @@ export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
   /** The name to use for the file in messages, instead of its path. */
   readonly name?: string;
   readonly signal: AbortSignal | undefined;
-  /** Called at most once, and only if plain SQLite cannot vouch for the file. */
+  /** Called at most once, and only if the file depends on functions, collations or modules. */
   readonly askServer?: () => Promise<SqlFeatures>;
 };
 
@@ -62,7 +62,9 @@ export async function withSqliteFile<T>(
   const examination = new Examination({ path, name, force, isQuick }, askServer);
   let file: OverlayFile | undefined;
   try {
-    const { conversions, missing, overlay, pageCount } = await explained(examination.image);
+    const { conversions, foreignIndexes, missing, overlay, pageCount } = await explained(
+      examination.image,
+    );
     const opened = new OverlayFile(overlay);
     file = opened;
     const sound = explained(examination.sound);
@@ -84,7 +86,7 @@ export async function withSqliteFile<T>(
             `${database} needs ${describeMissing(missing)}, which dqlited lacks: statements that use this fail until you drop it or start the servers with ${flagsFor(missing)}, except in a program that provides it under \`dqlited run\``,
           ]),
     ];
-    return await work({ pageCount, pages, warnings, sound });
+    return await work({ pageCount, pages, foreignIndexes, warnings, sound });
   } finally {
     await examination.end();
     file?.close();

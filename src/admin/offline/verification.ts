@@ -2,6 +2,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ArchiveLocation } from '../../archive/format/archive-location.ts';
 import { findArchive } from '../../archive/format/find-archive.ts';
+import { holderOf } from '../../archive/format/holder.ts';
 import { numberOf } from '../../archive/format/names.ts';
 import { cacheBytesWithin, withDatabaseFiles } from '../../archive/restore/database-files.ts';
 import { type Period, periodsOf } from '../../archive/restore/periods.ts';
@@ -26,7 +27,10 @@ export interface VerifyRequest {
    */
   readonly all: boolean;
   /** Runs SQLite's integrity check on a file. Resolves to undefined if the file is sound. */
-  readonly findDamage: (path: string) => Promise<string | undefined>;
+  readonly findDamage: (
+    path: string,
+    options: { replaced: readonly string[] | undefined; onSkipped(parts: readonly string[]): void },
+  ) => Promise<string | undefined>;
 }
 
 /**
@@ -45,6 +49,8 @@ export interface Verification extends Restored {
   readonly periods: readonly Period[];
   /** See `Timeline.keyInUse`. */
   readonly key: string | undefined;
+  /** The parts of the databases that the integrity check could not cover. */
+  readonly unchecked: readonly string[];
   /** The databases in the newest state. */
   readonly databases: readonly { readonly name: string; readonly pages: number }[];
 }
@@ -56,11 +62,12 @@ export interface Verification extends Restored {
  */
 export async function* verifyArchive(request: VerifyRequest): AsyncGenerator<Verification> {
   const archive = await findArchive(request.location, request.cluster);
+  const { replaced } = (await holderOf(archive)) ?? {};
   const isEvery = request.all && request.timeline === undefined;
   const older = isEvery ? (await archive.timelines()).slice(0, -1).reverse() : [];
   for (const timeline of [request.timeline, ...older.map(({ name }) => numberOf(name))]) {
     const plan = await planRestore(archive, { timeline }, nodeClock);
-    yield verifyTimeline(plan, request).catch(async (error: Error) => {
+    yield verifyTimeline(plan, request, replaced).catch(async (error: Error) => {
       const isLoss = error instanceof GapError || (await plan.timeline.isDamage(error));
       // A snapshot does nothing for an earlier timeline.
       if (!isLoss || timeline !== undefined) throw error;
@@ -74,6 +81,7 @@ export async function* verifyArchive(request: VerifyRequest): AsyncGenerator<Ver
 async function verifyTimeline(
   plan: RestorePlan,
   { all, findDamage }: VerifyRequest,
+  replaced: readonly string[] | undefined,
 ): Promise<Verification> {
   const { extent, timeline } = plan;
   await timeline.start();
@@ -86,9 +94,14 @@ async function verifyTimeline(
     const restored = await restorePlanned(plan, files, nodeClock);
     const databases = [];
     const findings: string[] = [];
+    const unchecked: string[] = [];
     for (const [name, file] of files.existing) {
       file.finish();
-      const damage = await findDamage(file.path);
+      const damage = await findDamage(file.path, {
+        replaced,
+        onSkipped: (parts) =>
+          unchecked.push(...parts.map((part) => `in ${textOfName(name)}: ${part}`)),
+      });
       if (damage !== undefined) {
         findings.push(
           `the database "${textOfName(name)}" in the archive fails SQLite's integrity check: ${damage}`,
@@ -102,7 +115,15 @@ async function verifyTimeline(
     }
     const periods = await periodsOf(timeline, extent.completeMs, extent.index, extent.isClosed);
     const key = await timeline.keyInUse();
-    return { ...restored, key, compared, alone: snapshots.length - compared, periods, databases };
+    return {
+      ...restored,
+      key,
+      compared,
+      alone: snapshots.length - compared,
+      periods,
+      unchecked,
+      databases,
+    };
   });
 }
 

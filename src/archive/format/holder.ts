@@ -71,6 +71,11 @@ export interface Holder {
   readonly cluster?: string | undefined;
   readonly health?: ArchiveHealth;
   /**
+   * The built-in functions and collations that the writer's extensions replace, so that a
+   * verification does not check indexes against them. See `labelOf`. Releases before 0.8.0 omit it.
+   */
+  readonly replaced?: readonly string[] | undefined;
+  /**
    * Set if the writer may leave the object unchanged for this long (see lease-rest.ts). Releases
    * before 0.4.0 neither set nor respect it.
    */

@@ -80,7 +80,7 @@ export interface Outsider {
 export interface LeaseDependencies {
   readonly archive: Archive;
   /** The identity under which this server appears in the lease. */
-  readonly self: Pick<Holder, 'server' | 'address' | 'cluster'>;
+  readonly self: Pick<Holder, 'server' | 'address' | 'cluster' | 'replaced'>;
   /** Returns the addresses of the other members. */
   readonly otherAddresses: () => Promise<readonly string[]>;
   /** Checks whether the server that was at an address is known to be gone. */

@@ -31,6 +31,8 @@ export class SchemaEntry {
   readonly sql: string;
   /** For a shadow table, the virtual table whose data it stores. */
   shadowOf: string | undefined;
+  /** See `SchemaQueries.omitsVectors`. */
+  isOmitted = false;
   readonly #schemaQueries: SchemaQueries;
   #definition: TableDefinition | undefined;
 
@@ -65,7 +67,7 @@ export class SchemaEntry {
    * regenerate them.
    */
   get hasRows(): boolean {
-    if (this.type !== 'table' || this.root === 0) return false;
+    if (this.type !== 'table' || this.root === 0 || this.isOmitted) return false;
     return !this.isInternal || this.name === sequenceTable;
   }
 
@@ -120,8 +122,11 @@ export function* readSchema(
     cursor.next();
   }
   const owners = shadowOwners(entries);
-  for (const entry of entries)
-    if (entry.hasRows) entry.shadowOf = owners.get(foldedName(entry.name));
+  for (const entry of entries) {
+    const owner = entry.hasRows ? owners.get(foldedName(entry.name)) : undefined;
+    entry.shadowOf = owner?.name;
+    entry.isOmitted = owner?.module === 'vec0' && schemaQueries.omitsVectors === true;
+  }
   return entries.sort(
     (a, b) => Number(a.name === sequenceTable) - Number(b.name === sequenceTable),
   );

@@ -24,20 +24,26 @@ const suffixesByModule = new Map([
   ['vec0', vectorSuffixes],
 ]);
 
+interface Owner {
+  readonly name: string;
+  readonly module: string;
+}
+
 /** Maps the case-folded name of each shadow table to the virtual table that owns it. */
 export function shadowOwners(
   entries: readonly { isVirtual: boolean; name: string; sql: string }[],
-): Map<string, string> {
-  const owners = new Map<string, string>();
+): Map<string, Owner> {
+  const owners = new Map<string, Owner>();
   for (const { isVirtual, name, sql } of entries) {
     if (!isVirtual) continue;
-    const [module, options] = tokensAfter(tokensOf(sql), 'USING');
-    for (const suffix of suffixesByModule.get(foldedName(module?.text ?? '')) ?? []) {
+    const [using, options] = tokensAfter(tokensOf(sql), 'USING');
+    const module = foldedName(using?.text ?? '');
+    for (const suffix of suffixesByModule.get(module) ?? []) {
       const shadow = `${name}_${suffix}`;
       // An FTS table can read its text from an existing table, as in `content=notes_content`. That
       // table belongs to the application, even if it is named like a shadow table.
       const isExternal = suffix === 'content' && mentions(options?.inner ?? [], [shadow]);
-      if (!isExternal) owners.set(foldedName(shadow), name);
+      if (!isExternal) owners.set(foldedName(shadow), { name, module });
     }
   }
   return owners;

@@ -41,6 +41,8 @@ export interface TableDefinition {
 
 /** The questions about a table's definition that only SQLite itself can answer reliably. */
 export interface SchemaQueries {
+  /** Leaves out the rows of sqlite-vec's tables, in which one vector changes a blob of a thousand. */
+  readonly omitsVectors?: boolean;
   /**
    * Returns the fields by which SQLite sorts a WITHOUT ROWID table, or undefined if it cannot parse
    * the definition. `column` is an index into all declared columns.

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { Verification } from '../../admin/offline/verification.ts';
+import type { Verification, VerifyRequest } from '../../admin/offline/verification.ts';
 import { findArchives } from '../../archive/format/find-archive.ts';
 import { holderOf } from '../../archive/format/holder.ts';
 import { numberOf, textOf } from '../../archive/format/names.ts';
@@ -59,12 +59,14 @@ Example:
   withArchive(verify).action(async (options: VerifyOptions) => {
     const { verifyArchive } = await import('../../admin/offline/verification.ts');
     const damage = await import('../../sqlite-file/find-damage.ts');
-    const findDamage = (path: string) => damage.findDamage(path, options.quickCheck);
+    const isQuick = options.quickCheck === true;
+    const findDamage: VerifyRequest['findDamage'] = (path, more) =>
+      damage.findDamage(path, { ...more, isQuick });
     const { all = false, cluster, timeline } = options;
     const location = archiveLocationOf(options, terminal);
     let problem: string | undefined;
     for await (const found of verifyArchive({ location, cluster, timeline, all, findDamage })) {
-      for (const line of verificationLines(found)) say(terminal, line);
+      for (const line of verificationLines(found, isQuick)) say(terminal, line);
       problem ??= problemAtEnd(found);
     }
     if (!all) say(terminal, 'earlier restore points were not checked: --all reads them too');
@@ -133,14 +135,15 @@ async function printPeriods(
   for (const remark of remarks) say(terminal, remark);
 }
 
-function verificationLines(found: Verification): string[] {
+function verificationLines(found: Verification, isQuick: boolean): string[] {
   const { alone, compared, comparedMs, databases, periods, timeline, timeMs, unfinished } = found;
   const names = databases.map(({ name, pages }) => `${name} (${pages} pages)`).join(', ');
   const newest = timeMs === undefined ? '' : ` of ${textOf(timeMs)}`;
   return [
     `the newest state${newest} in timeline ${timeline} can be restored: ${names || 'no databases'}`,
     `timeline ${timeline} is ${encryptionText(found.key ?? noKey)}`,
-    "the databases pass SQLite's integrity check",
+    `the databases pass SQLite's ${isQuick ? 'quick' : 'integrity'} check${found.unchecked.length > 0 ? ', except for these parts, which only "PRAGMA integrity_check" on a server can check' : ''}`,
+    ...found.unchecked.map((part) => `skipped ${part}`),
     comparedMs === undefined
       ? 'no server has recorded digests of its databases since the newest snapshot'
       : `the pages match the digests that a server recorded at ${textOf(comparedMs)}`,

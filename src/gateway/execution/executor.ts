@@ -398,7 +398,9 @@ export class Executor {
       const read = readOnThread(context, stopped, pinned ?? context.database.committed);
       if (yield* this.#onlyReads(read, stopped)) return sent;
       context.tally.writes = true;
-      return yield* writeOnThread(context, stopped, true);
+      const write = writeOnThread(context, stopped, true);
+      // Nothing else reports the end of a read on a shared connection, which releases the lock.
+      return yield* 'text' in call ? this.#statement(undefined, write) : write;
     } finally {
       if (pinned !== undefined) context.database.unpin(pinned);
     }

@@ -13,8 +13,14 @@ const deterministic = 0x800;
 const functionFlags = utf8 | deterministic | 0x20_0000;
 const anyArguments = -1;
 
-const missingName =
-  /^no such collation sequence: (?<collation>.+)$|^no such function: (?<absent>.+)$|^wrong number of arguments to function (?<overloaded>.+)\(\)$/s;
+/** The errors that name what is missing. EXPLAIN takes an unknown function for a scalar one. */
+const missingName = [
+  /^no such collation sequence: (?<collation>.+)$/s,
+  /^no such function: (?<called>.+)$/s,
+  /^wrong number of arguments to function (?<called>.+)\(\)$/s,
+  /^(?:FILTER|ORDER BY) may not be used with non-aggregate (?<called>.+)\(\)$/s,
+  /^(?<called>.+)\(\) may not be used as a window function$/s,
+];
 
 /**
  * Stands in for the functions and collations that an application defines in its own SQLite, or an
@@ -37,8 +43,9 @@ export class Stubs {
    * @param definitions the SQL of the schema. A name that it does not mention is probably a typo
    */
   addFor(message: string, definitions: readonly string[]): boolean {
-    const { absent, collation, overloaded } = missingName.exec(message)?.groups ?? {};
-    const name = folded(collation ?? absent ?? overloaded ?? '');
+    const { called, collation } =
+      missingName.map((one) => one.exec(message)).find(Boolean)?.groups ?? {};
+    const name = folded(collation ?? called ?? '');
     const label = collation === undefined ? `${name}()` : name;
     const { core, pointer } = this.#connection;
     const { extensions: api, memory } = core.build;

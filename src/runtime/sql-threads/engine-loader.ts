@@ -3,14 +3,16 @@ import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { basename } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
+import { labelOf, needsFullEngine } from '../../base/missing-sql.ts';
 import type { Engine } from '../../sql/engine.ts';
 import type { SqliteBuild } from '../../sql/engines/build.ts';
-import type { SqlExtensions } from '../../sql/engines/core.ts';
+import type { CoreConnection, SqlExtensions } from '../../sql/engines/core.ts';
 import type { EngineHost } from '../../sql/engines/host.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { instantiateSqliteWasm } from '../../sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../sql/engines/wasm-engine.ts';
+import { runOwn } from '../../sql/own-sql.ts';
 import { scratchDatabase } from '../../sql/schema-queries.ts';
 import { extensions } from '../../sql-extensions/extensions.ts';
 import { withCExtensions } from '../../sql-extensions/foreign/c-extensions.ts';
@@ -156,14 +158,27 @@ export function describeForeignCode(
   engine: CompiledEngine,
   definitions: readonly Definition[],
 ): ForeignCode & { readonly build: string } {
-  let inC: Omit<ForeignCode, 'isOtherBuild'> = { names: [], hasState: false };
+  let inC: Pick<ForeignCode, 'names' | 'hasState'> = { names: [], hasState: false };
   const reporting = withCExtensions(extensions, (names, hasState) => {
     inC = { names, hasState };
   });
   const probe = loadEngine(engine, {}, undefined, reporting)();
   probe.connect(scratchDatabase()).close();
+  const names = [...inC.names, ...definitions.map(foreignNameOf)];
+  const labels = names.map(({ kind, name }) =>
+    labelOf(kind === 'aggregate' || kind === 'window' ? 'function' : kind, name),
+  );
+  const plain = loadEngine(engine, {}, undefined, extensions)().connect(scratchDatabase());
+  const own = runOwn(
+    plain as CoreConnection,
+    "SELECT 'function', name FROM pragma_function_list UNION SELECT 'collation', name FROM pragma_collation_list",
+  );
   return {
-    names: [...inC.names, ...definitions.map(foreignNameOf)],
+    names,
+    replaced: own
+      .filter(([, name]) => !needsFullEngine(String(name)))
+      .map(([kind, name]) => labelOf(String(kind), String(name)))
+      .filter((label) => labels.includes(label)),
     isOtherBuild: engine.label !== 'sqlite-wasm',
     hasState: inC.hasState,
     build: probe.build,

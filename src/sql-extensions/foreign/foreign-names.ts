@@ -13,6 +13,8 @@ export interface ForeignName {
  */
 export interface ForeignCode {
   readonly names: readonly ForeignName[];
+  /** The `labelOf` each function and collation of the default engine that is among them. */
+  readonly replaced: readonly string[];
   /** True for any build of SQLite other than the main thread's. */
   readonly isOtherBuild: boolean;
   /** True if there are users' C extensions, which may keep state and add names on a connection. */

@@ -191,7 +191,13 @@ export class SqliteCore {
    */
   verdict: DqliteError | undefined;
   /** Set if this engine has stand-ins for the foreign code of the SQL threads. */
-  threadsHave: { readonly isOtherBuild: boolean; readonly hasState: boolean } | undefined;
+  threadsHave:
+    | {
+        readonly isOtherBuild: boolean;
+        readonly hasState: boolean;
+        readonly replaced: readonly string[];
+      }
+    | undefined;
   fingerprintOf: Fingerprinter = () => uncounted;
   readonly compileBudget: CompileBudget;
   readonly checks: StopChecks;

@@ -14,6 +14,8 @@ export interface EngineLimits {
    * corresponds to about 20 µs.
    */
   readonly stepsPerCheck: number;
+  /** Makes every allocation a point at which a statement can be stopped, as any of them may be. */
+  readonly checksEveryAllocation?: boolean;
   /** A monotonic clock in milliseconds. Without it, `CompileBudget` only counts allocations. */
   readonly now?: (() => number) | undefined;
   /**

@@ -80,6 +80,7 @@ export class WorkMeter {
     };
     this.#exports = instantiate('workMeter', {
       ...costs,
+      ...(limits.checksEveryAllocation && { workPerAllocation: 3 * costs.workPerCheck }),
       ...checks,
       allocationsPerCheck,
       maxValueBytes: limits.valueBytes,

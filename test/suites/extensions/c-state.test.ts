@@ -83,6 +83,7 @@ t.test('a server with two threads', needsCompiler, async (t) => {
     await a.exec('CREATE TABLE written (n)');
     const insert = "SELECT careless('INSERT INTO written VALUES (3) RETURNING n')";
     t.equal(await a.ask(insert), '3');
+    await (await sessionOn(t, daemon)).exec('UPDATE written SET n = 4');
     for (const begin of ['BEGIN', 'BEGIN CONCURRENT']) {
       await a.exec(begin);
       t.equal(await a.ask(insert), '3', begin);

@@ -5,8 +5,11 @@ import t from 'tap';
 import { loadEngine } from '../../../src/runtime/sql-threads/engine-loader.ts';
 import { runOwn } from '../../../src/sql/own-sql.ts';
 import { scratchDatabase } from '../../../src/sql/schema-queries.ts';
+import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
 import { noFullEngine } from '../../support/engines.ts';
+import { Subscriber } from '../../support/subscriber.ts';
+import { until } from '../../support/until.ts';
 import { sessionOn } from './sessions.ts';
 
 t.setTimeout(300_000);
@@ -31,6 +34,30 @@ t.test('sqlite-full', { skip: noFullEngine }, async (t) => {
       const nearest = `SELECT rowid, distance FROM e${size} WHERE v MATCH zeroblob(4 * ${size}) AND k = 1`;
       t.equal(await a.ask(nearest), '7,0');
     }
+  });
+
+  await t.test('a vector adds no rows to the change feed', async (t) => {
+    const a = await sessionOn(t, daemon, 'feed');
+    await a.exec('CREATE VIRTUAL TABLE e USING vec0(v float[384]); CREATE TABLE last (n)');
+    await dqlited(['database', 'set', 'feed', 'changes', 'on', '-s', daemon.address]);
+    const feed = await Subscriber.open(t, `http://${daemon.address}/feed/changes?initial=all`);
+    await until(
+      () => feed.lines.join().includes('"cursor"'),
+      () => 'the feed has "cursor"',
+    );
+    for (const id of [1, 2])
+      await a.exec(`INSERT INTO e (rowid, v) VALUES (${id}, zeroblob(1536))`);
+    await a.exec("INSERT INTO last VALUES ('end')");
+    await until(
+      () => feed.lines.join().includes('"end"'),
+      () => 'the feed has "end"',
+    );
+    const changes = feed.lines.flatMap((line) => JSON.parse(line).changes ?? []);
+    const tables = changes.filter((one) => one.new).map(({ table }) => table);
+    t.strictSame(
+      tables.filter((table) => table !== 'sqlite_sequence'),
+      ['last'],
+    );
   });
 
   await t.test('optimize() writes', async (t) => {

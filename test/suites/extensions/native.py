@@ -21,6 +21,9 @@ def connect(path):
 def answer(path, sql):
     if path not in connections:
         connections[path] = connect(path)
+    if sql.startswith(".load "):
+        connections[path].load_extension(sql.removeprefix(".load "))
+        return {"rows": []}
     try:
         return {"rows": connections[path].execute(sql).fetchall()}
     except sqlite3.Error as error:

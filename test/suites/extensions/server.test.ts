@@ -35,6 +35,7 @@ const source = `
   export default (sqlite) => {
     sqlite.function('shout', { deterministic: true }, shout);
     sqlite.aggregate('product', { start: 1, step: (total, value) => total * value });
+    sqlite.aggregate('running', { start: 0, step: (sum, x) => sum + x, inverse: (sum, x) => sum - x });
     sqlite.function('thread_after', (ms) => pause(ms) ?? (isMainThread ? 'main' : 'other'));
     sqlite.collation('slowly', (left, right) => pause(5) ?? Number(left) - Number(right));
   };`;
@@ -87,6 +88,8 @@ t.test('every protocol and command has the definitions', async (t) => {
   const sql = 'SELECT product(n) FROM t WHERE shout(n) = ? AND thread_after(n) = 1 COLLATE slowly';
   const explained = await dqlited(['explain', 'app', sql, ...site.servers]);
   t.match(explained, { code: 0, out: /CREATE INDEX \w+ ON t \(shout\(n\)\);/ });
+  const windowed = 'SELECT running(n) OVER (ORDER BY n), product(n) FILTER (WHERE n) FROM t';
+  t.match(await dqlited(['explain', 'app', windowed, ...site.servers]), { code: 0, out: /SCAN t/ });
   const response = await ask(`http://${address}/api/explain`, { body: { database: 'app', sql } });
   t.match(response, { status: 200, body: 'shout(n)' });
 
@@ -146,7 +149,7 @@ t.test('status lists the extensions, and reports members that differ', async (t)
   const { out } = await dqlited(['status', '--data-dir', first.directory]);
   t.match(
     out,
-    /extension +own\.mjs \(\w{12}\): shout\(\), product\(\), thread_after\(\), COLLATE slowly/,
+    /extension +own\.mjs \(\w{12}\): shout\(\), product\(\), running\(\), thread_after\(\), COLLATE slowly/,
   );
   t.match(out, /--extension is own\.mjs \(\w+\) and unicode\.mjs \(\w+\) on \S+; unicode\.mjs/);
   const { icu } = process.versions;

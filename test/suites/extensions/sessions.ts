@@ -5,7 +5,7 @@ export const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 
 
 /** Opens a connection until the test ends. `ask` runs a query, and returns its values as text. */
 export async function sessionOn(t: Test, { port }: { port: number }, database = 'app') {
-  const connection = await SqlConnection.open(port, database, 120_000);
+  const connection = await SqlConnection.open(port, database, 3_600_000);
   t.teardown(() => connection.close());
   return {
     exec: (sql: string) => connection.exec(sql),

@@ -1,0 +1,108 @@
+import { randomBytes } from 'node:crypto';
+import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { Failure } from '../base/errors.ts';
+import { quotedName } from '../formats/sql-names.ts';
+import { pageBytes } from '../protocol/commands.ts';
+import { nameOfText } from '../protocol/kinds.ts';
+import type { LeaderAccess } from './leader-access.ts';
+import { LockedDatabase } from './locked-database.ts';
+
+/** An index that only the servers can compute, because it depends on one of their extensions. */
+export interface ForeignIndex {
+  readonly name: string;
+  readonly table: string;
+  /** True for the primary key of a WITHOUT ROWID table, which can be checked but not rebuilt. */
+  readonly isTable: boolean;
+}
+
+/** A database's pages, as `LoadedFile` has them. */
+interface Pages {
+  readonly pageCount: number;
+  pages(): AsyncIterable<Uint8Array>;
+}
+
+/** The size of the chunks in which a database is uploaded. */
+const partBytes = 1024 ** 2;
+
+/**
+ * Has the leader rebuild a file's indexes in a scratch database, and calls `work` with the result.
+ * Clients of `database` therefore never see an index that other definitions have built.
+ * @param upload loads the file into a new database of the given name
+ * @throws Failure if the rows do not fit the servers' definitions
+ */
+export async function withRebuiltCopy<Result>(
+  { database, leader }: { readonly database: string; readonly leader: LeaderAccess },
+  indexes: readonly ForeignIndex[],
+  upload: (scratch: string) => Promise<unknown>,
+  work: (file: Pages) => Promise<Result>,
+): Promise<Result> {
+  const scratch = `${database}-import-${randomBytes(4).toString('hex')}`;
+  await upload(scratch);
+  try {
+    await rebuild(leader, scratch, indexes);
+    const dumps = await leader.openDumps();
+    try {
+      const { chunks, sizeBytes } = await dumps.image(nameOfText(scratch));
+      return await work({ pageCount: sizeBytes / pageBytes, pages: () => wholePages(chunks) });
+    } finally {
+      dumps.close();
+    }
+  } finally {
+    const drop = async (locked: LockedDatabase): Promise<void> => {
+      await locked.markDeleted();
+      await locked.commit();
+    };
+    // A leftover copy must not hide the outcome of the import.
+    await leader.withRetries(() => LockedDatabase.with(leader, scratch, drop)).catch(() => {});
+  }
+}
+
+function rebuild(
+  leader: LeaderAccess,
+  scratch: string,
+  indexes: readonly ForeignIndex[],
+): Promise<void> {
+  const { signal } = leader;
+  return leader.withConnection(async (connection) => {
+    const opened = await DatabaseConnection.open(connection, scratch, signal);
+    await opened.exec('PRAGMA ignore_check_constraints=ON', [], signal);
+    // A table's check needs its other indexes to be right.
+    for (const { isTable, name, table } of indexes.toSorted((a, b) => +a.isTable - +b.isTable)) {
+      const refusal = (reason: string): Failure =>
+        new Failure(
+          `${isTable ? `the primary key of ${table}` : `the index ${name}`} cannot be rebuilt with the functions and collations of the servers (${reason}), so nothing was loaded: ${isTable ? 'load the file as SQL, with `sqlite3 FILE .dump | dqlited sql NAME`' : 'correct the rows or drop the index in the file'}`,
+        );
+      const sql = isTable
+        ? `PRAGMA integrity_check(${quotedName(table)})`
+        : `REINDEX main.${quotedName(name)}`;
+      try {
+        for await (const { rows } of opened.query(sql, [], signal)) {
+          const finding = rows[0]?.[0];
+          if (finding?.type === 'text' && finding.value !== 'ok')
+            throw refusal(String(finding.value));
+        }
+      } catch (error) {
+        throw error instanceof ClientError && error.code === 'refused'
+          ? refusal(error.message)
+          : error;
+      }
+    }
+  });
+}
+
+/** Regroups the chunks of a dump into parts of whole pages. */
+export async function* wholePages(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let held: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    held.push(chunk);
+    bytes += chunk.length;
+    if (bytes < partBytes) continue;
+    const all = Buffer.concat(held);
+    const whole = bytes - (bytes % pageBytes);
+    yield all.subarray(0, whole);
+    held = [all.subarray(whole)];
+    bytes -= whole;
+  }
+  if (bytes > 0) yield Buffer.concat(held);
+}
