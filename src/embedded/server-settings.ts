@@ -176,8 +176,8 @@ export interface ServerSettings {
   readonly bootstrap?: boolean;
   /**
    * With manual, a data directory needs --confirm-move to run at a new address.
-   * Set it on every server before you [copy disks](../operations/copies.md#make-a-staging-copy).
-   * Default: as at the previous start, and at first auto
+   * If addresses change at every start, give `auto` to every server, at every start. A [copy](../operations/copies.md#with-automatic-moves) of a stopped member can then take its place.
+   * Default: `manual`
    */
   readonly moves?: 'auto' | 'manual';
   /**

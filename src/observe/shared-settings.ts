@@ -8,9 +8,12 @@ export type SharedSettings = { readonly [flag: string]: string };
 /** Returns this server's values of the settings that all members should share. */
 export function sharedSettings(config: Config): SharedSettings {
   const names = settingNames.filter((name) => isCompared(name, config));
-  return Object.fromEntries(
-    names.map((name) => [flagOf(name).replace(/ .*/, ''), comparedText(name, config)]),
-  );
+  return Object.fromEntries(names.map((name) => [keyOf(name), comparedText(name, config)]));
+}
+
+/** Releases up to 0.7.0 report `--moves` with another default, which must not count as a difference. */
+function keyOf(name: SettingName): string {
+  return name === 'moves' ? '--moves auto' : flagOf(name).replace(/ .*/, '');
 }
 
 function isCompared(name: SettingName, { backupTo, witness }: Config): boolean {
@@ -25,6 +28,7 @@ function isCompared(name: SettingName, { backupTo, witness }: Config): boolean {
 function comparedText(name: SettingName, config: Config): string {
   const { fallback, kind, shares } = settingOf(name);
   const value: unknown = config[name];
+  if (name === 'moves') return value === 'auto' ? 'set' : 'not set';
   if (name === 'networkLatency' && hasQuickFailover(config)) return 'not set';
   if (name === 'backupTo' && config.backupTo?.startsWith('s3://'))
     return config.backupTo.replace(/\/+$/, '');

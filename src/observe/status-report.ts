@@ -1,4 +1,5 @@
 import type { ServerId } from '../base/ids.ts';
+import { afterRemoval } from '../base/removal-notice.ts';
 import { shellWord } from '../base/shell-word.ts';
 import type { RaftNodeStatus } from '../cluster/consensus/raft-node.ts';
 import type { PeerStatus } from '../cluster/peers/peers.ts';
@@ -50,10 +51,6 @@ export function toleratedFailures(servers: readonly ServerStatus[]): number {
   const needed = Math.floor(voters.length / 2) + 1;
   return Math.max(0, voters.filter(works).length - needed);
 }
-
-/** What to do with a server that was removed from its cluster. */
-export const afterRemoval =
-  'stop it, and never start its data directory again; the machine can join as a new server, with an empty one';
 
 /** Explains in one sentence why this server has no leader. Returns undefined if it has one. */
 export function reasonForNoLeader(

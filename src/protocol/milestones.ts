@@ -71,7 +71,7 @@ export function moveRefusal({ isPinned, milestones }: MoveRules, mover: Mover): 
   }
   // Only an operator's confirmation pins a directory to a new address.
   if (!isPinned || mover.isPinned) return undefined;
-  return `its move is not confirmed: unless it is a copy, restart it with --moves manual --confirm-move ${mover.address}`;
+  return `its move is not confirmed: unless it is a copy, restart it with --moves manual --confirm-move ${mover.address}, or give --moves auto to all servers`;
 }
 
 /** Returns the latest milestone for each id. */

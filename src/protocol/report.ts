@@ -65,6 +65,11 @@ export interface Report extends MoveRules {
   readonly run?: string | undefined;
   /** Whether the server stays out of its cluster because it runs on a copied data directory. */
   readonly isClone?: boolean | undefined;
+  /**
+   * Whether the server has been a member, so that a JOIN for it may change its address, but not add
+   * it. Releases before 0.8.0 omit this.
+   */
+  readonly wasMember?: boolean | undefined;
   /** Details about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
   /**
@@ -235,6 +240,7 @@ export function readReport(text: string): Report {
     ...(found.isWitness === true && { isWitness: true }),
     ...(found.run !== undefined && { run: textOf(found.run) }),
     ...(found.isClone === true && { isClone: true }),
+    ...(found.wasMember === true && { wasMember: true }),
     ...(found.isPinned === true && { isPinned: true }),
     ...memoryOf(found),
     ...(found.pageAccess === true && { pageAccess: true }),

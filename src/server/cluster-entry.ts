@@ -9,13 +9,13 @@ import {
 import { keepAddressCurrent } from '../cluster/members/address-correction.ts';
 import { CloneGuard } from '../cluster/members/clone-guard.ts';
 import { silentMembers } from '../cluster/members/follower-monitor.ts';
+import { movesFreely, wasMember } from '../cluster/members/identity.ts';
 import { joinCluster, leaderRequests } from '../cluster/members/join.ts';
 import { lookout } from '../cluster/members/lookout.ts';
 import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { archiveNameOf, type Founding, type Report } from '../protocol/report.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
-import { readPin } from '../storage/directory/address-pin.ts';
 import { markClone, readOriginal } from '../storage/directory/clone-marker.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
@@ -30,6 +30,7 @@ interface ClusterEntryDependencies extends ClusterSearchDependencies {
   readonly raftState: RaftStateTracker;
   readonly machine: Replication['machine'];
   readonly fatal: DaemonDependencies['fatal'];
+  readonly movesFreely: boolean;
 }
 
 /** Creates or joins this server's cluster, and reports its membership to other servers. */
@@ -46,6 +47,7 @@ export class ClusterEntry {
   #founding: Founding | undefined;
   /** The leader's reason for refusing to add this server. */
   #refusal: string | undefined;
+  #wasMember = false;
 
   /**
    * Starts Raft, unless this server must find its cluster first (see `enter`). Await `loaded`
@@ -69,11 +71,12 @@ export class ClusterEntry {
       logger,
       onWaiting,
       fatal,
+      movesFreely: (await directory.joining()) && (await movesFreely(config, directory, disk)),
     };
     const entry = new ClusterEntry(deps, await ClusterSearch.of(deps));
+    entry.#wasMember = await wasMember(directory, disk);
     if (entry.#search === undefined) {
-      const place = await entry.#place();
-      entry.loaded = raft.load(place).then(() => entry.#beginUnlessClone());
+      entry.loaded = raft.load(entry.#place()).then(() => entry.#beginUnlessClone());
       // Avoid an unhandled rejection. The error is reported to whichever caller awaits `loaded`.
       entry.loaded.catch(() => {});
     }
@@ -170,6 +173,7 @@ export class ClusterEntry {
       id,
       address,
       isWitness,
+      wasMember: this.#wasMember,
       ...this.#guard.report,
       ...node?.rules,
     };
@@ -182,10 +186,10 @@ export class ClusterEntry {
    * operator has to add it. The server must already be responding to its peers when this is called.
    */
   async enter(signal: AbortSignal): Promise<void> {
-    const { config, dial, directory, identity, logger, raftState, raft } = this.#deps;
+    const { dial, directory, identity, logger, raftState, raft } = this.#deps;
     if (this.#search !== undefined) {
       await this.#search.run(signal);
-      await raft.load(await this.#place());
+      await raft.load(this.#place());
       await this.#useFounding();
       await raft.begin();
       this.#search = undefined;
@@ -194,15 +198,14 @@ export class ClusterEntry {
       await raft.begin();
     }
     this.#guard.watch(signal).catch(this.#deps.fatal);
-    const others = config.join ?? config.cluster?.filter((one) => one !== identity.address);
-    // A moved server that lists only itself learns of the leader once the other members find it.
-    const servers = others?.length === 0 ? [identity.address] : others;
+    const servers = await this.#serversToJoin();
     if (servers !== undefined && (await directory.joining())) {
       const refused = (because: string): void => {
         this.#refusal = because;
       };
       const { consensus } = raft;
-      await joinCluster({ identity, servers, dial, consensus, raftState, logger, refused }, signal);
+      const deps = { identity, servers, dial, consensus, raftState, logger, refused };
+      await joinCluster({ ...deps, wasMember: this.#wasMember }, signal);
       this.#refusal = undefined;
       // This server has been added, so remove the `joining` marker from its data directory.
       // Normally `RaftStateTracker` removes it once the local log lists this server as a member, but
@@ -215,7 +218,20 @@ export class ClusterEntry {
     else this.#keepAddressCurrent(this.#founding.cluster, signal).catch(this.#deps.fatal);
   }
 
+  /** Returns whom to ask for a place in the cluster, or undefined if that is up to an operator. */
+  async #serversToJoin(): Promise<readonly string[] | undefined> {
+    const { config, identity, raft, raftState } = this.#deps;
+    await raftState.until(() => true);
+    const { servers } = raft.consensus.latest.configuration;
+    if (servers.length === 1 && servers[0]?.id === identity.id) return [];
+    const others = config.join ?? config.cluster?.filter((one) => one !== identity.address);
+    // A moved server that lists only itself learns of the leader once the other members find it.
+    return others?.length === 0 ? [identity.address] : others;
+  }
+
   #keepAddressCurrent(cluster: string, signal: AbortSignal): Promise<void> {
+    // From here on, a request to the leader may move this server, but never add it.
+    this.#wasMember = true;
     const { config, dial, identity, raft } = this.#deps;
     const deps = {
       ...this.#deps,
@@ -254,10 +270,10 @@ export class ClusterEntry {
     if (this.#founding !== undefined) raft.useCluster(this.#founding.cluster);
   }
 
-  async #place(): Promise<Place> {
-    const { config, directory } = this.#deps;
+  #place(): Place {
+    const { config } = this.#deps;
     const host = [config.listen ?? [], localIps()].flat().join(' ');
-    return { host, isPinned: (await readPin(directory.path)) !== undefined };
+    return { host, isPinned: config.moves === 'manual' };
   }
 
   /**

@@ -6,6 +6,7 @@ import {
   reportsOfMembers,
 } from '../admin/member-reports.ts';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
+import { removalNotice } from '../base/removal-notice.ts';
 import type { Subscriptions } from '../changes/live/subscriptions.ts';
 import { memberLogs } from '../cluster/members/cluster-view.ts';
 import type { RaftThreadStatus } from '../cluster/raft-thread/services.ts';
@@ -25,12 +26,7 @@ import type { LogEntry } from '../observe/server-log.ts';
 import { sharedSettings } from '../observe/shared-settings.ts';
 import type { SlowStatements, SlowText } from '../observe/slow-statements.ts';
 import type { ArchiveContents, Status } from '../observe/status.ts';
-import {
-  afterRemoval,
-  reasonForNoLeader,
-  serverStatuses,
-  toleratedFailures,
-} from '../observe/status-report.ts';
+import { reasonForNoLeader, serverStatuses, toleratedFailures } from '../observe/status-report.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
@@ -123,10 +119,8 @@ export class ServerOperations implements Operations {
   addTo(report: Report): Report {
     if (report.member === undefined) return report;
     const conditions = this.#ownConditions(report.member.hasSetAside === true);
-    // Without the flag, --moves is whatever the data directory has recorded.
-    const moves = report.isPinned ? 'manual' : 'auto';
     const settings = {
-      ...sharedSettings({ ...this.#modules.settings.current, moves }),
+      ...sharedSettings(this.#modules.settings.current),
       ...(this.#deps.config.witness ? {} : sharedSql(this.#modules.sql.loaded)),
     };
     const { encryption, isSoleWriter: writesArchive } = this.#modules.archive()?.status ?? {};
@@ -248,7 +242,7 @@ export class ServerOperations implements Operations {
       isLockedOut: this.#isLockedOut(),
     });
     if (leader === undefined && known !== undefined && (await this.#wasRemoved(known)))
-      return { ...overview, advice: [`this server was removed from the cluster: ${afterRemoval}`] };
+      return { ...overview, advice: [removalNotice] };
     const { loopbackAdvice } = this.#modules.replication.names;
     const cloneAdvice = entry.clone.state === 'isolated' ? entry.clone.advice : undefined;
     const advice = [cloneAdvice ?? [], loopbackAdvice ?? [], overview.advice].flat();

@@ -38,13 +38,13 @@ export const clusterSettings = {
     doc: 'Whether an empty server with a local address starts a cluster; on by default',
     note: 'With --no-bootstrap, the server waits until `dqlited cluster add` adds it to a cluster.',
   }),
-  moves: optional({
+  moves: setting({
     kind: choice(['auto', 'manual']),
-    unset: 'as at the previous start, and at first auto',
+    fallback: 'manual',
     group: 'cluster',
     shares: 'value',
     doc: 'With manual, a data directory needs --confirm-move to run at a new address',
-    note: 'Set it on every server before you [copy disks](../operations/copies.md#make-a-staging-copy).',
+    note: 'If addresses change at every start, give `auto` to every server, at every start. A [copy](../operations/copies.md#with-automatic-moves) of a stopped member can then take its place.',
   }),
   confirmMove: optional({
     kind: address,

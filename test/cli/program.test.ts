@@ -443,13 +443,7 @@ t.test('status and doctor read the data directory of a server', async (t) => {
   const doctor = await dqlited(['doctor', dataDir, '--json']);
   t.match(doctor, { code: done });
   t.match(JSON.parse(doctor.out), { identity: { id: 3 }, startable: true, lastIndex: 2 });
-  const other = await dqlitedProcess([
-    'start',
-    '--data-dir',
-    dataDir,
-    '--address',
-    '127.0.0.1:21498',
-  ]);
+  const other = await dqlitedProcess(['start', '--data-dir', dataDir, '--id', '4']);
   t.match(other, { code: failed, err: /belongs to server 3 at 127\.0\.0\.1/ });
 });
 

@@ -13,7 +13,7 @@ function causes(...all) {
 t.test('every row that says so is compared', async (t) => {
   const shared = settingNames.filter((name) => settingOf(name).shares !== 'nothing');
   t.strictSame(
-    Object.keys(settingsWith({ backupTo: '/archive' })),
+    Object.keys(settingsWith({ backupTo: '/archive' })).map((key) => key.split(' ')[0]),
     shared.map((name) => flagOf(name).split(' ')[0]),
   );
 });
@@ -28,6 +28,13 @@ t.test('a difference names the flag and the servers', async (t) => {
   ]);
   const witness = settingsWith({ witness: 'true', engine: 'wa-sqlite', cluster: '127.0.0.1:9001' });
   t.strictSame(causes(usual, witness), [], 'a witness runs no SQL');
+});
+
+t.test("the default of --moves does not differ from 0.7.0's", async (t) => {
+  t.strictSame(causes(settingsWith({}), { '--moves': 'auto' }), []);
+  t.strictSame(causes(settingsWith({}), settingsWith({ moves: 'auto' })), [
+    '--moves auto is not set on db1:9001; set on db2:9001',
+  ]);
 });
 
 t.test('the same settings do not differ from those that 0.6.0 reports', async (t) => {

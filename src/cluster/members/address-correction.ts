@@ -1,6 +1,7 @@
 import type { Member } from '../../admin/cluster.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
+import { removalNotice } from '../../base/removal-notice.ts';
 import type { Report } from '../../protocol/report.ts';
 import type { Sender, Transition } from '../../raft/events.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
@@ -76,10 +77,10 @@ async function correct(deps: AddressCorrectionDependencies, signal: AbortSignal)
   if (leader === undefined) return {};
   const isLeader = leader.id === identity.id;
   const members = await membersAt(isLeader ? identity.address : leader.address);
-  if (members === undefined) return {};
-  // A server that has been removed must not add itself again.
-  const recorded = addressIn(members, identity) ?? identity.address;
-  if (recorded === identity.address) return { next: 'rest' };
+  if (members === undefined || members.length === 0) return {};
+  const recorded = addressIn(members, identity);
+  if (recorded === undefined) logger.warn({ id: identity.id }, removalNotice);
+  if (recorded === undefined || recorded === identity.address) return { next: 'rest' };
 
   const there = await reportAt(recorded);
   if (there?.id === identity.id) {

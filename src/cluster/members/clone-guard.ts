@@ -40,6 +40,8 @@ export interface CloneGuardDependencies {
   readonly run: string;
   /** Whether this server listens on another address than its own (--listen). */
   readonly listensElsewhere: boolean;
+  /** Whether a new address needs no check, because this server could harm nobody as a copy. */
+  readonly movesFreely: boolean;
   readonly directory: Pick<DataDirectory, 'cluster' | 'founding' | 'joining' | 'path'>;
   /** The durable note of the address at which this clone's original was seen. */
   readonly marker: { read(): Promise<string | undefined>; write(original: string): Promise<void> };
@@ -147,8 +149,8 @@ export class CloneGuard {
 
   /** Returns the previous address, if this server has yet to announce its new one. */
   async #formerAddress(): Promise<string | undefined> {
-    const { directory, identity } = this.#deps;
-    if (!(await directory.joining())) return undefined;
+    const { directory, identity, movesFreely } = this.#deps;
+    if (movesFreely || !(await directory.joining())) return undefined;
     const address = (await directory.cluster())?.find(({ id }) => id === identity.id)?.address;
     return address === identity.address ? undefined : address;
   }
@@ -198,7 +200,7 @@ export class CloneGuard {
     if (verdict.kind === 'genuine' && verdict.unheard?.length) {
       logger.warn(
         { unheard: verdict.unheard },
-        'moving to a new address without a check by every member: if this is an outdated copy, acknowledged writes may be lost (see --moves)',
+        'moving to a new address without a check by every member: if this is an outdated copy, acknowledged writes may be lost',
       );
     }
     const { because } = this;

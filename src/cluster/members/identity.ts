@@ -3,7 +3,7 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Server } from '../../protocol/log.ts';
 import { StartFailure } from '../../runtime/process/start-failure.ts';
 import type { Config } from '../../settings/config.ts';
-import type { Identity } from '../../storage/directory/app-files.ts';
+import { type Identity, isMoving, markMoving } from '../../storage/directory/app-files.ts';
 import {
   bootstrap,
   generatedServerId,
@@ -18,6 +18,7 @@ import { identityFindings, inspectDirectory } from '../../storage/recovery/inspe
 import { setWrongDataAside } from './divergence.ts';
 import { leaveOwnCluster } from './leave-own-cluster.ts';
 import { discardDamagedVote, requireAdmissionIfEmpty } from './lost-state.ts';
+import { moveAdvice } from './move-advice.ts';
 
 /**
  * The id of the server that bootstraps a cluster, unless --id is given. C dqlite servers use the
@@ -33,8 +34,8 @@ const nanosecondsPerMs = 1_000_000n;
  * directory.
  *
  * If the configuration has a new address, it replaces the stored one: this server rejoins its
- * cluster, and the leader updates the address. That requires --cluster or --join. Without either,
- * the other servers cannot be notified, so startup fails.
+ * cluster, and the leader updates the address. If there are other members, that requires --cluster or
+ * --join. Without either, they cannot be notified, so startup fails.
  *
  * @param claim called with a new address before it is stored. It must reject if this server cannot
  * be reached there, in which case the directory is left unchanged.
@@ -54,6 +55,37 @@ export async function establishIdentity(
   return identity;
 }
 
+/** Returns whether the directory's server has been in a cluster, so that it must not be added again. */
+export async function wasMember(directory: DataDirectory, disk: Disk): Promise<boolean> {
+  const [own, fresh] = await Promise.all([directory.identity(), isFresh(disk, directory.path)]);
+  if (own === undefined) return !fresh;
+  if (!(await directory.joining()) || (await isMoving(directory.path, own.id))) return true;
+  if (fresh) return false;
+  // A new server may have received the log of the member that it is going to replace.
+  const { configuration } = await inspectDirectory(disk, directory.path);
+  return configuration?.value.servers.some(({ id }) => id === own.id) === true;
+}
+
+/**
+ * Returns this server's entry in its log if that lists no other member. cluster.yaml is no proof,
+ * because it lists only this server until the first entries have arrived.
+ */
+async function onlyMember(directory: DataDirectory, disk: Disk): Promise<Server | undefined> {
+  if ((await directory.cluster())?.length !== 1) return undefined;
+  const { configuration } = await inspectDirectory(disk, directory.path);
+  const [first, second] = configuration?.value.servers ?? [];
+  return second === undefined && first?.id === (await directory.identity())?.id ? first : undefined;
+}
+
+/** An only member without an archive shares nothing with whatever runs at its old address. */
+export async function movesFreely(
+  config: Pick<Config, 'backupTo'>,
+  directory: DataDirectory,
+  disk: Disk,
+): Promise<boolean> {
+  return config.backupTo === undefined && (await onlyMember(directory, disk)) !== undefined;
+}
+
 async function identityOf(
   config: Config,
   directory: DataDirectory,
@@ -64,27 +96,26 @@ async function identityOf(
   const remembered = await directory.identity();
   const joining = await directory.joining();
   if (remembered !== undefined) {
-    // `isAlone` means that this server is the only member of its cluster. That is never true of a
-    // server with an identity but no log (`fresh`): it is joining an existing cluster, even if it
-    // does not know the other members yet.
-    const isAlone = !fresh && (await directory.cluster())?.length === 1;
-    const contradiction = contradictionOf(config, directory.path, remembered, isAlone);
+    const contradiction = contradictionOf(config, directory.path, remembered);
     if (contradiction === undefined) {
       if (!fresh && !joining) await checkOwnId(directory, disk, remembered);
       return remembered;
     }
-    if (!(fresh && joining) && mayMove(config, remembered, isAlone)) {
+    if (
+      (await wasMember(directory, disk)) &&
+      (await mayMove(config, directory, disk, remembered))
+    ) {
       await claim(config.address);
       const moved = { ...remembered, address: config.address };
       // Write the `joining` marker, which makes the server announce its address to the cluster at
       // startup, before storing the new address. Otherwise, after a crash between the two writes,
       // the server would never announce that address.
-      await directory.markJoining(true);
+      await markMoving(directory.path, moved.id);
       await directory.writeIdentity(moved);
       return moved;
     }
     if (!fresh) throw new StartFailure(await withDoubt(contradiction, directory, disk, remembered));
-    if (!joining) throw new StartFailure(contradiction);
+    if (await wasMember(directory, disk)) throw new StartFailure(contradiction);
   } else if (!fresh) {
     const member = await memberInLog(config, directory, disk, claim);
     await directory.writeIdentity(member);
@@ -136,11 +167,19 @@ function needsCluster(address: string): string {
 
 /**
  * Returns true if this server may switch to a new address: its id must be unchanged, and it must
- * know which servers to notify.
+ * know which servers to notify, if there are any.
  */
-function mayMove({ cluster, id, join }: Config, remembered: Identity, isAlone: boolean): boolean {
-  const isSame = id === undefined || cluster !== undefined || id === remembered.id;
-  return isSame && !isAlone && (cluster ?? join) !== undefined;
+async function mayMove(
+  { cluster, id, join }: Config,
+  directory: DataDirectory,
+  disk: Disk,
+  remembered: Identity,
+): Promise<boolean> {
+  if (id !== undefined && cluster === undefined && id !== remembered.id) return false;
+  const member = await onlyMember(directory, disk);
+  if (member === undefined) return (cluster ?? join) !== undefined;
+  // Outside a move, any other address in info.yaml is a sign of damage.
+  return member.address === remembered.address || directory.joining();
 }
 
 /**
@@ -151,17 +190,14 @@ function contradictionOf(
   config: Config,
   path: string,
   { id, address }: Identity,
-  isAlone: boolean,
 ): string | undefined {
   const owner = `${path} belongs to server ${id} at ${address}`;
   if (config.id !== undefined && config.cluster === undefined && config.id !== id) {
     return `${owner}: omit --id, or choose another --data-dir`;
   }
   if (config.origins.address === 'default' || config.address === address) return undefined;
-  const change = isAlone
-    ? `dqlited recover ${path} --member ${id}=${config.address}`
-    : 'start it with --cluster or --join, and the addresses of the other servers';
-  return `${owner}, and the cluster uses this address: start it with --address ${address} (and --listen, if it must listen on another address). To change the address: ${change}`;
+  const list = ', and with the other servers in --cluster or --join';
+  return `${owner}, and the cluster uses this address: start it with --address ${address} (and --listen, if it must listen on another address). ${moveAdvice(path, id, config.address, list)}`;
 }
 
 /** @throws StartFailure if the other files prove that the ID in info.yaml is damaged */

@@ -2,6 +2,7 @@ import { ClientError, type Dial } from '../../../packages/client/src/internal.ts
 import { Cluster, membersKnownBy } from '../../admin/cluster.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
+import { removalNotice } from '../../base/removal-notice.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
@@ -16,8 +17,10 @@ const pauseMs = 250;
 
 export interface JoinDependencies {
   readonly identity: Identity;
-  /** The addresses of other servers in the cluster. */
+  /** The addresses of other servers in the cluster, or none if this is its only member. */
   readonly servers: readonly string[];
+  /** Whether this server has been a member, so that it may only announce its address. */
+  readonly wasMember: boolean;
   /** Connects to those servers. */
   readonly dial: Dial;
   readonly consensus: Pick<Consensus, 'change'>;
@@ -35,7 +38,8 @@ export interface JoinDependencies {
 export async function joinCluster(deps: JoinDependencies, signal: AbortSignal): Promise<void> {
   const over = new AbortController();
   const ended = anySignal([signal, over.signal]);
-  await Promise.race([askLeader(deps, ended), moveAsLeader(deps, ended)]);
+  const asking = deps.servers.length > 0 ? [askLeader(deps, ended)] : [];
+  await Promise.race([...asking, moveAsLeader(deps, ended)]);
   over.abort();
 }
 
@@ -82,7 +86,7 @@ async function moveAsLeader(deps: JoinDependencies, signal: AbortSignal): Promis
 }
 
 async function askLeader(
-  { dial, identity: self, logger, refused, servers }: JoinDependencies,
+  { dial, identity: self, logger, refused, servers, wasMember }: JoinDependencies,
   signal: AbortSignal,
 ): Promise<void> {
   const cluster = new Cluster(servers, dial);
@@ -92,6 +96,8 @@ async function askLeader(
       const attempt = anySignal([signal, AbortSignal.timeout(attemptTimeoutMs)]);
       const { members } = await cluster.members(attempt);
       if (members.some(({ id, address }) => id === self.id && address === self.address)) return;
+      if (wasMember && !members.some(({ id }) => id === self.id))
+        throw new ClientError('refused', removalNotice);
       await cluster.join(self.id, self.address, attempt);
       logger.info({ servers }, 'joined the cluster');
       return;

@@ -59,7 +59,7 @@ export interface ClusterView {
   serverAt(
     address: string,
   ): Promise<
-    | (Pick<Report, 'id' | 'address' | 'lineage' | 'version'> & CapabilityReport)
+    | (Pick<Report, 'id' | 'address' | 'lineage' | 'version' | 'wasMember'> & CapabilityReport)
     | 'stalled'
     | undefined
   >;

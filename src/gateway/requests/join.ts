@@ -74,6 +74,7 @@ export async function changeFor(
     if (refusal !== undefined) throw DqliteError.of('duplicateServerId', refusal);
     return { kind: 'move', id, address };
   }
+  if (here.wasMember) throw DqliteError.of('serverNotFound', 'it was removed from the cluster');
   const knowsExtensions = supports(here, 'allEntries');
   if (former === undefined) return { kind: 'add', id, address, knowsExtensions };
   // Another member, `former`, is registered at the joining server's address. Either it has lost its

@@ -169,6 +169,16 @@ export async function markJoining(directory: string, joining: boolean): Promise<
   else await unlink(path).catch(ignoreMissing);
 }
 
+/** Creates a `join` file that asks only for a new address for the member `id`. */
+export function markMoving(directory: string, id: ServerId): Promise<void> {
+  return replace(join(directory, joinName), `${id}\n`);
+}
+
+/** Returns whether `markMoving` has written the `join` file for the member `id`. */
+export async function isMoving(directory: string, id: ServerId): Promise<boolean> {
+  return (await readOptional(join(directory, joinName))) === `${id}\n`;
+}
+
 async function exists(path: string): Promise<boolean> {
   return stat(path).then(
     () => true,

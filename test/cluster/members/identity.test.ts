@@ -45,18 +45,14 @@ t.test('an address that does not work is not written into the data directory', a
   );
 });
 
-t.test(
-  'a server with a log refuses another address, and says how to change the address',
-  async (t) => {
-    const path = await temporaryDirectory(t);
-    await identify(path, { address: '127.0.0.1:1' });
+t.test('an only member keeps its id at another address', async (t) => {
+  const path = await temporaryDirectory(t);
+  await identify(path, { address: '127.0.0.1:1' });
 
-    await t.rejects(identify(path, { address: '127.0.0.2:1' }), {
-      message: `To change the address: dqlited recover ${path} --member 1=127.0.0.2:1`,
-    });
-    await t.rejects(identify(path, { id: '2' }), { message: /omit --id/ });
-  },
-);
+  await t.rejects(identify(path, { id: '2' }), { message: /omit --id/ });
+  for (const address of ['127.0.0.2:1', '127.0.0.3:1'])
+    t.same(await identify(path, { address }), { id: 1n, address });
+});
 
 t.test(
   'a server that was alone leaves its own cluster for --cluster or --join, if nobody wrote',
@@ -117,8 +113,11 @@ t.test('a server that has joined a cluster starts no new cluster without --join'
   t.match(await identify(path, { address: '127.0.0.1:1' }), spare);
   t.ok(await isFresh(disk, path), 'a spare has no log');
   await t.rejects(identify(path, { address: '127.0.0.2:1' }), {
-    message: /start it with --cluster or --join/,
+    message:
+      /--confirm-move 127.0.0.2:1, and with the other servers in --cluster or --join.* --new-archive/,
   });
+  for (const address of ['127.0.0.2:1', '127.0.0.3:1'])
+    t.same(await identify(path, { address, join: 'c:1' }), { id: spare.id, address });
 });
 
 t.test(

@@ -63,10 +63,10 @@ t.test('all servers get new addresses at once, and lose no acknowledged write', 
 });
 
 t.test(
-  'machines that get the addresses of each other need no other command',
+  'with --moves auto, machines that get the addresses of each other need no other command',
   { skip: namespacesMissing() ?? false },
   async (t) => {
-    const hosts = await SeparateHosts.start(t, 3, ['--role-interval', '200']);
+    const hosts = await SeparateHosts.start(t, 3, ['--role-interval', '200', '--moves', 'auto']);
     const cluster = new Cluster(hosts.addresses);
     const before = await cluster.members(AbortSignal.timeout(30_000));
     const load = await Load.start(hosts.addresses);
@@ -99,8 +99,8 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
   suspend(original);
   const isFile = (path: string): boolean => !path.endsWith('.sock');
   await cp(servers.directory(2), directory, { recursive: true, filter: isFile });
-  const flags = ['--cluster', servers.addresses.join()];
   const port = await lastingPort();
+  const flags = ['--cluster', servers.addresses.join(), '--confirm-move', `127.0.0.1:${port}`];
   const copy = launchServer(daemonCommand({ id: 'generated', directory, port, flags }));
   t.teardown(() => copy.server.kill());
   copy.ready.catch(() => {});

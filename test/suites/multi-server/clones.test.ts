@@ -17,6 +17,9 @@ import { Listed, untilThreeVoters } from './listed.ts';
 
 t.setTimeout(240_000);
 
+/** By default, a copy would not even start. */
+const auto = ['--moves', 'auto'];
+
 const copy = (from, to) =>
   cp(from, to, { recursive: true, filter: (path) => !path.endsWith('.sock') });
 const post = (address, body) => fetch(`http://${address}/app?format=csv`, { method: 'POST', body });
@@ -60,7 +63,7 @@ async function checkStaysOut(t, address, cause) {
 }
 
 t.test('a clone of three servers cannot touch its original', async (t) => {
-  const [production, staging] = [await Listed.of(t, 3), await Listed.of(t, 3)];
+  const [production, staging] = [await Listed.of(t, 3, auto), await Listed.of(t, 3, auto)];
   const launchClone = (at) => void staging.launch(at).catch(() => {});
   await production.startAll();
   await post(production.addresses[0], 'CREATE TABLE orders AS VALUES (1), (2), (3)');
@@ -164,7 +167,7 @@ t.test('servers that move together may all list just one of them', async (t) => 
 });
 
 t.test('the members refuse outdated copies that started while all were down', async (t) => {
-  const [production, staging] = [await Listed.of(t, 3), await Listed.of(t, 3)];
+  const [production, staging] = [await Listed.of(t, 3, auto), await Listed.of(t, 3, auto)];
   const startProduction = async (count) => {
     await production.startAll();
     for (const address of production.addresses) {

@@ -68,11 +68,11 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
   await shows(t, first, []);
   await third.process.kill();
   await shows(t, first, ['no_spare_voter']);
-  const flags = ['--engine', 'wa-sqlite', '--moves', 'manual'];
+  const flags = ['--engine', 'wa-sqlite', '--moves', 'auto'];
   await cluster.start(third, ['--backup-to', await temporaryDirectory(t), ...flags]);
   const differing = await shows(t, second, ['settings_differ']);
   t.match(differing, /--engine is sqlite-wasm on .*; wa-sqlite on/);
-  t.match(differing, /--moves is auto on .*; manual on/);
+  t.match(differing, /--moves auto is not set on .*; set on/);
   t.match(
     differing,
     `--backup-to is not set on ${first.address}, ${second.address}; set on ${third.address}`,

@@ -18,6 +18,8 @@ export class Listed {
   preload: string | undefined;
   /** Extra flags for individual servers. */
   readonly ownFlags = new Map<number, readonly string[]>();
+  /** The servers whose next starts confirm a move. */
+  readonly #moved = new Set<number>();
 
   static async of(t: Test, count: number, flags: readonly string[] = []): Promise<Listed> {
     const ports = [];
@@ -51,6 +53,7 @@ export class Listed {
    */
   launch(at: number): Promise<void> {
     const flags = ['--cluster', this.addresses.join(','), ...(this.ownFlags.get(at) ?? [])];
+    if (this.#moved.has(at)) flags.push('--confirm-move', this.addresses[at] ?? '');
     const port = this.#ports[at] ?? 0;
     const directory = this.directory(at);
     const { preload } = this;
@@ -75,6 +78,7 @@ export class Listed {
   async move(at: number): Promise<void> {
     await this.kill(at);
     this.#ports[at] = await lastingPort();
+    this.#moved.add(at);
     await this.start(at);
   }
 
@@ -82,6 +86,7 @@ export class Listed {
   async moveAll(ports: readonly number[]): Promise<void> {
     await Promise.all(this.#ports.map((_, at) => this.kill(at)));
     this.#ports.splice(0, this.#ports.length, ...ports);
+    for (const at of this.#ports.keys()) this.#moved.add(at);
   }
 
   /** Kills a server and wipes its disk. */

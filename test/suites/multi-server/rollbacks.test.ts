@@ -14,6 +14,8 @@ import { Listed, untilThreeVoters } from './listed.ts';
 
 t.setTimeout(240_000);
 
+const auto = ['--moves', 'auto'];
+
 const copy = (from, to) =>
   cp(from, to, { recursive: true, filter: (path) => !path.endsWith('.sock') });
 
@@ -68,8 +70,8 @@ const untilStatusSays = async (directory, pattern) => {
 for (const where of ['its own address', 'a new address']) {
   t.test(`a disk that is rolled back at ${where} elects no leader`, async (t) => {
     const isInPlace = where === 'its own address';
-    const servers = await startedCluster(t, isInPlace ? ['--moves', 'manual'] : []);
-    const spare = await Listed.of(t, 1);
+    const servers = await startedCluster(t, isInPlace ? [] : auto);
+    const spare = await Listed.of(t, 1, auto);
     await snapshot(servers, 0, spare.directory(0));
     await writeUntilSeen(servers, 0, 2);
     await servers.kill(2);
@@ -126,7 +128,7 @@ t.test("an only voter that is rolled back leaves a standby's writes alone", asyn
 });
 
 t.test('a cluster starts from snapshots of all its disks, with the newest data', async (t) => {
-  const [servers, restored] = [await startedCluster(t), await Listed.of(t, 3)];
+  const [servers, restored] = [await startedCluster(t), await Listed.of(t, 3, auto)];
   await snapshot(servers, 0, restored.directory(0));
   await writeUntilSeen(servers, 0, 1);
   await snapshot(servers, 1, restored.directory(1));
@@ -152,6 +154,8 @@ t.test('a disk that is rolled back to before a move rejoins at its old address',
   const [servers, moved] = [await startedCluster(t), await Listed.of(t, 3)];
   await Promise.all([0, 1, 2].map((at) => servers.kill(at)));
   for (const at of [0, 1, 2]) await copy(servers.directory(at), moved.directory(at));
+  for (const [at, address] of moved.addresses.entries())
+    moved.ownFlags.set(at, ['--confirm-move', address]);
   await moved.startAll();
   await writeUntilSeen(moved, 0, 1);
   await writeUntilSeen(moved, 0, 2);

@@ -77,7 +77,15 @@ t.test('an outdated copy stays out, whoever is down', needsSite, async (t) => {
     // With the members in its list and its original down, the copy would be admitted in its place.
     const mayList = row.name === 'same' || (row.down === 'nobody' && row.starts === 'last');
     const list = row.list === 'itself' || !mayList ? `${name}:9001` : site.list.join();
-    site.start(4, ['--address', `${name}:9001`, '--cluster', list]);
+    // Without a confirmation, a copy with a new name would not even start.
+    site.start(4, [
+      '--address',
+      `${name}:9001`,
+      '--confirm-move',
+      `${name}:9001`,
+      '--cluster',
+      list,
+    ]);
     const untilCopySays = (pattern: RegExp) =>
       until(
         () => pattern.test(site.log(4)),
@@ -118,6 +126,8 @@ t.test('a complete copy has moved, even after a crash under load', needsSite, as
     const start = (n: number, list: number[]) =>
       site.start(n, [
         '--address',
+        `db${n}.test:9001`,
+        '--confirm-move',
         `db${n}.test:9001`,
         '--cluster',
         list.map((one) => `db${one}.test:9001`).join(),

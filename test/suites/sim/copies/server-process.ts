@@ -255,6 +255,7 @@ export class ServerProcess {
       identity: { id: directory.id, address },
       run: this.#run,
       listensElsewhere: false,
+      movesFreely: false,
       directory: {
         path: '/data',
         cluster: async () => directory.members,
