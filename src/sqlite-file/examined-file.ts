@@ -35,7 +35,7 @@ export class DamagedFile extends Failure {
       ? '. If its own program can read it, load it with `dqlited import --skip-check`'
       : '';
     super(
-      `SQLite cannot read ${name}, which is damaged (${finding}): copy it again, or save its rows with \`sqlite3 ${name} .recover\`${orSkip}`,
+      `SQLite cannot read ${name}, which is damaged (${finding}): copy it again, or import it with --skip-check and save its readable rows with \`dqlited sql DATABASE .dump\`${orSkip}`,
     );
     this.finding = finding;
   }
