@@ -179,8 +179,6 @@ export interface ContendedDatabase {
 export type DeltaReport = {
   /** The value of --page-deltas. */
   readonly isOn: boolean;
-  /** Whether the data directory may contain deltas, which releases before 0.4.0 cannot read. */
-  readonly areStored: boolean;
   /** The last entry that the member's newest snapshot or checkpoint covers. */
   readonly snapshotIndex: number;
   /** The index of a delta that does not match the member's pages, or 0 if there is none. */
@@ -342,11 +340,11 @@ function logReportOf(value: unknown): LogReport {
 }
 
 function deltaReportOf(value: unknown): DeltaReport {
-  const { areStored, isOn, mismatchIndex, snapshotIndex } = objectOf(value);
+  const { isOn, mismatchIndex, snapshotIndex } = objectOf(value);
   if (typeof snapshotIndex !== 'number' || typeof mismatchIndex !== 'number') {
     throw malformed('deltas');
   }
-  return { isOn: isOn === true, areStored: areStored !== false, snapshotIndex, mismatchIndex };
+  return { isOn: isOn === true, snapshotIndex, mismatchIndex };
 }
 
 function conditionOf(value: unknown): ReportedCondition {

@@ -161,7 +161,6 @@ export class ClusterEntry {
       appendMs: node?.typicalAppendMs,
       deltas: {
         isOn: config.pageDeltas === 'on',
-        areStored: node?.hasDeltas !== false,
         snapshotIndex: node?.raft?.snapshotIndex ?? 0,
         mismatchIndex: this.#deps.machine.mismatchIndex ?? 0,
       },

@@ -171,11 +171,6 @@ export class DiskRaftStore implements RaftStore, CheckpointStore {
     this.#snapshots.retainForReader(index);
   }
 
-  /** Whether the log may contain deltas. */
-  get hasDeltas(): boolean {
-    return this.#segments === undefined || this.#deltas.exists;
-  }
-
   /**
    * See `compactStep`.
    * @param onRemoved called with the last entry that has been removed

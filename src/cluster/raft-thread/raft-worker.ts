@@ -206,8 +206,7 @@ class RaftWorker implements RaftThreadService {
   }
 
   status(): RaftThreadStatus {
-    const { hasDeltas } = this.#store;
-    return { ...this.#node.status(), hasDeltas, longestTurn: this.#turns.longest };
+    return { ...this.#node.status(), longestTurn: this.#turns.longest };
   }
 
   async rescue(checksum: number, response: SharedArrayBuffer): Promise<void> {

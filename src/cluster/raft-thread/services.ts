@@ -129,8 +129,6 @@ export interface MainThreadService {
 /** The status of Raft and of the Raft thread itself. */
 export interface RaftThreadStatus extends RaftNodeStatus {
   readonly longestTurn: LongTurn;
-  /** Whether the log on disk may contain deltas. */
-  readonly hasDeltas: boolean;
 }
 
 /**

@@ -11,9 +11,9 @@ export const deltaMarkerName = 'deltas';
  * does not read the whole log, so a marker file remembers it.
  */
 export class DeltaMarker {
-  exists = false;
   readonly #disk: Disk;
   readonly #directory: string;
+  #exists = false;
 
   constructor(disk: Disk, directory: string) {
     this.#disk = disk;
@@ -22,12 +22,12 @@ export class DeltaMarker {
 
   /** Initializes from a directory listing. */
   found(names: readonly string[]): void {
-    this.exists = names.includes(deltaMarkerName);
+    this.#exists = names.includes(deltaMarkerName);
   }
 
   /** Returns whether `create` must complete before these entries are appended. */
   isNeededFor(entries: readonly Entry[]): boolean {
-    return !this.exists && entries.some(isDelta);
+    return !this.#exists && entries.some(isDelta);
   }
 
   async create(): Promise<void> {
@@ -35,6 +35,6 @@ export class DeltaMarker {
     await removeIfPresent(this.#disk, path);
     await writeWhole(this.#disk, path, Buffer.alloc(0));
     await this.#disk.syncDirectory(this.#directory);
-    this.exists = true;
+    this.#exists = true;
   }
 }

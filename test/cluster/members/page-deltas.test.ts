@@ -2,7 +2,7 @@ import t from 'tap';
 import { MismatchRepair } from '../../../src/cluster/members/mismatch-repair.ts';
 
 const server = (id: number) => ({ id: BigInt(id), address: String(id), role: 'voter' });
-const deltas = { isOn: true, areStored: true, snapshotIndex: 0, mismatchIndex: 0 };
+const deltas = { isOn: true, snapshotIndex: 0, mismatchIndex: 0 };
 
 t.test(
   'servers with a mismatch start over one at a time, once the leader has a snapshot',
