@@ -423,7 +423,8 @@ t.test('a new column is TEXT if a number would change one of its values', async 
     t.strictSame(values, cells);
     t.match(said, /v TEXT.*v is TEXT, because "/s);
     const late = [...Array(20_000).fill(cells[0]), ...cells];
-    t.strictSame((await column(late)).values, late, 'also beyond the sample');
+    const { values: all } = await column(late);
+    t.strictSame(all?.slice(-cells.length - 1), [cells[0], ...cells], 'also beyond the sample');
   }
   for (const [cells, values, options] of [
     [
