@@ -133,8 +133,6 @@ export interface MemberReport {
   readonly log?: LogReport | undefined;
   /** The member's current health problems. Releases before 0.3.0 omit this. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
-  /** Identifies the process that writes the archive that the member sees. Releases before 0.7.0 omit this. */
-  readonly archiveWriter?: string | undefined;
   /** Whether the member is certain that it is the only writer of the archive that it sees. */
   readonly writesArchive?: boolean | undefined;
   /**
@@ -255,7 +253,7 @@ function memberReportOf(value: unknown): MemberReport {
   const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable, writesArchive } =
     objectOf(value);
   const { appendMs, archiving, contended, deltas, failures, refusedMove, silent } = objectOf(value);
-  const { archiveWriter, log } = objectOf(value);
+  const { log } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
@@ -263,7 +261,6 @@ function memberReportOf(value: unknown): MemberReport {
     ...(silent !== undefined && { silent: arrayOf(silent).map(textOf) }),
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
-    ...(archiveWriter !== undefined && { archiveWriter: textOf(archiveWriter) }),
     ...(writesArchive === true && { writesArchive }),
     ...(archiving !== undefined && { archiving: archivingOf(archiving) }),
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),

@@ -49,7 +49,7 @@ t.test('the commands that look into a running server, and change it', async (t) 
   // Any finite query might beat the threshold, so run an endless one until the server itself has
   // measured more than that.
   const runSlow = async (mark: string): Promise<void> => {
-    const interrupted = t.rejects(database.query(`${sql} /* ${mark} */`).all(), /interrupted/);
+    const interrupted = t.rejects(database.query(`${sql} AS run_${mark}`).all(), /interrupted/);
     let slow: { id: number } | undefined;
     await until(
       async () => {
@@ -63,7 +63,7 @@ t.test('the commands that look into a running server, and change it', async (t) 
   };
   const logged = (mark: string): Promise<void> =>
     until(
-      () => daemon.log().includes(`/* ${mark} */`),
+      () => daemon.log().includes(`run_${mark}`),
       () => daemon.log(),
     );
   await runSlow('one');
@@ -77,5 +77,5 @@ t.test('the commands that look into a running server, and change it', async (t) 
   await run('settings', 'log-level', 'info');
   await runSlow('three');
   await logged('three');
-  t.notMatch(daemon.log(), '/* two */', 'there was no warning while the level was error');
+  t.notMatch(daemon.log(), 'run_two', 'there was no warning while the level was error');
 });

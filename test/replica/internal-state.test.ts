@@ -7,7 +7,13 @@ import { pagesOfSettings } from '../../src/replica/settings-file.ts';
 import { PageServer } from '../../src/sqlite-bridge/server/page-server.ts';
 import { headerPage, machineWithConsensus } from './state-support.ts';
 
-const builtIn = { transactions: 'locking', changes: false, ids: 'ordered', foreignKeys: 'auto' };
+const builtIn = {
+  transactions: 'locking',
+  changes: false,
+  ids: 'ordered',
+  foreignKeys: 'auto',
+  quotedStrings: 'auto',
+};
 const deletion = headerPage(0);
 const claim = (id: string, state: string, databases: string[], silentAt = 0) => {
   return { id, state, databases, silentAt, name: 'job', durationMs: 5000, cluster: 'c' };

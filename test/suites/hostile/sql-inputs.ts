@@ -145,8 +145,6 @@ const harmless: readonly HostileInput[] = [
   `SELECT 1${' UNION ALL SELECT 1'.repeat(600)}`,
   `SELECT * FROM ${Array.from({ length: 70 }, (_, i) => `(SELECT 1) t${i}`).join()}`,
   `CREATE TABLE wide (${Array.from({ length: 2001 }, (_, i) => `c${i}`).join()})`,
-  'BEGIN; BEGIN; COMMIT; COMMIT; ROLLBACK',
-  'SAVEPOINT a; SAVEPOINT b; RELEASE c; ROLLBACK TO a',
   ';;;;;;',
   `/*${'*'.repeat(100000)}`,
   'CREATE VIRTUAL TABLE f USING fts5(x)',
@@ -162,6 +160,14 @@ const harmless: readonly HostileInput[] = [
     'ROWS ["one"] (1:1) done',
   ),
 }));
+
+/** Scripts that fail inside their own transaction, which the client then has to end. */
+const failedScripts: readonly HostileInput[] = [
+  'BEGIN; BEGIN; COMMIT; COMMIT; ROLLBACK',
+  'SAVEPOINT a; SAVEPOINT b; RELEASE c; ROLLBACK TO a',
+].map((sql) =>
+  session(sql, [sql, `?${sql}`, 'ROLLBACK', '?SELECT 1 AS one'], 'ROWS ["one"] (1:1) done'),
+);
 
 const databaseEnds: readonly HostileInput[] = [
   session(
@@ -210,6 +216,7 @@ export const sqlInputs: readonly HostileInput[] = [
   ...returning,
   ...refused,
   ...harmless,
+  ...failedScripts,
   ...databaseEnds,
   ...names,
 ];
