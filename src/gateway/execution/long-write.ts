@@ -40,9 +40,11 @@ export function* writeOnThread(
   stopped: Stopped,
   wantsRows: boolean,
 ): Steps<ThreadResult> {
-  const { sqlThreads, writeAccess } = context;
-  // A second attempt would find the state in which the first has left the session's C extensions.
-  if (sqlThreads?.keepsSessions === true)
+  const { running, sqlThreads, writeAccess } = context;
+  // A write that has only moved for foreign code is probably short, and so keeps the lock. So does one
+  // whose second attempt would find the state in which the first has left the session's C extensions.
+  const isShort = sqlThreads?.hasForeignCode === true && !running.overBudget;
+  if (isShort || sqlThreads?.keepsSessions === true)
     return yield* writeLocked({ context, stopped, wantsRows });
   writeAccess.release();
   return yield* writeAccess.asOnlyLongWrite(() => writeLong({ context, stopped, wantsRows }));

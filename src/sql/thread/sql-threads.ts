@@ -35,6 +35,8 @@ export interface SqlThreads {
    * @param minMs the duration that counts as long, if there are other signs that the statement is
    */
   wasLong(statement: Text, minMs?: number): boolean;
+  /** True if statements also move because they reach foreign code, however short they are. */
+  readonly hasForeignCode?: boolean;
   /** True if a thread keeps a connection for each session that it serves, for C extensions' state. */
   readonly keepsSessions: boolean;
   /** Closes that connection, if there is one. */

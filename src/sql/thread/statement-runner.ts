@@ -51,10 +51,12 @@ export class StatementRunner {
   readonly #databases = new Map<number, OpenView>();
   /** The connection of the session whose explicit transaction is on this thread. */
   #transaction: Used | undefined;
-  /** The connection that the lane keeps for its session. See `Job.keepsConnection`. */
+  /** The connection that stays open between transactions. See `#sessionConnection`. */
   #kept: Used | undefined;
   /** The schema that the last transaction of that connection began with. */
   #schemaCookie = 0;
+  /** There may be thousands of lanes, so they keep no spare memory. */
+  #isLane = false;
   /**
    * Why the statement was told to stop. It then fails with this error and commits nothing, whatever
    * SQLite reports, because foreign code may have ignored the error that it was given.
@@ -88,6 +90,7 @@ export class StatementRunner {
     this.#deps.store.memory.frames.addSpares(job.changes.spares);
     this.#takenBefore = 0;
     this.#stop = undefined;
+    this.#isLane = job.lane !== undefined;
     this.#defersForeignKeys = undefined;
     if (this.#transaction === undefined) this.#useSpillFile(job.changes.spill);
     this.#report(job.id, () => {
@@ -202,7 +205,7 @@ export class StatementRunner {
     if (!isKept) connection.close();
     else if (!this.#deps.engine.broken) connection.abandon('transaction');
     view.dropWritten();
-    if (isKept) this.#deps.store.memory.frames.dropSpares();
+    if (isKept && this.#isLane) this.#deps.store.memory.frames.dropSpares();
   }
 
   #report(id: number, run: () => void): void {
@@ -273,7 +276,7 @@ export class StatementRunner {
     open.view.show(job.version);
     const isPlainRead =
       job.kind === 'read' && job.transaction === undefined && job.lane === undefined;
-    if (isPlainRead && job.state?.customized === false && job.state.settings.length === 0) {
+    if (isPlainRead && job.state !== undefined && isPlain(job.state)) {
       // Discard the shared read connection if a statement has changed its state. This can happen
       // when a pragma is sent here because its SQL was too long to compile on the main thread.
       if (open.reader?.stateChanged === true) {
@@ -306,20 +309,26 @@ export class StatementRunner {
   }
 
   /**
-   * A connection that has written could still cache the pages and the schema of a discarded
-   * transaction, so it is reused only where its extensions need that.
+   * Keeps the connection of a session with C extensions. Short writes that come only for foreign code
+   * share one, as long as it has no settings, because opening one takes longer than they do.
    */
   #sessionConnection(job: Job, view: DatabaseView): Used {
-    const kept = this.#kept;
-    if (job.keepsConnection === true) this.#schemaCookie = view.schemaCookie;
-    if (kept !== undefined) {
-      kept.connection.dropPageCache();
-      kept.connection.guardWrites(() => false);
-      return kept;
+    const { engine, hasForeignCode } = this.#deps;
+    const isShared = hasForeignCode === true && job.lane === undefined && isPlain(job.state);
+    if (!isShared && job.keepsConnection !== true)
+      return { view, connection: engine.connect(view, 'session'), isReader: false };
+    let kept = this.#kept;
+    if (kept !== undefined && isShared && (kept.view !== view || !isPlain(kept.connection))) {
+      kept.connection.close();
+      this.#kept = undefined;
+      kept = undefined;
     }
-    const used = { view, connection: this.#deps.engine.connect(view, 'session'), isReader: false };
-    if (job.keepsConnection === true) this.#kept = used;
-    return used;
+    this.#kept = kept ?? { view, connection: engine.connect(view, 'session'), isReader: false };
+    this.#schemaCookie = view.schemaCookie;
+    // A connection that has written could still cache the pages of a discarded transaction.
+    this.#kept.connection.dropPageCache();
+    this.#kept.connection.guardWrites(() => false);
+    return this.#kept;
   }
 
   #shouldStop({ stop }: Job): boolean {
@@ -412,6 +421,10 @@ interface OpenView {
   readonly view: DatabaseView;
   /** The connection for reads. */
   reader: Connection | undefined;
+}
+
+function isPlain(state: Pick<Connection, 'customized' | 'settings'> | undefined): boolean {
+  return state?.customized === false && state.settings.length === 0;
 }
 
 /**

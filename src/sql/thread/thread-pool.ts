@@ -168,6 +168,10 @@ export class ThreadPool implements SqlThreads {
     return this.#texts.wasLong(statement, minMs);
   }
 
+  get hasForeignCode(): boolean {
+    return this.#deps.lanes !== undefined;
+  }
+
   get keepsSessions(): boolean {
     return this.#deps.lanes === 'sessions';
   }
