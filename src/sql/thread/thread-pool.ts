@@ -68,9 +68,9 @@ export interface ThreadPoolDependencies {
  * If an interrupted statement does not stop within this time, its thread is terminated. Termination
  * also destroys any open transaction, which would otherwise survive an interrupted read. A read
  * inside a transaction is therefore given a much longer timeout, in case its thread is merely
- * starved of CPU on a busy machine.
+ * starved of CPU on a busy machine. So is a thread with lanes that would outlive the statement.
  */
-const stopWithinMs = { usual: 50, readInTransaction: 5000 } as const;
+const stopWithinMs = { usual: 50, withLanes: 1000, readInTransaction: 5000 } as const;
 
 /**
  * How long an idle thread is kept before it exits. Most threads get the `many` timeout. A few get
@@ -559,15 +559,14 @@ export class ThreadPool implements SqlThreads {
     thread?.handle.post({ type: 'more', id: job.id });
     const statement = thread?.statement;
     const keepsTransaction = job.open && !job.abandoned && statement?.kind === 'read';
-    this.#deps.clock.after(
-      keepsTransaction ? stopWithinMs.readInTransaction : stopWithinMs.usual,
-      () => {
-        // Terminate the thread only if it is still running the same statement. By now it may have
-        // moved on to the transaction's next one.
-        const continues = thread?.job === job && thread.statement === statement && job.running;
-        if (continues) this.#lost(thread, 'interrupted');
-      },
-    );
+    const hasLanes = [...(thread?.lanes ?? [])].some(({ owner }) => owner !== job);
+    const usualMs = hasLanes ? stopWithinMs.withLanes : stopWithinMs.usual;
+    this.#deps.clock.after(keepsTransaction ? stopWithinMs.readInTransaction : usualMs, () => {
+      // Terminate the thread only if it is still running the same statement. By now it may have
+      // moved on to the transaction's next one.
+      const continues = thread?.job === job && thread.statement === statement && job.running;
+      if (continues) this.#lost(thread, 'interrupted');
+    });
   }
 
   #rollBack(job: ThreadJob): void {
