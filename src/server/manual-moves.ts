@@ -1,4 +1,9 @@
-import { establishIdentity, movesFreely, wasMember } from '../cluster/members/identity.ts';
+import {
+  establishIdentity,
+  membersInLog,
+  movesFreely,
+  wasMember,
+} from '../cluster/members/identity.ts';
 import { moveAdvice } from '../cluster/members/move-advice.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
 import type { Config } from '../settings/config.ts';
@@ -26,17 +31,23 @@ export async function establishPinnedIdentity(
     // Only a member has a place that a copy could take.
     if (!(await wasMember(directory, disk))) return;
     if (await movesFreely(config, directory, disk)) return;
-    const advice = moveAdvice(path, (await directory.identity())?.id, address);
+    const id = (await directory.identity())?.id;
+    // The pin has no checksum. If the log agrees with the address, this is no move.
+    const members = await membersInLog(directory, disk);
+    if (members.some((member) => member.id === id && member.address === address)) return;
+    const advice = moveAdvice(path, id, address);
     throw new StartFailure(
       `${path} belongs to the server at ${home}, so it does not start at ${address}. ${advice}. If addresses change at every start, always run all servers with --moves auto`,
     );
   };
+  let checked: string | undefined;
   const identity = await establishIdentity(config, directory, disk, async (address) => {
     await check(address);
+    checked = address;
     await claim(address);
   });
   // An unfinished move, an older release or an editor may have stored another address already.
-  await check(identity.address);
+  if (checked === undefined) await check(identity.address);
   await writePin(path, isManual ? identity.address : undefined);
   return identity;
 }

@@ -60,10 +60,16 @@ export async function wasMember(directory: DataDirectory, disk: Disk): Promise<b
   const [own, fresh] = await Promise.all([directory.identity(), isFresh(disk, directory.path)]);
   if (own === undefined) return !fresh;
   if (!(await directory.joining()) || (await isMoving(directory.path, own.id))) return true;
-  if (fresh) return false;
   // A new server may have received the log of the member that it is going to replace.
-  const { configuration } = await inspectDirectory(disk, directory.path);
-  return configuration?.value.servers.some(({ id }) => id === own.id) === true;
+  return !fresh && (await membersInLog(directory, disk)).some(({ id }) => id === own.id);
+}
+
+/** Returns the members according to the log. This reads all files, so an ordinary start avoids it. */
+export async function membersInLog(
+  directory: DataDirectory,
+  disk: Disk,
+): Promise<readonly Server[]> {
+  return (await inspectDirectory(disk, directory.path)).configuration?.value.servers ?? [];
 }
 
 /**
@@ -72,8 +78,7 @@ export async function wasMember(directory: DataDirectory, disk: Disk): Promise<b
  */
 async function onlyMember(directory: DataDirectory, disk: Disk): Promise<Server | undefined> {
   if ((await directory.cluster())?.length !== 1) return undefined;
-  const { configuration } = await inspectDirectory(disk, directory.path);
-  const [first, second] = configuration?.value.servers ?? [];
+  const [first, second] = await membersInLog(directory, disk);
   return second === undefined && first?.id === (await directory.identity())?.id ? first : undefined;
 }
 
@@ -215,15 +220,15 @@ async function checkOwnId(directory: DataDirectory, disk: Disk, self: Identity):
 /** info.yaml has no checksum, so damage to it can pass for a wrong --id or --address. */
 async function withDoubt(
   contradiction: string,
-  { path }: DataDirectory,
+  directory: DataDirectory,
   disk: Disk,
   { id, address }: Identity,
 ): Promise<string> {
-  const members = (await inspectDirectory(disk, path)).configuration?.value.servers ?? [];
+  const members = await membersInLog(directory, disk);
   if (members.some((member) => member.id === id && member.address === address)) {
     return contradiction;
   }
-  return `${contradiction}. However, its log does not list that server (${listed(members)}), so first check whether info.yaml is damaged, and correct it. ${salvageAdvice(path)}`;
+  return `${contradiction}. However, its log does not list that server (${listed(members)}), so first check whether info.yaml is damaged, and correct it. ${salvageAdvice(directory.path)}`;
 }
 
 function listed(members: readonly Server[]): string {
@@ -241,8 +246,7 @@ async function memberInLog(
   disk: Disk,
   claim: (address: string) => Promise<void>,
 ): Promise<Identity> {
-  const { configuration } = await inspectDirectory(disk, directory.path);
-  const members = configuration?.value.servers ?? [];
+  const members = await membersInLog(directory, disk);
   const found = members.filter((member) => fits(member, config, members.length === 1));
   const [member] = found;
   if (member !== undefined && found.length === 1) return { id: member.id, address: member.address };

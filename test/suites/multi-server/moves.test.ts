@@ -120,7 +120,9 @@ t.test('only an operator moves a server', async (t) => {
   await staging.start(1);
   await staging.kill(1);
   staging.ownFlags.set(1, list);
-  await staging.start(1);
+  await writeFile(join(production.directory(1), 'pinned-address'), 'damaged');
+  await production.kill(1);
+  await Promise.all([staging.start(1), production.start(1)]);
   t.match(await sql(moved, 'SELECT name FROM orders'), /acknowledged/);
   t.match(await reportOf(moved), { isPinned: true });
 });

@@ -50,6 +50,10 @@ for (const { commit, version } of earlier.slice(-1)) {
         const leads = members.some(({ address, leader }) => leader && address === next.address);
         t.ok(!leads || waiting.size === 0, 'the leader comes last');
         await restart(node, undefined);
+        for (const { directory } of cluster.nodes) {
+          const { out } = await dqlited(['status', '--data-dir', directory, '--timeout', '30000']);
+          t.notMatch(out, /settings_differ/, 'a changed default is no difference');
+        }
       }
       const [first] = cluster.nodes;
       t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
