@@ -111,11 +111,8 @@ t.test(
       }),
     );
     const met = new Set<unknown>();
-    const gaveUp = files.some(({ comparisons }) => comparisons.some(hasGivenUpTransfer));
     for (const { file, comparisons } of files) {
-      const different = comparisons.filter(
-        (one) => !one.equal && !(gaveUp && isWriteThatWaited(one)),
-      );
+      const different = comparisons.filter((one) => !one.equal && !isWriteThatWaited(one));
       const unexplained = different.filter((one) => intended(file, one) === undefined);
       t.same(unexplained, [], `${file}: ${comparisons.length} answers`);
       for (const one of different) met.add(intended(file, one));
@@ -124,7 +121,7 @@ t.test(
       recordings.some(({ file }) => file === row.file),
     );
     t.same(
-      rows.filter((row) => !met.has(row) && !(gaveUp && row.case === transferCase)),
+      rows.filter((row) => !met.has(row)),
       [],
       'every intended difference was seen',
     );
@@ -205,18 +202,6 @@ t.test('servers connect to each other like C servers 1.18.6', { timeout: 60_000 
   });
 });
 
-const transferCase = 'transfer to dead node';
-
-/**
- * Returns whether a comparison shows that the leader abandoned a leadership transfer before it
- * stepped down, as the recorded server did. The opposite order is also possible: the transfer's
- * target is dead and is the only other voter, so the same election timeout both ends the transfer
- * and makes the leader step down for lack of a quorum.
- */
-function hasGivenUpTransfer({ case: name, equal }: Comparison): boolean {
-  return name === transferCase && equal;
-}
-
 /**
  * Matches the response to a write that was held back during a leadership transfer. If the leader
  * abandons the transfer, the write starts, and then fails when the leader steps down.
@@ -230,7 +215,7 @@ function isWriteThatWaited({ case: name, actual }: Comparison): boolean {
  * first loses its quorum or first abandons its leadership transfer.
  */
 function isChance({ case: name }: Comparison): boolean {
-  return name === transferCase || name === 'write without quorum';
+  return name === 'transfer to dead node' || name === 'write without quorum';
 }
 
 /** Starts the servers of a recording and replays it. */

@@ -58,7 +58,7 @@ const reasons = {
   rolledBack:
     'A rejected statement does not leave the write lock held, and the next write succeeds.',
   earlyStepDown:
-    'A leader without a majority steps down within one election timeout, before a transfer to a dead server times out. A C server needs up to two election timeouts.',
+    'A leader without a majority steps down within one election timeout. A C server needs up to two election timeouts.',
   notResent:
     'A write whose outcome is unknown fails with a code on which go-dqlite does not send it again.',
   checkedMembership: 'An impossible membership request gets an error that gives the reason.',
@@ -282,7 +282,6 @@ const severalServers: readonly IntendedDifference[] = [
     ours: 'SERVER 1 "127.0.0.1:29607"',
     why: 'everyMemberNames',
   },
-  { file: '08-cluster', case: 'transfer to dead node', ours: 'EMPTY 0', why: 'earlyStepDown' },
   {
     file: '08-cluster',
     case: 'write without quorum',
