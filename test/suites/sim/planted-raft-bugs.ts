@@ -74,7 +74,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
   },
   'a server that starts forgets its promise when one other server does not lead': {
     file: 'src/raft/inquiry.ts',
-    patches: [{ find: 'possibleLeaders(core).every(', replace: 'possibleLeaders(core).some(' }],
+    patches: [{ find: 'polled(core).every(', replace: 'polled(core).some(' }],
     why: 'the leader relies on the promise for its lease',
     world: 'the last follower of a leader restarts',
     violates: ['no election during a lease'],
