@@ -227,13 +227,15 @@ t.test("a relayed client has its own identity, and the leader's permissions for 
 });
 
 t.test('a clone relays nothing to its original', async (t) => {
-  const cluster = await TestCluster.of(t, 3, balanced);
+  // By default, the clone would not even start.
+  const movable = [...balanced, '--moves', 'auto'];
+  const cluster = await TestCluster.of(t, 3, movable);
   const [, original] = await rolesOf(cluster);
   const directory = await temporaryDirectory(t);
   await original.process.stop();
   cpSync(original.directory, directory, { recursive: true });
   await cluster.start(original);
-  const flags = [...balanced, '--join', cluster.addresses.join()];
+  const flags = [...movable, '--join', cluster.addresses.join()];
   const { ready, server } = launchServer(
     daemonCommand({ directory, flags, id: original.id, port: await lastingPort() }),
   );
