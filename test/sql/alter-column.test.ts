@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { openFlag } from '../../src/protocol/open-flags.ts';
 import { Harness } from '../gateway/harness.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
@@ -195,7 +196,9 @@ for (const moving of ['none', 'all']) {
       ['BEGIN', 'DEFERRABLE INITIALLY DEFERRED', 'COMMIT'],
       ['SAVEPOINT s', '', 'RELEASE s'],
     ]) {
-      const client = await open('CREATE TABLE t (c); INSERT INTO t VALUES (1), (2)');
+      const { harness } = await open('CREATE TABLE t (c); INSERT INTO t VALUES (1), (2)');
+      // Without this flag, the client counts as go-dqlite, for which a failed commit rolls back.
+      const client = await harness.open('test.db', openFlag.plainValues);
       const alter = `ALTER TABLE t ALTER c TO c REFERENCES p ${mode}`;
       t.match(await client.exec(`${begin}; ${alter}; CREATE TABLE p (k PRIMARY KEY)`), /^result/);
       t.match(
