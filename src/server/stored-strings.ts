@@ -131,7 +131,7 @@ export class StoredStringsFinder implements StoredStrings {
     if (!this.#turnOn(name)) return true;
     this.#deps.logger.warn(
       { database: textOfName(name), neededBy },
-      `turned ${setting} on, because views or triggers need it: give their strings single quotes, and set it to auto`,
+      `turned ${setting} on, because views or triggers need it, so a misspelled "name" is still read as text: recreate them as .dump prints them, and set it to auto`,
     );
     const replica = this.#machine.replicas.get(settingsDatabase);
     if (replica === undefined || replica.database.speculativeCount === 0) return true;
@@ -148,11 +148,10 @@ export class StoredStringsFinder implements StoredStrings {
     return isPossible;
   }
 
-  /** Returns true unless an operator has chosen a rule for the database. */
+  /** Returns true unless an operator has chosen one rule for all clients. */
   #isUnset(name: string): boolean {
-    const { settings } = this.#machine;
-    if (!this.#deps.config.doubleQuotedStrings) return false;
-    return settings.of(name).quotedStrings === 'auto' && !settings.ownValuesOf(name).has(setting);
+    const { quotedStrings } = this.#machine.settings.of(name);
+    return this.#deps.config.doubleQuotedStrings && quotedStrings === 'auto';
   }
 
   #mayWrite(): boolean {

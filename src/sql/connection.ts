@@ -54,7 +54,13 @@ import { LoadedSchemas } from './engines/loaded-schemas.ts';
 import { enforceForeignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
-import { allowQuotedStrings, withQuotingAdvice } from './quoted-strings.ts';
+import {
+  applyQuotingRule,
+  quotingPragma,
+  readsQuotedStrings,
+  withQuotingAdvice,
+  withStoredStrings,
+} from './quoted-strings.ts';
 import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
 import { SchemaLog } from './rebuild/schema-log.ts';
 import { reservableTable } from './reservable-table.ts';
@@ -204,7 +210,7 @@ export class SqliteConnection implements CoreConnection {
   set allowsQuotedStrings(isAllowed: boolean) {
     if (isAllowed === this.#allowsQuotedStrings) return;
     this.#allowsQuotedStrings = isAllowed;
-    allowQuotedStrings(this, isAllowed);
+    applyQuotingRule(this);
   }
 
   noteQueried(tables: readonly string[]): void {
@@ -249,6 +255,10 @@ export class SqliteConnection implements CoreConnection {
     const emulated = emulatePragma(this, call);
     uses.notePragma(call, emulated !== undefined);
     if (uses.pragmaCount === 1) this.#emulated = emulated;
+    if (call.name === quotingPragma && call.argument !== undefined) {
+      applyQuotingRule(this);
+      return true;
+    }
     // For a client that may only read, more tables to check could only make the pragma fail.
     if (call.name === 'optimize' && !this.file.readOnly)
       this.schemas.markPlanned(this.history.plannedTables);
@@ -266,8 +276,8 @@ export class SqliteConnection implements CoreConnection {
       this.#emulated = result;
       return { code: resultCode.ok };
     }
-    if (name === 'double_quoted_strings')
-      return { code: resultCode.ok, text: this.#allowsQuotedStrings ? 'on' : 'off' };
+    if (name === quotingPragma)
+      return { code: resultCode.ok, text: readsQuotedStrings(this) ? 'on' : 'off' };
     // A build without `pragmaFunctions` can at least show the emulated settings as text.
     const isReal = name === 'data_version' || name === 'page_size' || this.uses.paused;
     const [value] = isReal || this.core.build.extensions ? [] : emulatedRow(this, name);
@@ -386,7 +396,7 @@ export class SqliteConnection implements CoreConnection {
     const { tail } = added;
     const text = Buffer.from(sql.subarray(offset, tail));
     const run = (): boolean => {
-      added.run(text);
+      withStoredStrings(this, () => added.run(text));
       return false;
     };
     const write = (): void =>

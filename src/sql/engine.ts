@@ -156,7 +156,8 @@ export interface Connection {
   foreignKeyMode: ForeignKeyMode;
   /**
    * Whether a double-quoted name that matches no column is read as a string, as it is on a new
-   * connection. A change also applies to the statements that have been compiled.
+   * connection. A change also applies to the statements that have been compiled. The client's own
+   * `PRAGMA double_quoted_strings` takes precedence.
    */
   allowsQuotedStrings: boolean;
   /** What committed drops have done to child tables. The caller drains this list. */

@@ -1,31 +1,40 @@
 // SQLite can read a double-quoted name that matches no column as a string. Each connection either
 // allows that or does not.
 
+import { isOn } from '../base/sql-pragmas.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
 
 /** https://www.sqlite.org/c3ref/c_dbconfig_defensive.html */
 const option = { inStatements: 1013, inDefinitions: 1014 } as const;
 
-/** Sets the rule. SQLite then recompiles each of the connection's statements before its next run. */
-export function allowQuotedStrings({ core, pointer }: CoreConnection, isAllowed: boolean): void {
-  if (core.broken) return;
-  for (const one of Object.values(option)) core.build.configure(pointer, one, Number(isAllowed));
+/** With this pragma, a client reads its connection's rule, or overrides it until it sets `default`. */
+export const quotingPragma = 'double_quoted_strings';
+
+/** Returns the rule that is in force. */
+export function readsQuotedStrings({ allowsQuotedStrings, uses }: CoreConnection): boolean {
+  const chosen = uses.settings.argument(quotingPragma, 'main') ?? 'default';
+  return chosen === 'default' ? allowsQuotedStrings : isOn(chosen);
+}
+
+/** Tells SQLite the rule. A change makes it recompile each statement before its next run. */
+export function applyQuotingRule(connection: CoreConnection): void {
+  const { core, pointer } = connection;
+  const value = Number(readsQuotedStrings(connection));
+  if (!core.broken)
+    for (const one of Object.values(option)) core.build.configure(pointer, one, value);
 }
 
 /**
- * Runs a VACUUM or an ALTER TABLE on a connection that allows no such strings. Both parse the stored
- * tables and indexes again, whose strings remain valid everywhere else.
+ * Runs a VACUUM or an ALTER TABLE. Both parse the stored tables and indexes again, whose strings are
+ * valid under either rule.
  */
-export function withStoredStrings<Result>(
-  { core, pointer }: CoreConnection,
-  run: () => Result,
-): Result {
-  core.build.configure(pointer, option.inDefinitions, 1);
+export function withStoredStrings<Result>(connection: CoreConnection, run: () => Result): Result {
+  connection.core.build.configure(connection.pointer, option.inDefinitions, 1);
   try {
     return run();
   } finally {
-    if (!core.broken) core.build.configure(pointer, option.inDefinitions, 0);
+    applyQuotingRule(connection);
   }
 }
 

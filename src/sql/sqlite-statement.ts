@@ -319,7 +319,7 @@ export class SqliteStatement implements Statement {
   }
 
   step(): boolean {
-    if (!this.#reparsesTables || this.#connection.allowsQuotedStrings) return this.#stepRecorded();
+    if (!this.#reparsesTables) return this.#stepRecorded();
     return withStoredStrings(this.#connection, () => this.#stepRecorded());
   }
 

@@ -248,11 +248,11 @@ export class UndoScript {
       ...this.#compare(schemaCookie, (table) => !isRecreated(table)),
       ...droppedFirst.sort((a, b) => Number(isTrigger(b)) - Number(isTrigger(a))).map(dropOf),
       ...existence(droppedFirst, false),
-      ...newTables.map(createOf),
+      ...newTables.flatMap(createOf),
       ...this.#compare(schemaCookie, isRecreated),
       ...keys.before,
       ...tables.flatMap((table) => table.write()),
-      ...toCreate.filter((entry) => !isTable(entry) && !isTrigger(entry)).map(createOf),
+      ...toCreate.filter((entry) => !isTable(entry) && !isTrigger(entry)).flatMap(createOf),
       ...keys.after,
       checkLinks,
       ...toDrop.filter(isTable).flatMap(dropIfEmpty),
@@ -260,7 +260,7 @@ export class UndoScript {
       ...counters.flatMap(([table, value]) => raiseCounter(table, value)),
       ...indexes.flatMap(({ refill }) => refill.flatMap((step) => statementsOf(step, 'complete'))),
       // Triggers fire in the order of their creation, which `live` preserves.
-      ...[...toCreate.filter(isTrigger), ...suspended].map(createOf),
+      ...[...toCreate.filter(isTrigger), ...suspended].flatMap(createOf),
       ...existence([...toCreate, ...suspended], true),
     ];
   }
@@ -360,9 +360,12 @@ function existence(entries: readonly SchemaObject[], exists: boolean): string[] 
   return [assertion('complete', `count(*) = ${exists ? names.length : 0} ${found}`)];
 }
 
-function createOf({ sql }: SchemaEntry): string {
+function createOf({ sql, type }: SchemaEntry): string[] {
   // A definition can end with a comment, which would swallow the semicolon.
-  return /--[^\n]*$/.test(sql.slice(tokensOf(sql).at(-1)?.end)) ? `${sql}\n` : sql;
+  const create = /--[^\n]*$/.test(sql.slice(tokensOf(sql).at(-1)?.end)) ? `${sql}\n` : sql;
+  if (!sql.includes('"') || type === 'view' || type === 'trigger') return [create];
+  // A stored table or index may have double-quoted strings, which a new one may not.
+  return ['PRAGMA double_quoted_strings = on', create, 'PRAGMA double_quoted_strings = default'];
 }
 
 function dropOf({ name, type }: SchemaObject): string {

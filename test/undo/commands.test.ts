@@ -42,6 +42,17 @@ async function mistaken(database, setup, mistake) {
 
 const contentOf = async (database) => contentOfFile(await site.dump(database));
 
+t.test('a dropped table comes back with its double-quoted strings', async (t) => {
+  const setup = `PRAGMA double_quoted_strings = on; CREATE TABLE t (v CHECK (v <> "bad"));
+    CREATE INDEX good ON t (v) WHERE v = "good"; INSERT INTO t VALUES ('good');
+    PRAGMA double_quoted_strings = default`;
+  await sql('quoted', setup);
+  const before = await contentOf('quoted');
+  const id = await mistaken('quoted', 'SELECT 1', 'DROP TABLE t');
+  t.match(await undo('quoted', id), { code: 0 });
+  t.strictSame(await contentOf('quoted'), before);
+});
+
 t.test('history lists, filters and shows commits', async (t) => {
   const id = await mistaken('listed', shop, 'DELETE FROM users WHERE id < 3');
   const [, end] = (await site.period(async () => {})).slice(2);

@@ -149,7 +149,6 @@ export async function importFile(
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
-    const hadQuotedStrings = await hasQuotedStrings(leader, database);
     const { hasReplaced, isCompared } = await leader
       .withRetries(
         announcingRetries(terminal, () =>
@@ -162,10 +161,10 @@ export async function importFile(
     const replacing = hasReplaced ? ', replacing its previous contents' : '';
     say(terminal, `loaded ${bytes} bytes into ${database}${replacing}`);
     if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');
-    if (hadQuotedStrings || !(await hasQuotedStrings(leader, database))) return;
+    if (!(await hasQuotedStrings(leader, database))) return;
     say(
       terminal,
-      `${database} has double-quoted-strings on now, because its views or triggers have strings in double quotes`,
+      `${database} has double-quoted-strings on, so a misspelled "name" is read as text: recreate any views and triggers that need it as .dump prints them, and set it to auto`,
     );
   };
   if (skipCheck) return upload(await uncheckedFile(path));

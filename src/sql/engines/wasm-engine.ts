@@ -2,7 +2,7 @@ import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { SqliteConnection } from '../connection.ts';
 import type { Connection, ConnectionUse, DefaultValue, Engine, KeyField } from '../engine.ts';
 import type { Fingerprinter } from '../fingerprint.ts';
-import { allowQuotedStrings } from '../quoted-strings.ts';
+import { applyQuotingRule } from '../quoted-strings.ts';
 import { defaultsOf, scratchDatabase, storedKeyOf } from '../schema-queries.ts';
 import type { SqliteBuild } from './build.ts';
 import type { CoreConnection, SqlExtensions, WriteRecorder } from './core.ts';
@@ -110,7 +110,7 @@ export class WasmEngine implements Engine {
     build.api.sqlite3_extended_result_codes(pointer, 1);
     build.api.sqlite3_limit(pointer, limitId.length, this.#limits.valueBytes);
     build.api.sqlite3_limit(pointer, limitId.sqlLength, this.#limits.statementBytes);
-    allowQuotedStrings(connection, true);
+    applyQuotingRule(connection);
     this.#added?.addTo(connection);
     connection.recorder = this.#recorderFor?.(connection);
     connection.file.annotator = connection.recorder;

@@ -142,6 +142,24 @@ t.test('the setting overrides both rules, also for compiled statements', async (
   t.match(await send(request.exec(0)), unknown);
 });
 
+t.test('a pragma overrides the rule for its connection, on every thread', async (t) => {
+  for (const server of [leader, follower]) {
+    const stream = new LibsqlStream(`http://${server.address}/app`);
+    const rule = async () =>
+      (await stream.execute('PRAGMA double_quoted_strings')).rows[0][0].value;
+    t.equal(await rule(), 'off');
+    await stream.execute('PRAGMA double_quoted_strings = on');
+    t.equal(await rule(), 'on');
+    for (const sql of [typo, slowTypo]) {
+      t.match(await stream.execute(sql), { rows: [[{ value: 'emial' }]] });
+      t.match(await csv(server, 'app', sql), unknown);
+    }
+    await stream.execute('PRAGMA double_quoted_strings = default');
+    for (const sql of [typo, slowTypo]) t.match(await stream.execute(sql), { message: unknown });
+    await stream.send({ type: 'close' });
+  }
+});
+
 t.test('--no-double-quoted-strings applies to every driver, and to imported views', async (t) => {
   const strict = await daemonFor(t, ['--no-double-quoted-strings']);
   await csv(strict, 'app', users);
@@ -160,9 +178,12 @@ t.test('an import turns the setting on only if a view or trigger needs it', asyn
   ]) {
     const { code, err } = await run(follower, 'import', name, fileWith(directory, name, sql));
     t.equal(code, 0);
-    t.equal(/has double-quoted-strings on now/.test(err), expected === 'on', name);
+    t.equal(/has double-quoted-strings on, so/.test(err), expected === 'on', name);
     t.equal(await settingOf(leader, name), expected, name);
   }
+  await set(leader, 'view', 'auto');
+  await run(leader, 'import', 'view', join(directory, 'view.db'), '--yes');
+  t.equal(await settingOf(leader, 'view'), 'on', 'another import turns it on again');
   await run(leader, 'database', 'copy', 'view', 'copy');
   t.equal(await csv(follower, 'copy', 'SELECT * FROM todo'), 'id\n1\n');
 });
@@ -172,6 +193,7 @@ t.test('tables and indexes with such strings can be vacuumed and altered', async
     'VACUUM',
     'ALTER TABLE tasks RENAME TO jobs',
     'ALTER TABLE jobs ADD COLUMN more',
+    'ALTER TABLE jobs ALTER COLUMN more TO more TEXT',
     'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
   ]) {
     t.match(await run(leader, 'sql', 'checked', sql), { code: 0 }, sql);
