@@ -49,7 +49,7 @@ t.test('a dropped table comes back with its double-quoted strings', async (t) =>
   await sql('quoted', setup);
   const before = await contentOf('quoted');
   const id = await mistaken('quoted', 'SELECT 1', 'DROP TABLE t');
-  t.match(await undo('quoted', id), { code: 0 });
+  t.match(await undo('quoted', id, '--yes'), { code: 0 });
   t.strictSame(await contentOf('quoted'), before);
 });
 
