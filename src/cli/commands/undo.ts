@@ -358,7 +358,7 @@ function stepsOf({ indexes, tables, toCreate, toDrop }: Reversal): string[] {
     ...toDrop.map(({ name, type }) => `drop the ${type} ${name}`),
     ...indexes.map(
       ({ index, refill }) =>
-        `${refill.length > 0 ? 'rebuild' : 'check'} the full-text index ${index.name}`,
+        `check the full-text index ${index.name}${refill.length > 0 ? ', and rebuild it if it equals its table' : ''}`,
     ),
   ];
 }
