@@ -23,10 +23,6 @@ export const maxTermSkip = maxTermRise / 16;
  */
 export function isCredible(core: Core, term: Term): boolean {
   const { now, start } = core;
-  return term <= currentTerm(core) || term <= highestTermAfter(start.term, now - start.at);
-}
-
-/** Returns the highest term that a server accepts `uptimeMs` after it has started in `term`. */
-export function highestTermAfter(term: Term, uptimeMs = 0): number {
-  return Math.max(term, freeTerms) + maxTermRise * (1 + Math.floor(uptimeMs / riseMs));
+  const rises = 1 + Math.floor((now - start.at) / riseMs);
+  return term <= currentTerm(core) || term <= Math.max(start.term, freeTerms) + rises * maxTermRise;
 }

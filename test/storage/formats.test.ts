@@ -120,6 +120,13 @@ t.test('metadata', async (t) => {
     t.same((await memory.list('/data')).toSorted(), ['metadata1', 'metadata2']);
   });
 
+  t.test('keeps a term that has leapt, which in one file alone would be damage', async (t) => {
+    const memory = await withFiles({ metadata1: version(3), metadata2: version(4) });
+    const vote = { term: (2 ** 32) as Term, votedFor: undefined };
+    await storeMetadata(memory, '/data', await load(memory), vote);
+    t.same(await load(memory), { version: 6, vote });
+  });
+
   const acceptable: [string, Record<string, Buffer>, number][] = [
     ['no file', {}, 0],
     ['an empty metadata1', { metadata1: Buffer.alloc(0) }, 0],

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { ServerId, Term } from '../../base/ids.ts';
-import { highestTermAfter } from '../../raft/terms.ts';
+import { maxTermRise } from '../../raft/terms.ts';
 import type { Vote } from '../../raft/types.ts';
 import { type Disk, readWhole, renameOrRemove, writeWhole } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
@@ -52,7 +52,15 @@ export async function storeMetadata(
   const path = join(directory, metadataName(next.version));
   if (next.version <= 2) await createFile(disk, directory, path, encodeMetadata(next));
   else await overwrite(disk, path, encodeMetadata(next));
-  return next;
+  return isLeap(previous.vote, vote) ? storeMetadata(disk, directory, next, vote) : next;
+}
+
+/**
+ * A leap between the two files counts as damage, so a genuine one is written to both. After a crash
+ * in between, the server awaits admission, which is always safe.
+ */
+function isLeap(older: Vote, newer: Vote): boolean {
+  return older.term > 0 && newer.term > older.term + maxTermRise;
 }
 
 /**
@@ -109,8 +117,7 @@ export async function loadMetadata(
       throw lost(join(directory, 'metadata2'), what);
     }
     const [older, newer] = one.version < two.version ? [one, two] : [two, one];
-    // The other servers would not find such a term credible, and would ignore this one.
-    if (older.vote.term > 0 && newer.vote.term > highestTermAfter(older.vote.term)) {
+    if (isLeap(older.vote, newer.vote)) {
       const what = `term ${newer.vote.term} cannot follow term ${older.vote.term}`;
       throw lost(join(directory, metadataName(newer.version)), what);
     }

@@ -61,7 +61,7 @@ export const copyBugs: Readonly<Record<string, PlantedBug>> = {
   },
   'every rise of the term is limited': {
     file: 'src/raft/terms.ts',
-    patches: [{ find: 'Math.max(term, freeTerms)', replace: 'term' }],
+    patches: [{ find: 'Math.max(start.term, freeTerms)', replace: 'start.term' }],
     why: 'a member that has missed many restarts ignores its leader for minutes',
     world: 'copies',
     violates: ['the cluster recovers after the last fault'],
