@@ -177,7 +177,7 @@ t.test('a disk that is rolled back to before a move rejoins at its old address',
 });
 
 t.test('two starts from one disk are two histories, and the running one stays', async (t) => {
-  const [servers, copies] = [await startedCluster(t), await Listed.of(t, 2)];
+  const [servers, copies] = [await startedCluster(t, auto), await Listed.of(t, 2, auto)];
   for (const address of servers.addresses)
     await fetch(`http://${address}/app`, { method: 'POST', body: 'SELECT * FROM orders' });
   await Promise.all([0, 1, 2].map((at) => servers.kill(at)));
