@@ -11,6 +11,7 @@ import { readPin, writePin } from '../storage/directory/address-pin.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
 import type { DataDirectory } from '../storage/directory/directory.ts';
 import type { Disk } from '../storage/disk/disk.ts';
+import { DiskFullError } from '../storage/errors.ts';
 
 /**
  * Like `establishIdentity`, but enforces --moves, and records the directory's address for the next
@@ -25,7 +26,8 @@ export async function establishPinnedIdentity(
 ): Promise<Identity> {
   const { path } = directory;
   const isManual = config.moves === 'manual';
-  const home = (await readPin(path)) ?? (await acceptedAddress(directory));
+  const pin = await readPin(path);
+  const home = pin ?? (await acceptedAddress(directory));
   const check = async (address: string): Promise<void> => {
     if (!isManual || [home ?? address, config.confirmMove].includes(address)) return;
     // Only a member has a place that a copy could take.
@@ -48,7 +50,10 @@ export async function establishPinnedIdentity(
   });
   // An unfinished move, an older release or an editor may have stored another address already.
   if (checked === undefined) await check(identity.address);
-  await writePin(path, isManual ? identity.address : undefined);
+  await writePin(path, isManual ? identity.address : undefined).catch((error: unknown) => {
+    // The first pin can wait for a later start, because info.yaml has the same address.
+    if (pin !== undefined || !(error instanceof DiskFullError)) throw error;
+  });
   return identity;
 }
 

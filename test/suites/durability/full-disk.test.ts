@@ -155,6 +155,8 @@ for (const [end, when] of [
     await post(rows(3, 10));
     if (when === 'before') fill(filler);
     await daemon[end]();
+    // A directory of release 0.7.0 has no pin yet.
+    rmSync(join(directory, 'pinned-address'));
     if (when === 'after') fill(filler);
     // Another program takes whatever space the server has released.
     fill(`${filler}-2`);
