@@ -159,7 +159,7 @@ t.test(
     const { statistics } = harness;
     t.match(await client.exec(shopSchema), /^result/);
     const copy = await readSchema(async (sql, onRow) => {
-      for (const row of JSON.parse(sqlite(':memory:', shopSchema, '.mode json', sql))) {
+      for (const row of JSON.parse(sqlite(':memory:', shopSchema, '.mode json', sql) || '[]')) {
         onRow(Object.values(row).map((value) => ({ type: 'text', value: String(value) })));
       }
     });

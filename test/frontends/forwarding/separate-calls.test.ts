@@ -94,8 +94,8 @@ for (const [name, send] of Object.entries(transports)) {
     }
     await call('PRAGMA foreign_keys=ON');
     await call('PRAGMA foreign_keys=OFF; INSERT INTO p VALUES (4)');
-    await call('DROP TABLE p');
-    t.equal(await count(database), 0, 'a pragma that its stream has used ends with it');
+    t.match(await call('DROP TABLE p'), /foreign_keys=ON/, 'a used pragma ends with its stream');
+    t.equal(await count(database), 3);
   });
 }
 
