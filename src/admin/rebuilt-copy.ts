@@ -37,7 +37,12 @@ export async function withRebuiltCopy<Result>(
   work: (file: Pages) => Promise<Result>,
 ): Promise<Result> {
   const scratch = `${database}-import-${randomBytes(4).toString('hex')}`;
-  await upload(scratch);
+  await upload(scratch).catch((error: unknown) => {
+    if (!(error instanceof ClientError && error.code === 'refused')) throw error;
+    throw new Failure(
+      `the file's indexes use an extension, and are rebuilt in a scratch database, which was refused (${error.message}): import as a user who may create one, or load the file as SQL, with \`sqlite3 FILE .dump | dqlited sql NAME\``,
+    );
+  });
   try {
     await rebuild(leader, scratch, indexes);
     const dumps = await leader.openDumps();

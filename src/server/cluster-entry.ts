@@ -9,7 +9,7 @@ import {
 import { keepAddressCurrent } from '../cluster/members/address-correction.ts';
 import { CloneGuard } from '../cluster/members/clone-guard.ts';
 import { silentMembers } from '../cluster/members/follower-monitor.ts';
-import { movesFreely, wasMember } from '../cluster/members/identity.ts';
+import { wasMember } from '../cluster/members/identity.ts';
 import { joinCluster, leaderRequests } from '../cluster/members/join.ts';
 import { lookout } from '../cluster/members/lookout.ts';
 import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
@@ -19,6 +19,7 @@ import { nodeClock } from '../runtime/process/node-clock.ts';
 import { markClone, readOriginal } from '../storage/directory/clone-marker.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { movesFreely } from './manual-moves.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 

@@ -1,7 +1,8 @@
+import { hasSeenArchive } from '../archive/format/known-archive.ts';
 import {
   establishIdentity,
   membersInLog,
-  movesFreely,
+  onlyMember,
   wasMember,
 } from '../cluster/members/identity.ts';
 import { moveAdvice } from '../cluster/members/move-advice.ts';
@@ -55,6 +56,19 @@ export async function establishPinnedIdentity(
     if (pin !== undefined || !(error instanceof DiskFullError)) throw error;
   });
   return identity;
+}
+
+/**
+ * An only member without an archive shares nothing with whatever runs at its old address. An earlier
+ * archive counts too, or a copy could move first, and be given its original's --backup-to afterwards.
+ */
+export async function movesFreely(
+  config: Pick<Config, 'backupTo'>,
+  directory: DataDirectory,
+  disk: Disk,
+): Promise<boolean> {
+  if (config.backupTo !== undefined || hasSeenArchive(directory.path)) return false;
+  return (await onlyMember(directory, disk)) !== undefined;
 }
 
 /** Returns the address that the members have for this directory, as far as it knows. */

@@ -19,6 +19,11 @@ export function markEncrypted(directory: string): Promise<void> {
   return replace(join(directory, encryptedName), '');
 }
 
+/** Returns true if this directory has ever had an archive. */
+export function hasSeenArchive(directory: string): boolean {
+  return existsSync(join(directory, fileName));
+}
+
 /**
  * Returns the creation time of the archive that this server has seen at `location`. Returns
  * undefined if it has seen none there, or if the record is unreadable.

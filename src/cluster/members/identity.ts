@@ -76,19 +76,13 @@ export async function membersInLog(
  * Returns this server's entry in its log if that lists no other member. cluster.yaml is no proof,
  * because it lists only this server until the first entries have arrived.
  */
-async function onlyMember(directory: DataDirectory, disk: Disk): Promise<Server | undefined> {
+export async function onlyMember(
+  directory: DataDirectory,
+  disk: Disk,
+): Promise<Server | undefined> {
   if ((await directory.cluster())?.length !== 1) return undefined;
   const [first, second] = await membersInLog(directory, disk);
   return second === undefined && first?.id === (await directory.identity())?.id ? first : undefined;
-}
-
-/** An only member without an archive shares nothing with whatever runs at its old address. */
-export async function movesFreely(
-  config: Pick<Config, 'backupTo'>,
-  directory: DataDirectory,
-  disk: Disk,
-): Promise<boolean> {
-  return config.backupTo === undefined && (await onlyMember(directory, disk)) !== undefined;
 }
 
 async function identityOf(

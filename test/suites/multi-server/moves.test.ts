@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { Cluster, membersKnownBy, reportOf } from '../../../src/admin/cluster.ts';
 import { decodeHolder, encodeHolder } from '../../../src/archive/format/holder.ts';
+import { hasSeenArchive } from '../../../src/archive/format/known-archive.ts';
 import { readPin } from '../../../src/storage/directory/address-pin.ts';
 import { readIdentity } from '../../../src/storage/directory/app-files.ts';
 import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
@@ -205,6 +206,17 @@ t.test('an only member moves freely, unless it has an archive', async (t) => {
   const confirmed = [...flags, '--confirm-move', `127.0.0.1:${next}`];
   const moved = await start({ directory, port: next, flags: confirmed });
   t.match(await sql(moved.address, 'SELECT name FROM orders'), /early/);
+
+  await until(
+    () => hasSeenArchive(directory),
+    () => 'the server has created its archive',
+  );
+  await moved.stop();
+  await t.rejects(
+    start({ directory, port: first.port }),
+    /--confirm-move/,
+    'leaving out --backup-to does not make a directory with an archive free to move',
+  );
 });
 
 for (const role of ['standby', 'spare']) {
