@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { basename, dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { UsageError } from '../../base/errors.ts';
@@ -24,6 +25,11 @@ export interface ExtensionModule {
   readonly path: string;
   /** Identifies the file's content, but not that of the files that it imports. */
   readonly digest: string;
+  /**
+   * The digests of the CommonJS files that this module and the earlier ones have loaded, by path.
+   * Unlike ES modules, each thread has to read these again.
+   */
+  readonly required: Readonly<Record<string, string>>;
   /** The definitions, with `true` in place of each piece of code. */
   readonly outline: readonly Readonly<Record<string, unknown>>[];
   /** If set, the thread does not try to load the module, for this reason. */
@@ -52,6 +58,9 @@ export async function loadExtensions(
   const modules: ExtensionModule[] = [];
   const definitions: Definition[] = [];
   const recorded = files.length === 0 ? undefined : await recordSources();
+  // Every `require` of a thread has the same cache.
+  const { cache } = createRequire(process.execPath);
+  const ours = new Set(Object.keys(cache));
   for (const file of files) {
     const { digest, path } = identify(file);
     running[0] = modules.length + 1;
@@ -59,7 +68,10 @@ export async function loadExtensions(
       throw new UsageError(`--extension ${file} cannot be loaded: ${locatedFailure(error, path)}`);
     });
     const directory = dirname(resolve(file));
-    modules.push({ name: basename(file), directory, path, digest, outline: outlineOf(own) });
+    const theirs = Object.keys(cache).filter((one) => !ours.has(one));
+    const required = Object.fromEntries(theirs.map((one) => [one, digestOf(one)]));
+    const outline = outlineOf(own);
+    modules.push({ name: basename(file), directory, path, digest, required, outline });
     definitions.push(...own);
   }
   running[0] = 0;
@@ -79,10 +91,15 @@ export async function reloadExtensions(
   const { modules, sources } = loaded.modules.reduce(followLink, loaded);
   const definitions: Definition[] = [];
   await restoreSources(sources);
-  for (const [index, { failure, name, outline, path }] of modules.entries()) {
+  for (const [index, { failure, name, outline, path, required }] of modules.entries()) {
     running[0] = index + 1;
     try {
       if (failure !== undefined) throw new Error(failure);
+      // Two versions of one function or collation would corrupt an index.
+      for (const [file, digest] of Object.entries(required)) {
+        if (digestOf(file) !== digest)
+          throw new Error(`${file} has changed, so restart the server`);
+      }
       const own = await run(path);
       if (JSON.stringify(outlineOf(own)) !== JSON.stringify(outline)) {
         throw new Error('its definitions have changed');
@@ -135,6 +152,10 @@ function followLink(
 /** Returns a short hash by which operators can tell versions of a file apart. */
 export function shortDigest(content: Uint8Array): string {
   return createHash('sha256').update(content).digest('hex').slice(0, 12);
+}
+
+function digestOf(path: string): string {
+  return existsSync(path) ? shortDigest(readFileSync(path)) : '';
 }
 
 function identify(file: string): { path: string; digest: string } {

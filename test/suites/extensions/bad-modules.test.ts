@@ -133,3 +133,25 @@ t.test('threads run the modules of the start after the kubelet has replaced them
   await rm(join(mount, 'first'), { recursive: true });
   t.equal(await (await sessionOn(t, daemon)).ask('SELECT seen()'), 'first,first,data');
 });
+
+for (const [entry, source] of [
+  ['common.cjs', "module.exports = (sqlite) => sqlite.function('seen', () => 'first');"],
+  [
+    'importing.mjs',
+    `import outer from './outer.cjs';
+    export default (sqlite) => sqlite.function('seen', () => outer);`,
+  ],
+]) {
+  t.test(`no thread runs a changed CommonJS file of ${entry}`, async (t) => {
+    await fileWith('outer.cjs', "module.exports = require('./inner.cjs');");
+    await fileWith('inner.cjs', "module.exports = 'first';");
+    const flags = ['--extension', await fileWith(entry, source)];
+    const [before, after] = [await daemonFor(t, flags), await daemonFor(t, flags)];
+    t.equal(await (await sessionOn(t, before)).ask('SELECT seen()'), 'first');
+    await fileWith(entry, source.replace('first', 'second'));
+    await fileWith('inner.cjs', "module.exports = 'second';");
+    // A thread that started in time has the first version.
+    const seen = await (await sessionOn(t, after)).ask('SELECT seen()').catch(String);
+    t.match(seen, /^first$|\.cjs has changed/);
+  });
+}
