@@ -24,7 +24,7 @@ export function adviceForStandbys(members: readonly ReportingMember[]): string |
   const [newest] = [...voters, ...standbys].sort(byNewestLog);
   if (newest?.role !== 'standby') return undefined;
   const recover = advisedCommand('no_leader', 'recover', newest.report?.log?.directory ?? 'DIR');
-  return `${cause}, and the standby ${newest.address} has newer writes. To continue with them, stop all servers, run ${recover} on ${newest.address} and start it. The others then rejoin with empty data directories`;
+  return `${cause}, and the standby ${newest.address} has newer writes. To continue with them, stop all servers, run ${recover} on ${newest.address} and start it. The others then rejoin with empty data directories and --join ${newest.address}`;
 }
 
 /** A member that has lost its log supports no election, just like one that is down. */

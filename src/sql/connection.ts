@@ -396,7 +396,7 @@ export class SqliteConnection implements CoreConnection {
     const { tail } = added;
     const text = Buffer.from(sql.subarray(offset, tail));
     const run = (): boolean => {
-      withStoredStrings(this, () => added.run(text));
+      withStoredStrings(this, text, () => added.run(text));
       return false;
     };
     const write = (): void =>

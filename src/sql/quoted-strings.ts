@@ -1,6 +1,7 @@
 // SQLite can read a double-quoted name that matches no column as a string. Each connection either
 // allows that or does not.
 
+import { hasKeyword } from '../base/sql-kinds.ts';
 import { isOn } from '../base/sql-pragmas.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { CoreConnection } from './engines/core.ts';
@@ -27,9 +28,14 @@ export function applyQuotingRule(connection: CoreConnection): void {
 
 /**
  * Runs a VACUUM or an ALTER TABLE. Both parse the stored tables and indexes again, whose strings are
- * valid under either rule.
+ * valid under either rule. A statement that defines an expression of its own gets no such exception.
  */
-export function withStoredStrings<Result>(connection: CoreConnection, run: () => Result): Result {
+export function withStoredStrings<Result>(
+  connection: CoreConnection,
+  sql: Uint8Array,
+  run: () => Result,
+): Result {
+  if (hasKeyword(sql, 'CHECK') || hasKeyword(sql, 'AS')) return run();
   connection.core.build.configure(connection.pointer, option.inDefinitions, 1);
   try {
     return run();

@@ -320,7 +320,7 @@ export class SqliteStatement implements Statement {
 
   step(): boolean {
     if (!this.#reparsesTables) return this.#stepRecorded();
-    return withStoredStrings(this.#connection, () => this.#stepRecorded());
+    return withStoredStrings(this.#connection, this.sql, () => this.#stepRecorded());
   }
 
   #stepRecorded(): boolean {

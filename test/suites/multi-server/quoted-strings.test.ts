@@ -77,6 +77,7 @@ t.test('a double-quoted name is a name in every front end, on every server', asy
       `BEGIN; UPDATE users SET email = (SELECT count(*) FROM generate_series(1, 3000000)); ${typo}`,
       'UPDATE users SET email = "emial"',
       'CREATE INDEX i ON users ("emial")',
+      'ALTER TABLE users ALTER COLUMN email TO email CHECK ("emial" <> 0)',
       'CREATE TABLE checked (email CHECK ("emial" <> 0))',
     ]) {
       t.match(await csv(server, 'app', sql), unknown, sql);
@@ -192,7 +193,7 @@ t.test('tables and indexes with such strings can be vacuumed and altered', async
   for (const sql of [
     'VACUUM',
     'ALTER TABLE tasks RENAME TO jobs',
-    'ALTER TABLE jobs ADD COLUMN more',
+    'ALTER TABLE jobs ADD COLUMN more CHECK (more <> 0)',
     'ALTER TABLE jobs ALTER COLUMN more TO more TEXT',
     'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
   ]) {
