@@ -60,7 +60,7 @@ t.test('an index that equals its table is restored, by the command or its script
       const input = (await undo(name, id, '--sql')).out;
       t.equal(spawnSync('sqlite3', [copy], { input }).status, 0, name);
       t.equal(sqlite(copy, ...queries).trim(), `${wanted}\n0`, name);
-      t.match(await undo(name, id, '--yes'), { code: 0, err: /index search\nundid/ }, name);
+      t.match(await undo(name, id, '--yes'), { code: 0, err: /index search.*\nundid/ }, name);
       t.equal(await sql(name, ...queries), `${wanted}\n0`, name);
     }
   }

@@ -49,7 +49,7 @@ const migrations = {
     blog(),
     `ALTER TABLE users RENAME TO users_old; ALTER TABLE posts RENAME TO posts_old; ${users('users')}; ${posts()};
       INSERT INTO users SELECT * FROM users_old; INSERT INTO posts SELECT * FROM posts_old;
-      DROP TABLE users_old; DROP TABLE posts_old`,
+      PRAGMA foreign_keys = ON; DROP TABLE users_old; DROP TABLE posts_old`,
     2,
   ],
   'a rebuild under defer_foreign_keys adds a child row': [
@@ -77,7 +77,7 @@ const migrations = {
   'nor does it stop a drop outside a transaction': [
     `${blog()}; INSERT INTO users SELECT value, value FROM generate_series(3, 20);
       CREATE TABLE tags (id INTEGER PRIMARY KEY, label); INSERT INTO tags SELECT id, 'tag' FROM users`,
-    'DROP TABLE IF EXISTS users',
+    'PRAGMA foreign_keys = ON; DROP TABLE IF EXISTS users',
     0,
   ],
   'a backup of a child table has a foreign key of its own': [
