@@ -20,6 +20,16 @@ const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
 const change = (...texts: string[]) =>
   frame(18, Buffer.concat([uint64(0), ...texts.map((one) => text(one))]), 131);
 
+function pagesOf(fixture: string) {
+  const file = readFileSync(
+    join(import.meta.dirname, `../fixtures/database-settings/${fixture}.sqlite`),
+  );
+  return [1, 2].map((number) => ({
+    number,
+    content: file.subarray((number - 1) * 4096, number * 4096),
+  }));
+}
+
 /** Creates a leader with a database `app` whose change feed is enabled. */
 async function leaderWithSetting(options = {}): Promise<{ harness: Harness; client: Client }> {
   const harness = new Harness(options);
@@ -52,12 +62,7 @@ t.test('native SQLite finds every row of the file, at each depth of its tree', a
 });
 
 t.test('settings in format 1 are read', async (t) => {
-  const file = readFileSync(
-    join(import.meta.dirname, '../fixtures/database-settings/format-1.sqlite'),
-  );
-  const pages = [1, 2].map((number) => {
-    return { number, content: file.subarray((number - 1) * 4096, number * 4096) };
-  });
+  const pages = pagesOf('format-1');
   const { consensus, machine } = new Harness({ following: true });
   for (const name of ['app', '.dqlited-settings'])
     consensus.commitForeign(encodeFrames(name, pages));
@@ -69,13 +74,19 @@ t.test('settings in format 1 are read', async (t) => {
   t.strictSame(machine.settings.of('other'), defaults, 'rows of a database that does not exist');
 });
 
+t.test('the stored rule for double-quoted strings and its mark are read', async (t) => {
+  const pages = pagesOf('quoted-strings');
+  const { consensus, machine } = new Harness({ following: true });
+  t.notOk(machine.settings.hasExaminedStrings);
+  for (const name of ['app', '.dqlited-settings'])
+    consensus.commitForeign(encodeFrames(name, pages));
+  t.ok(machine.settings.hasExaminedStrings);
+  t.strictSame(machine.settings.of('app'), { ...defaults, quotedStrings: 'on' });
+  t.strictSame(machine.settings.defaults, defaults);
+});
+
 t.test('stored defaults apply to the databases that have no value of their own', async (t) => {
-  const file = readFileSync(
-    join(import.meta.dirname, '../fixtures/database-settings/defaults.sqlite'),
-  );
-  const pages = [1, 2].map((number) => {
-    return { number, content: file.subarray((number - 1) * 4096, number * 4096) };
-  });
+  const pages = pagesOf('defaults');
   const { consensus, machine } = new Harness({ following: true });
   for (const name of ['app', 'plain', '.dqlited-settings'])
     consensus.commitForeign(encodeFrames(name, pages));

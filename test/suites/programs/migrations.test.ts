@@ -235,8 +235,7 @@ t.test('a pragma is not remembered if a failing statement has followed it', asyn
     'failed',
     'PRAGMA foreign_keys=OFF; BEGIN; PRAGMA foreign_keys=OFF; DELETE FROM x; COMMIT',
   );
-  await plain('failed', 'DROP TABLE users');
-  t.equal(await count('failed', 'posts'), 0);
+  t.match(await plain('failed', 'DROP TABLE users'), { message: /foreign_keys=OFF/ });
 });
 
 t.test('`off` applies to new connections and to the next HTTP request', async (t) => {
@@ -266,7 +265,7 @@ t.test('the console lists a drop that has cascaded', async (t) => {
     'logged',
     `${blog()}; CREATE TABLE likes (post REFERENCES posts ON DELETE SET NULL); INSERT INTO likes VALUES (1)`,
   );
-  await plain('logged', 'DROP TABLE users');
+  await plain('logged', 'PRAGMA foreign_keys=ON; DROP TABLE users');
   const entries = JSON.parse((await ask(`http://${address}/api/log`)).body);
   const entry = entries.find(
     ({ fields }) => fields.includes('"logged"') && fields.includes('children'),
