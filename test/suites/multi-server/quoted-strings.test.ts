@@ -1,7 +1,7 @@
 // Plan: long, downloads
 
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
@@ -187,6 +187,22 @@ t.test('an import turns the setting on only if a view or trigger needs it', asyn
   t.equal(await settingOf(leader, 'view'), 'on', 'another import turns it on again');
   await run(leader, 'database', 'copy', 'view', 'copy');
   t.equal(await csv(follower, 'copy', 'SELECT * FROM todo'), 'id\n1\n');
+});
+
+t.test('a damaged schema does not end the server that examines it', async (t) => {
+  const server = await daemonFor(t);
+  const path = fileWith(await temporaryDirectory(t), 'damaged', withView);
+  const sound = readFileSync(path);
+  // The page's count of cells, its pointers to them, and the cells themselves.
+  for (const [from, to] of [
+    [103, 105],
+    [108, 116],
+    [3500, 4096],
+  ]) {
+    writeFileSync(path, Buffer.from(sound).fill(0xff, from, to));
+    t.match(await run(server, 'import', `damaged${from}`, path, '--skip-check'), { code: 0 });
+    t.match(await csv(server, `damaged${from}`, 'SELECT * FROM todo'), /SQLITE_CORRUPT/);
+  }
 });
 
 t.test('tables and indexes with such strings can be vacuumed and altered', async (t) => {
