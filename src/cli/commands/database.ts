@@ -119,7 +119,7 @@ function addSettings(group: Command, terminal: Terminal): void {
       await print(terminal, textOfSettings(all, setting, options.json === true));
     });
   const help = Object.entries(databaseSettingTable).map(
-    ([setting, { doc, values }]) => `  ${`${setting} ${values.join('|')}`.padEnd(33)}${doc}`,
+    ([setting, { doc, values }]) => `  ${`${setting} ${values.join('|')}`.padEnd(35)}${doc}`,
   );
   const set = withServers(group.command('set'), setTimeoutMs)
     .description('change a setting of a database across the cluster')
