@@ -9,7 +9,7 @@ import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { Cluster } from '../src/admin/cluster.ts';
+import { Cluster } from '../src/wire/queries/cluster.ts';
 import { titles, type Workload } from './comparison/cells.ts';
 import { spreadOf } from './comparison/report.ts';
 import { number, table } from './comparison/table.ts';

@@ -12,16 +12,12 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Sqlite } from '../src/base/extension-api.ts';
 import { seededRandom } from '../src/base/random.ts';
-import {
-  type EngineName,
-  loadEngine,
-  withForeignCode,
-} from '../src/runtime/sql-threads/engine-loader.ts';
 import type { CoreConnection } from '../src/sql/engines/core.ts';
 import { sqlThreadLimits } from '../src/sql/engines/limits.ts';
 import { runOwn } from '../src/sql/own-sql.ts';
 import { scratchDatabase } from '../src/sql/schema-queries.ts';
 import { definitionsOf } from '../src/sql-extensions/user/definitions.ts';
+import { type EngineName, loadEngine, withForeignCode } from '../src/sql-threads/engine-loader.ts';
 import { nodePackages, shippedNode, type Tool } from '../test/suites/interop/tools.ts';
 import { spreadOf } from './comparison/report.ts';
 import { number, table } from './comparison/table.ts';

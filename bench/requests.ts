@@ -16,7 +16,7 @@ import { defaultSessionLimits } from '../src/gateway/ports/limits.ts';
 import type { RequestLoop } from '../src/gateway/request-loop.ts';
 import { SqlStateMachine } from '../src/replica/state-machine.ts';
 import { nodeClock } from '../src/runtime/process/node-clock.ts';
-import { loadEngine } from '../src/runtime/sql-threads/engine-loader.ts';
+import { loadEngine } from '../src/sql-threads/engine-loader.ts';
 import { PageServer } from '../src/sqlite-bridge/server/page-server.ts';
 import { ServerStatistics } from '../src/statistics/server-statistics.ts';
 import { PageStore } from '../src/vfs/page-store.ts';

@@ -14,7 +14,9 @@ const imports = {
   protocol: '',
   raft: 'protocol',
   'vfs/checkpoint': 'protocol raft',
-  'runtime/native': 'client',
+  wire: 'protocol',
+  'runtime/native': 'wire',
+  'wire/queries': 'protocol runtime/native wire',
   'runtime/rpc': '',
   storage: 'protocol raft vfs/checkpoint runtime/native',
   vfs: 'protocol vfs/checkpoint',
@@ -22,7 +24,7 @@ const imports = {
   sql: 'protocol vfs',
   replica: 'protocol raft vfs/checkpoint vfs sql',
   'gateway/ports': 'protocol raft',
-  'gateway/statements': 'protocol sql gateway/ports',
+  'gateway/statements': 'sql gateway/ports',
   'gateway/waiting': 'sql gateway/ports',
   'gateway/reads': 'vfs sql replica gateway/ports gateway/statements gateway/waiting',
   'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/waiting',
@@ -37,11 +39,11 @@ const imports = {
   'undo/recording': 'protocol vfs sql',
   'statistics/normalize': 'sql',
   statistics:
-    'protocol sql replica gateway/statements gateway/waiting gateway/sessions client admin runtime/slices statistics/normalize',
+    'protocol sql replica gateway/statements gateway/waiting gateway/sessions runtime/slices statistics/normalize wire wire/queries',
   'sqlite-bridge/server':
     'protocol vfs sql replica gateway/ports gateway/waiting gateway/reads gateway/writes gateway/sessions gateway/requests observe',
-  client: 'protocol',
-  admin: 'formats protocol vfs runtime/native client',
+  client: 'protocol wire',
+  admin: 'formats protocol vfs runtime/native client wire wire/queries',
   'archive/store': '',
   'archive/format': 'archive/store protocol storage',
   'archive/restore': 'archive/format protocol replica runtime/native storage vfs',
@@ -54,44 +56,50 @@ const imports = {
   'security/certificates': 'runtime/native',
   settings: 'security/certificates',
   'runtime/process': 'runtime/native',
-  'security/tls': 'runtime/native client security/certificates settings runtime/process',
+  'security/tls': 'runtime/native security/certificates settings runtime/process wire',
   'cluster/peers':
-    'protocol raft runtime/native client admin cluster/catch-up runtime/sockets security/tls',
-  'cluster/consensus':
-    'protocol raft vfs/checkpoint replica storage gateway/ports runtime/process cluster/peers',
+    'protocol raft runtime/native cluster/catch-up runtime/sockets security/tls wire wire/queries',
+  'cluster/consensus': 'protocol raft vfs/checkpoint replica storage gateway/ports cluster/peers',
   observe:
     'protocol raft storage gateway/ports security/certificates settings runtime/process security/tls cluster/peers cluster/consensus',
-  'changes/feed': 'protocol storage vfs replica changes/diff formats client runtime/slices observe',
+  'changes/feed': 'protocol storage vfs replica changes/diff formats runtime/slices observe wire',
   'admin/offline':
     'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore runtime/process cluster/consensus',
-  'runtime/sql-threads':
-    'runtime/native storage vfs sql sql-extensions statistics/normalize undo/recording gateway/ports runtime/process',
-  'frontends/relay': 'protocol client gateway/ports gateway/sessions runtime/sockets',
+  'sql-threads':
+    'runtime/native storage vfs sql sql-extensions statistics/normalize undo/recording runtime/process',
+  'frontends/relay': 'protocol gateway/ports gateway/sessions runtime/sockets wire',
   'frontends/dqlite':
     'frontends/relay protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
     'protocol runtime/native gateway/ports runtime/process observe frontends/dqlite',
-  'sqlite-file': 'protocol sql-extensions client admin formats runtime/sql-threads',
-  'observe/explain': 'protocol runtime/native sql runtime/sql-threads',
-  'sqlite-bridge': 'protocol runtime/native client admin',
-  undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process',
-  cli: 'undo sql changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native gateway/ports client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline runtime/sql-threads security/access',
-  'cluster/forming': 'runtime/native protocol storage client admin settings runtime/process',
+  'sqlite-file': 'protocol sql-extensions admin formats sql-threads wire',
+  'observe/explain': 'protocol runtime/native sql sql-threads',
+  'sqlite-bridge': 'protocol runtime/native admin wire wire/queries',
+  undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process wire wire/queries',
+  cli: 'undo sql changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
+  'cluster/forming': 'runtime/native protocol storage settings runtime/process wire wire/queries',
   'cluster/scrub':
-    'protocol runtime/rpc runtime/process runtime/native storage vfs replica client admin observe',
+    'protocol runtime/rpc runtime/process runtime/native storage vfs replica observe wire wire/queries',
   'cluster/raft-thread':
     'protocol raft vfs/checkpoint runtime/rpc replica runtime/native storage runtime/sockets runtime/process cluster/peers cluster/consensus observe cluster/scrub',
-  'cluster/members':
-    'protocol raft storage replica gateway/ports client admin settings runtime/process cluster/consensus cluster/forming cluster/scrub cluster/raft-thread',
+  'cluster/members/identity': 'protocol raft storage settings runtime/process cluster/forming',
+  'cluster/members/view':
+    'protocol raft storage replica gateway/ports settings runtime/process cluster/consensus cluster/raft-thread wire wire/queries',
+  'cluster/members/joining':
+    'protocol raft storage gateway/ports settings runtime/process cluster/raft-thread cluster/members/view wire wire/queries',
+  'cluster/members/integrity':
+    'protocol raft storage replica settings runtime/process cluster/raft-thread cluster/members/identity wire wire/queries',
+  'cluster/members/leading':
+    'protocol raft gateway/ports settings runtime/process cluster/consensus cluster/raft-thread cluster/members/integrity cluster/members/view wire wire/queries',
   console: 'protocol observe/explain formats observe',
-  embedded: 'runtime/native client',
+  embedded: 'runtime/native client wire',
   'observe/metrics': 'gateway/ports runtime/process cluster/consensus observe',
   'runtime/slices': 'formats',
-  'frontends/forwarding': 'protocol gateway/ports gateway client formats runtime/slices',
+  'frontends/forwarding': 'protocol gateway/ports gateway formats runtime/slices wire',
   'changes/live':
     'protocol vfs replica gateway/ports gateway/sessions frontends/forwarding formats runtime/slices observe',
   'frontends/http':
-    'observe/explain sqlite-file changes/diff changes/feed sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway client admin formats security/certificates settings observe frontends/dqlite security/access security/tls observe/metrics',
+    'observe/explain sqlite-file changes/diff changes/feed sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway admin formats security/certificates settings observe frontends/dqlite security/access security/tls wire',
   kysely: '',
   'archive/thread':
     'protocol runtime/rpc runtime/native vfs replica archive/format archive/restore archive/lease archive/writer runtime/process observe cluster/raft-thread',
@@ -110,9 +118,10 @@ const mayImport: Readonly<Record<string, readonly string[]>> = Object.fromEntrie
  * may import any of them.
  */
 function moduleOf(path: string): string | undefined {
-  const [, directory = '', inner = ''] = path.split('/');
-  if (directory === 'server') return undefined;
-  return `${directory}/${inner}` in imports ? `${directory}/${inner}` : directory;
+  const [, ...names] = path.split('/');
+  if (names[0] === 'server') return undefined;
+  const prefixes = [3, 2].map((depth) => names.slice(0, depth).join('/'));
+  return prefixes.find((prefix) => prefix in imports) ?? names[0];
 }
 
 /**
@@ -216,7 +225,7 @@ t.test('the core knows undo only as a recorder of writes', (t) => {
   t.end();
 });
 
-/** The files of src/ that the client may import. */
+/** The files of src/ that the client may import, besides the wire connection. */
 const sharedWithClient = {
   base: [
     'address',
@@ -247,10 +256,11 @@ const sharedWithClient = {
 };
 
 t.test('the client imports only the files that are shared with it', (t) => {
+  const isInClient = (path) => ['client', 'wire'].includes(moduleOf(path));
   const imported = sources
-    .filter((path) => path.startsWith('packages/client/'))
+    .filter(isInClient)
     .flatMap((path) => importsOf(path))
-    .filter((path) => !path.startsWith('packages/client/'));
+    .filter((path) => !isInClient(path));
   const shared = Object.entries(sharedWithClient).flatMap(([directory, names]) =>
     names.map((name) => `src/${directory}/${name}.ts`),
   );

@@ -1,11 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '../../packages/client/src/index.ts';
-import {
-  connectToLeader,
-  DatabaseConnection,
-  ServerList,
-} from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';
+import { connectToLeader, ServerList } from '../../src/wire/leader.ts';
 
 /** A quantity that the benchmark grows. The database `app` has a table `t(x)` from the beginning. */
 export interface Axis {

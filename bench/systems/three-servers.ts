@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Dial, dialWithNode } from '../../packages/client/src/socket.ts';
-import { dialWithTls } from '../../packages/client/src/tls.ts';
-import { Cluster } from '../../src/admin/cluster.ts';
+import { Cluster } from '../../src/wire/queries/cluster.ts';
+import { type Dial, dialWithNode } from '../../src/wire/socket.ts';
+import { dialWithTls } from '../../src/wire/tls.ts';
 import {
   lastingPort,
   type ServerCommand,

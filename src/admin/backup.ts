@@ -1,4 +1,3 @@
-import { ClientError, type Connection, type Dial } from '../../packages/client/src/internal.ts';
 import { errorTable } from '../base/errors.ts';
 import {
   lookUpFormat,
@@ -6,7 +5,10 @@ import {
   type SnapshotProgress,
   type SnapshotRequest,
 } from '../protocol/backup.ts';
-import { askServer, isUnknownRequest } from './cluster.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
+import { askServer, isUnknownRequest } from '../wire/queries/cluster.ts';
+import type { Dial } from '../wire/socket.ts';
 
 /** Asks a server to have a snapshot uploaded to the archive, or how far that has come. */
 export async function pollSnapshot(

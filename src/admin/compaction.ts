@@ -1,10 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { ClientError, type Dial } from '../../packages/client/src/internal.ts';
 import { Failure } from '../base/errors.ts';
 import { cannotCompact, type MemberCompaction } from '../protocol/compaction.ts';
 import type { Request } from '../protocol/requests.ts';
 import type { Response, ResponseOf } from '../protocol/responses.ts';
-import { isUnknownRequest } from './cluster.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { isUnknownRequest } from '../wire/queries/cluster.ts';
+import type { Dial } from '../wire/socket.ts';
 import { LeaderAccess } from './leader-access.ts';
 
 const pollMs = 200;

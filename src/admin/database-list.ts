@@ -1,5 +1,6 @@
-import { Connection, type Dial } from '../../packages/client/src/internal.ts';
 import { textOfName } from '../protocol/kinds.ts';
+import { Connection } from '../wire/connection.ts';
+import type { Dial } from '../wire/socket.ts';
 
 /** An entry in a server's list of databases. */
 export interface ListedDatabase {

@@ -1,7 +1,7 @@
-import { ClientError } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { settingsFormats } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';
+import { ClientError } from '../wire/client-error.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
 /** A database's settings as reported by the leader, keyed by name. */

@@ -1,10 +1,11 @@
-import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { inheritedValue, problemOfSetting, withDefaults } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
+import { ClientError } from '../wire/client-error.ts';
 import type { ListedDatabase } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
 import { asStandaloneFile } from './dump.ts';

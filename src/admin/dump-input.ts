@@ -1,10 +1,11 @@
 import type { Socket } from 'node:net';
-import { ClientError, connectionError } from '../../packages/client/src/internal.ts';
 import { WireError } from '../base/errors.ts';
 import type { Frame } from '../protocol/framer.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { decodeResponse, type Response, responseTable } from '../protocol/responses.ts';
 import { wordBytes } from '../protocol/words.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { connectionError } from '../wire/socket.ts';
 
 /** The size limit for all responses except those that carry files. */
 const maxResponseBytes = 64 * 1024;

@@ -1,11 +1,4 @@
 import type { Socket } from 'node:net';
-import {
-  ClientError,
-  Connection,
-  type Dial,
-  errorOfSignal,
-  refuseNul,
-} from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
 import { nameOfText } from '../protocol/kinds.ts';
@@ -13,6 +6,11 @@ import { PagesDigest } from '../protocol/pages-digest.ts';
 import { type Request, requests } from '../protocol/requests.ts';
 import { Writer } from '../protocol/words.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { Connection } from '../wire/connection.ts';
+import { errorOfSignal } from '../wire/deadline.ts';
+import { refuseNul } from '../wire/refuse-nul.ts';
+import type { Dial } from '../wire/socket.ts';
 import { type DumpedFile, DumpInput } from './dump-input.ts';
 
 /** A database that is being streamed from a server. */

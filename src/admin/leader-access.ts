@@ -1,13 +1,9 @@
-import {
-  ClientError,
-  type Connection,
-  connectToLeader,
-  type Dial,
-  pause,
-  refusedForMs,
-  ServerList,
-} from '../../packages/client/src/internal.ts';
 import { errorTable } from '../base/errors.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
+import { pause } from '../wire/deadline.ts';
+import { connectToLeader, refusedForMs, ServerList } from '../wire/leader.ts';
+import type { Dial } from '../wire/socket.ts';
 import { type ListedDatabase, listDatabasesOn } from './database-list.ts';
 import { DumpConnection } from './dump.ts';
 

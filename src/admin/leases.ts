@@ -1,13 +1,10 @@
-import {
-  ClientError,
-  type Connection,
-  type Limit,
-  pause,
-} from '../../packages/client/src/internal.ts';
 import { errorTable, Failure, UsageError } from '../base/errors.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { Request } from '../protocol/requests.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
+import { type Limit, pause } from '../wire/deadline.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
 const pollMs = 100;

@@ -1,12 +1,10 @@
-import {
-  ClientError,
-  type Connection,
-  DatabaseConnection,
-} from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
 import { loadCondition } from '../protocol/load-condition.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { LockedDatabase, schemaCookieOf } from './locked-database.ts';
 import { type ForeignIndex, withRebuiltCopy } from './rebuilt-copy.ts';

@@ -2,10 +2,10 @@
 // of the leader's.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClientError } from '../../packages/client/src/internal.ts';
 import { errorTable } from '../base/errors.ts';
 import type { Role } from '../protocol/log.ts';
-import type { Cluster } from './cluster.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Cluster } from '../wire/queries/cluster.ts';
 
 const retryAfterMs = 100;
 

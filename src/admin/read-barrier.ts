@@ -1,10 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import {
-  ClientError,
-  Connection,
-  DatabaseConnection,
-  type Dial,
-} from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { Connection } from '../wire/connection.ts';
+import type { Dial } from '../wire/socket.ts';
 import { listDatabases } from './database-list.ts';
 import { LeaderAccess } from './leader-access.ts';
 import { schemaCookieOf } from './locked-database.ts';

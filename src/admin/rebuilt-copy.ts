@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { Failure } from '../base/errors.ts';
 import { quotedName } from '../formats/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { nameOfText } from '../protocol/kinds.ts';
+import { ClientError } from '../wire/client-error.ts';
 import type { LeaderAccess } from './leader-access.ts';
 import { LockedDatabase } from './locked-database.ts';
 

@@ -1,6 +1,7 @@
-import { ClientError, DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { labelOf, replacedPragma } from '../base/missing-sql.ts';
 import { internalHint } from '../base/sql-hints.ts';
+import { ClientError } from '../wire/client-error.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
 /** What a server's SQLite has. See `labelOf`. */

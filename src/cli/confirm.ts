@@ -3,12 +3,12 @@
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Option } from 'commander';
-import { signalOf } from '../../packages/client/src/internal.ts';
 import { Databases } from '../admin/databases.ts';
 import { LeaderAccess } from '../admin/leader-access.ts';
 import type { Replaces } from '../admin/load.ts';
 import { UsageError } from '../base/errors.ts';
 import { escaped } from '../base/terminal-text.ts';
+import { signalOf } from '../wire/deadline.ts';
 import type { Terminal } from './output/terminal.ts';
 import type { ServersOptions } from './shared-options.ts';
 

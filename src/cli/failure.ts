@@ -1,11 +1,8 @@
 import { CommanderError } from 'commander';
-import {
-  ClientError,
-  type ClientErrorCode,
-  NoServerError,
-} from '../../packages/client/src/internal.ts';
 import { errorTable, isExpected, stackVariable, UsageError } from '../base/errors.ts';
 import { missingSqlHint } from '../base/missing-sql.ts';
+import { ClientError, type ClientErrorCode } from '../wire/client-error.ts';
+import { NoServerError } from '../wire/leader.ts';
 import type { Terminal } from './output/terminal.ts';
 
 /** Introduces an error that no command expects. */

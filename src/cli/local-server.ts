@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { openSocket } from '../../packages/client/src/internal.ts';
 import { cloneNotice } from '../admin/offline/clone-notice.ts';
 import { isUsedByServer } from '../admin/offline/used-directory.ts';
 import { Failure, UsageError } from '../base/errors.ts';
@@ -9,6 +8,7 @@ import type { OperationName, OperationResult, Operations } from '../observe/oper
 import type { Status } from '../observe/status.ts';
 import { type Config, loadConfig } from '../settings/config.ts';
 import { settings, variableOf } from '../settings/options.ts';
+import { openSocket } from '../wire/cluster-guard.ts';
 import type { Terminal } from './output/terminal.ts';
 import { parsePath } from './shared-options.ts';
 

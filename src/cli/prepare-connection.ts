@@ -1,10 +1,10 @@
 import { access, constants } from 'node:fs/promises';
 import type { Command } from 'commander';
-import { type Dial, dialWithLogin } from '../../packages/client/src/internal.ts';
 import { UsageError } from '../base/errors.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
 import { addresses } from '../settings/setting-kinds.ts';
 import { problemOfTls, type TlsFiles, tlsFilesOf } from '../settings/tls-files.ts';
+import { type Dial, dialWithLogin } from '../wire/socket.ts';
 import { findLocalServer, hasLocalServer } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
 import { noteScheme, type ServersOptions } from './shared-options.ts';

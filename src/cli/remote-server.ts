@@ -1,13 +1,7 @@
 import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import {
-  basicAuthorization,
-  ClientError,
-  connectionError,
-  type Dial,
-  openSocket,
-} from '../../packages/client/src/internal.ts';
+import { basicAuthorization } from '../../packages/client/src/internal.ts';
 import { Failure } from '../base/errors.ts';
 import { escaped } from '../base/terminal-text.ts';
 import { type OperationRow, Refusal } from '../observe/operation-row.ts';
@@ -18,6 +12,9 @@ import {
   operationTable,
 } from '../observe/operations.ts';
 import { requestStream } from '../runtime/native/request-stream.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { openSocket } from '../wire/cluster-guard.ts';
+import { connectionError, type Dial } from '../wire/socket.ts';
 
 const logIn = 'pass --auth-token, or name your certificate with --tls-dir';
 const nameCertificate = 'name your certificate with --tls-dir';

@@ -1,13 +1,14 @@
 import { type Command, Option } from 'commander';
-import { ClientError, type Dial } from '../../packages/client/src/internal.ts';
-import { reportOf } from '../admin/cluster.ts';
-import { sightingsBehind, stragglerMs } from '../admin/listed-servers.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { anySignal } from '../base/signals.ts';
 import type { OperationName, OperationResult, Operations } from '../observe/operations.ts';
 import type { Report } from '../protocol/report.ts';
 import { settings, variableOf } from '../settings/options.ts';
 import type { TlsFiles } from '../settings/tls-files.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { reportOf } from '../wire/queries/cluster.ts';
+import { sightingsBehind, stragglerMs } from '../wire/queries/listed-servers.ts';
+import type { Dial } from '../wire/socket.ts';
 import { askLocalServer, type LocalServerOptions } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
 import { askRemoteServer } from './remote-server.ts';

@@ -1,5 +1,4 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Dial } from '../../packages/client/src/internal.ts';
 import { settings, variableOf } from '../settings/options.ts';
 import {
   addresses,
@@ -10,6 +9,7 @@ import {
   time,
 } from '../settings/setting-kinds.ts';
 import type { TlsSettings } from '../settings/tls-files.ts';
+import type { Dial } from '../wire/socket.ts';
 
 /** The options of the commands that connect to a cluster. */
 export interface ServersOptions extends TlsSettings {

@@ -1,18 +1,11 @@
 import {
-  ClientError,
-  connectToLeader,
   DatabaseConnection,
-  type Dial,
   type Effects,
   effectsOf,
   effectsOfText,
-  errorOfSignal,
   notExecuted,
   partlyExecuted,
-  pause,
-  refusedForMs,
   rollBack,
-  ServerList,
   SessionState,
   shouldRetry,
 } from '../../packages/client/src/internal.ts';
@@ -20,6 +13,10 @@ import type { SqlText } from '../base/sql-lexer.ts';
 import type { RowPrinter } from '../formats/row-printers.ts';
 import type { Value } from '../protocol/values.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { errorOfSignal, pause } from '../wire/deadline.ts';
+import { connectToLeader, refusedForMs, ServerList } from '../wire/leader.ts';
+import type { Dial } from '../wire/socket.ts';
 
 export interface SentStatement<Text extends SqlText = SqlText> {
   readonly sql: Text;

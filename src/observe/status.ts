@@ -14,7 +14,7 @@ export type Status = {
   readonly isClone?: true;
   /**
    * Who can use this server's port: a `PortProtection` value such as `TLS` or `this machine` (see
-   * src/cluster/members/port-protection.ts).
+   * src/cluster/members/identity/port-protection.ts).
    */
   readonly protection: string;
   /** Undefined if this server has no certificate. */

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
+import type { RaftStateTracker } from '../cluster/members/view/raft-state-tracker.ts';
 
 /** How long to wait for a leader before running the steps anyway. */
 const leaderlessMs = 5000;

@@ -1,6 +1,7 @@
-import { Connection, type Dial } from '../../packages/client/src/internal.ts';
-import { isUnknownRequest } from '../admin/cluster.ts';
 import type { Server } from '../protocol/log.ts';
+import { Connection } from '../wire/connection.ts';
+import { isUnknownRequest } from '../wire/queries/cluster.ts';
+import type { Dial } from '../wire/socket.ts';
 
 const timeoutMs = 2000;
 const maxResponseBytes = 4096;

@@ -1,7 +1,7 @@
 import { nullLogger } from '../base/logger.ts';
 import { ownAddress, resolveWithin, withNewAddress } from '../cluster/forming/own-entry.ts';
 import { listeningAddress } from '../cluster/forming/own-name.ts';
-import { checkMembership, protectPort } from '../cluster/members/port-protection.ts';
+import { checkMembership, protectPort } from '../cluster/members/identity/port-protection.ts';
 import { ClientAccess } from '../security/access/client-access.ts';
 import type { Config } from '../settings/config.ts';
 import { tlsFilesOf } from '../settings/tls-files.ts';

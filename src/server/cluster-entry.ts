@@ -1,23 +1,23 @@
 import { randomUUID } from 'node:crypto';
 import { networkInterfaces } from 'node:os';
-import { reportOf } from '../admin/cluster.ts';
 import type { Place } from '../cluster/consensus/raft-node.ts';
 import {
   ClusterSearch,
   type ClusterSearchDependencies,
 } from '../cluster/forming/cluster-search.ts';
-import { keepAddressCurrent } from '../cluster/members/address-correction.ts';
-import { CloneGuard } from '../cluster/members/clone-guard.ts';
-import { silentMembers } from '../cluster/members/follower-monitor.ts';
-import { wasMember } from '../cluster/members/identity.ts';
-import { joinCluster, leaderRequests } from '../cluster/members/join.ts';
-import { lookout } from '../cluster/members/lookout.ts';
-import type { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
+import { wasMember } from '../cluster/members/identity/identity.ts';
+import { keepAddressCurrent } from '../cluster/members/joining/address-correction.ts';
+import { CloneGuard } from '../cluster/members/joining/clone-guard.ts';
+import { joinCluster, leaderRequests } from '../cluster/members/joining/join.ts';
+import { lookout } from '../cluster/members/joining/lookout.ts';
+import { silentMembers } from '../cluster/members/view/follower-monitor.ts';
+import type { RaftStateTracker } from '../cluster/members/view/raft-state-tracker.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { archiveNameOf, type Founding, type Report } from '../protocol/report.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { markClone, readOriginal } from '../storage/directory/clone-marker.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
+import { reportOf } from '../wire/queries/cluster.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { movesFreely } from './manual-moves.ts';
 import type { Replication } from './replication.ts';

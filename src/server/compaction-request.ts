@@ -1,5 +1,3 @@
-import type { Dial } from '../../packages/client/src/internal.ts';
-import { askServer, isUnknownRequest } from '../admin/cluster.ts';
 import { DqliteError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import { untilProvenLeader } from '../gateway/requests/settings.ts';
@@ -14,6 +12,8 @@ import {
 } from '../protocol/compaction.ts';
 import type { Server } from '../protocol/log.ts';
 import type { RequestOf } from '../protocol/requests.ts';
+import { askServer, isUnknownRequest } from '../wire/queries/cluster.ts';
+import type { Dial } from '../wire/socket.ts';
 import type { Compaction } from './compaction.ts';
 
 const forwardTimeoutMs = 4000;

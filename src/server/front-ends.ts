@@ -1,6 +1,5 @@
 import type { Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
-import { type Dial, failedAt } from '../../packages/client/src/internal.ts';
 import { errorTable } from '../base/errors.ts';
 import type { Subscriptions } from '../changes/live/subscriptions.ts';
 import { listeningAddress } from '../cluster/forming/own-name.ts';
@@ -24,6 +23,8 @@ import type { Invitations } from '../security/certificates/invitations.ts';
 import { electionTimeoutMs } from '../settings/config.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
+import { failedAt } from '../wire/dialing/dial-error.ts';
+import type { Dial } from '../wire/socket.ts';
 import { awaitOwnName } from './await-own-name.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { busyPollLimitMs } from './daemon-options.ts';

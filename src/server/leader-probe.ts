@@ -1,8 +1,8 @@
-import type { Dial } from '../../packages/client/src/internal.ts';
-import { contactFailureOf } from '../admin/contact-failure.ts';
-import { reportIfSupported } from '../admin/member-reports.ts';
 import type { Leader } from '../gateway/ports/cluster-view.ts';
 import type { ContactFailure } from '../protocol/report.ts';
+import { contactFailureOf } from '../wire/queries/contact-failure.ts';
+import { reportIfSupported } from '../wire/queries/member-reports.ts';
+import type { Dial } from '../wire/socket.ts';
 
 /** Anyone may ask for readiness, so a result is reused for this long. */
 const reusedMs = 500;

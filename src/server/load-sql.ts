@@ -1,10 +1,10 @@
 import { UsageError } from '../base/errors.ts';
 import type { SharedSettings } from '../observe/shared-settings.ts';
 import type { ExtensionStatus } from '../observe/status.ts';
-import { tryForeignCode } from '../runtime/sql-threads/create-sql-thread.ts';
-import { type CompiledEngine, compileEngine } from '../runtime/sql-threads/engine-loader.ts';
-import type { Trial } from '../runtime/sql-threads/sql-worker.ts';
 import type { Config } from '../settings/config.ts';
+import { tryForeignCode } from '../sql-threads/create-sql-thread.ts';
+import { type CompiledEngine, compileEngine } from '../sql-threads/engine-loader.ts';
+import type { Trial } from '../sql-threads/sql-worker.ts';
 
 /** The code that an operator has chosen with `--engine` and `--extension`. */
 export interface LoadedSql {

@@ -4,8 +4,8 @@ import {
   membersInLog,
   onlyMember,
   wasMember,
-} from '../cluster/members/identity.ts';
-import { moveAdvice } from '../cluster/members/move-advice.ts';
+} from '../cluster/members/identity/identity.ts';
+import { moveAdvice } from '../cluster/members/identity/move-advice.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
 import type { Config } from '../settings/config.ts';
 import { readPin, writePin } from '../storage/directory/address-pin.ts';

@@ -1,10 +1,10 @@
-import { reportIfSupported } from '../admin/member-reports.ts';
 import type { Timer } from '../base/clock.ts';
-import { markDamaged } from '../cluster/members/divergence.ts';
-import { MismatchRepair } from '../cluster/members/mismatch-repair.ts';
+import { markDamaged } from '../cluster/members/identity/divergence.ts';
+import { MismatchRepair } from '../cluster/members/integrity/mismatch-repair.ts';
 import type { Report } from '../protocol/report.ts';
 import { coarseClock } from '../runtime/process/node-clock.ts';
 import { markUnadmitted } from '../storage/directory/unadmitted.ts';
+import { reportIfSupported } from '../wire/queries/member-reports.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';

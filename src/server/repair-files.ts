@@ -1,11 +1,11 @@
-import type { Dial } from '../../packages/client/src/internal.ts';
-import { prepareSelfRepair } from '../cluster/members/self-repair.ts';
+import { prepareSelfRepair } from '../cluster/members/integrity/self-repair.ts';
 import { MalformedFileError } from '../storage/directory/app-files.ts';
 import { DataDirectory } from '../storage/directory/directory.ts';
 import { NodeDisk } from '../storage/disk/node-disk.ts';
 import { isReadError } from '../storage/disk/read-errors.ts';
 import { isStorageError } from '../storage/errors.ts';
 import { keepFiles, onlyCopyAdvice, salvageAdvice } from '../storage/recovery/findings.ts';
+import type { Dial } from '../wire/socket.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { openArchive } from './start-archive.ts';
 

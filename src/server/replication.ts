@@ -8,10 +8,10 @@ import {
   contradictionText,
   markContradiction,
   minLastTerm,
-} from '../cluster/members/divergence.ts';
-import { hasOtherVoters } from '../cluster/members/lost-state.ts';
-import { MemberNames } from '../cluster/members/member-names.ts';
-import { RaftStateTracker } from '../cluster/members/raft-state-tracker.ts';
+} from '../cluster/members/identity/divergence.ts';
+import { hasOtherVoters } from '../cluster/members/identity/lost-state.ts';
+import { MemberNames } from '../cluster/members/view/member-names.ts';
+import { RaftStateTracker } from '../cluster/members/view/raft-state-tracker.ts';
 import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { findPage, ownPage } from '../cluster/scrub/lost-pages.ts';
 import { Repairs } from '../cluster/scrub/repairs.ts';

@@ -1,8 +1,8 @@
-import type { Dial } from '../../packages/client/src/internal.ts';
-import { askServer } from '../admin/cluster.ts';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import type { Index } from '../base/ids.ts';
 import type { Server } from '../protocol/log.ts';
+import { askServer } from '../wire/queries/cluster.ts';
+import type { Dial } from '../wire/socket.ts';
 
 /** The client may hold a write lock while it waits for the response. */
 const forwardTimeoutMs = 1000;

@@ -1,4 +1,3 @@
-import type { Dial } from '../../packages/client/src/internal.ts';
 import { lookUpSnapshot, pollSnapshot } from '../admin/backup.ts';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { differingArchives, keyConditions, lossConditions } from '../observe/archive-conditions.ts';
@@ -10,6 +9,7 @@ import {
 } from '../protocol/backup.ts';
 import type { Server } from '../protocol/log.ts';
 import type { Report } from '../protocol/report.ts';
+import type { Dial } from '../wire/socket.ts';
 
 const forwardTimeoutMs = 2000;
 

@@ -1,13 +1,12 @@
-import { ClusterGuard, type Dial } from '../../packages/client/src/internal.ts';
 import { withNewAddress } from '../cluster/forming/own-entry.ts';
 import { listeningAddress } from '../cluster/forming/own-name.ts';
-import { getCertificate } from '../cluster/members/get-certificate.ts';
-import { checkOwnAddress } from '../cluster/members/own-address.ts';
+import { getCertificate } from '../cluster/members/identity/get-certificate.ts';
+import { checkOwnAddress } from '../cluster/members/identity/own-address.ts';
 import {
   checkMembership,
   type PortProtection,
   protectPort,
-} from '../cluster/members/port-protection.ts';
+} from '../cluster/members/identity/port-protection.ts';
 import { Listener } from '../frontends/dqlite/listener.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
 import { DescriptorBudget } from '../runtime/process/descriptor-budget.ts';
@@ -18,6 +17,8 @@ import type { ServerTls } from '../security/tls/server-tls.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
 import { DataDirectory } from '../storage/directory/directory.ts';
 import { type OpenedDisk, openDiskFor } from '../storage/disk/open-disk.ts';
+import { ClusterGuard } from '../wire/cluster-guard.ts';
+import type { Dial } from '../wire/socket.ts';
 import { awaitOwnName } from './await-own-name.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { establishPinnedIdentity } from './manual-moves.ts';

@@ -1,14 +1,7 @@
-import { listedServers } from '../admin/listed-servers.ts';
-import {
-  foreignAddresses,
-  logsFromLeader,
-  membersFromLeader,
-  reportsOfMembers,
-} from '../admin/member-reports.ts';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { removalNotice } from '../base/removal-notice.ts';
 import type { Subscriptions } from '../changes/live/subscriptions.ts';
-import { memberLogs } from '../cluster/members/cluster-view.ts';
+import { memberLogs } from '../cluster/members/view/cluster-view.ts';
 import type { RaftThreadStatus } from '../cluster/raft-thread/services.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import type { Leader } from '../gateway/ports/cluster-view.ts';
@@ -47,6 +40,13 @@ import type { ServerStatistics } from '../statistics/server-statistics.ts';
 import { readLosses } from '../storage/directory/losses.ts';
 import { asideDirectories } from '../storage/directory/set-aside.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
+import { listedServers } from '../wire/queries/listed-servers.ts';
+import {
+  foreignAddresses,
+  logsFromLeader,
+  membersFromLeader,
+  reportsOfMembers,
+} from '../wire/queries/member-reports.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
 import { contendedDatabases } from './contended-databases.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';

@@ -3,17 +3,13 @@ import { system } from '../runtime/native/system.ts';
 import { memoryMarks } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { type SharedHeadroom, sharedHeadroom } from '../runtime/process/shared-headroom.ts';
-import { sqlThreadCreator } from '../runtime/sql-threads/create-sql-thread.ts';
-import {
-  compileEngine,
-  loadEngine,
-  withoutForeignCode,
-} from '../runtime/sql-threads/engine-loader.ts';
 import { type Config, enforcedMemoryLimit, memoryBudget } from '../settings/config.ts';
 import { defaultSqlThreads } from '../settings/options.ts';
 import type { Engine } from '../sql/engine.ts';
 import type { EngineLimits } from '../sql/engines/limits.ts';
 import { ThreadPool } from '../sql/thread/thread-pool.ts';
+import { sqlThreadCreator } from '../sql-threads/create-sql-thread.ts';
+import { compileEngine, loadEngine, withoutForeignCode } from '../sql-threads/engine-loader.ts';
 import { newUse } from '../vfs/files/temporary-space.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { memoryForData } from './create-page-store.ts';

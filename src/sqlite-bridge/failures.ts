@@ -1,9 +1,9 @@
 // Classifies the failures of page requests, and translates them into SQLite result codes.
 
-import { ClientError } from '../../packages/client/src/internal.ts';
-import { isUnknownRequest } from '../admin/cluster.ts';
 import { abortCode, conflictCode } from '../base/error-table.ts';
 import { errorTable, isExpected } from '../base/errors.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { isUnknownRequest } from '../wire/queries/cluster.ts';
 
 const sqlite = {
   busy: 5,

@@ -1,11 +1,7 @@
-import {
-  askRoute,
-  type Connection,
-  connectToLeader,
-  Deadline,
-  eitherOf,
-  type ServerList,
-} from '../../packages/client/src/internal.ts';
+import type { Connection } from '../wire/connection.ts';
+import { Deadline, eitherOf } from '../wire/deadline.ts';
+import { connectToLeader, type ServerList } from '../wire/leader.ts';
+import { askRoute } from '../wire/route.ts';
 
 /** If the leader takes longer than this to respond, the other servers are asked too. */
 const silenceMs = 500;

@@ -1,8 +1,10 @@
-import { ClientError, type Connection, type Deadline } from '../../packages/client/src/internal.ts';
 import { askAboutLease, LeasesUnknown } from '../admin/leases.ts';
 import { errorTable } from '../base/errors.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
+import type { Deadline } from '../wire/deadline.ts';
 import { LeaseMemory } from './lease-memory.ts';
 
 /** The server keeps a snapshot for as long as the extension may reuse it, so that time is limited. */

@@ -1,16 +1,11 @@
-import {
-  ClientError,
-  type Connection,
-  connectToLeader,
-  Deadline,
-  eitherOf,
-  pause,
-  type ServerList,
-} from '../../packages/client/src/internal.ts';
 import { askAboutLease, type LeaseRequest } from '../admin/leases.ts';
 import { errorTable, isExpected } from '../base/errors.ts';
 import { type Claim, leaseHeartbeatMs, whileStoppingFormat } from '../protocol/leases.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
+import { Deadline, eitherOf, pause } from '../wire/deadline.ts';
+import { connectToLeader, type ServerList } from '../wire/leader.ts';
 import { isTransient } from './failures.ts';
 
 export interface LeaseOptions {

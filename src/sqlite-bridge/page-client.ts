@@ -1,17 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import {
-  ClientError,
-  type Connection,
-  connectToLeader,
-  Deadline,
-  eitherOf,
-  pause,
-  type ServerList,
-} from '../../packages/client/src/internal.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { VersionName } from '../protocol/page-access.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
 import type { WatchedProcess } from '../runtime/native/operating-system.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
+import { Deadline, eitherOf, pause } from '../wire/deadline.ts';
+import { connectToLeader, type ServerList } from '../wire/leader.ts';
 import { isDefiniteRefusal, isTransient, OutcomeUnknown, SnapshotLost } from './failures.ts';
 import type { LeaseMemory } from './lease-memory.ts';
 import { LeaseShare } from './lease-share.ts';

@@ -1,11 +1,11 @@
 import { realpath, stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { untilAborted } from '../../packages/client/src/internal.ts';
 import type { LoadedFile } from '../admin/load.ts';
 import type { SqlFeatures } from '../admin/sql-features.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { untilAborted } from '../wire/deadline.ts';
 import type { ExaminationData, ExaminedImage, FromExamination } from './messages.ts';
 import { describeMissing, flagsFor } from './missing-features.ts';
 import { OverlayFile } from './overlay-file.ts';

@@ -1,5 +1,3 @@
-import { Connection, type Dial } from '../../packages/client/src/internal.ts';
-import { isUnknownRequest } from '../admin/cluster.ts';
 import type { Shared } from '../gateway/sessions/shared.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type {
@@ -9,6 +7,9 @@ import type {
   UnreachableMember,
 } from '../protocol/statement-statistics.ts';
 import { stepWork, yieldIfSliceExpired } from '../runtime/slices/time-slice.ts';
+import { Connection } from '../wire/connection.ts';
+import { isUnknownRequest } from '../wire/queries/cluster.ts';
+import type { Dial } from '../wire/socket.ts';
 import type { ServerStatistics } from './server-statistics.ts';
 import { StatementSums } from './statement-report.ts';
 

@@ -1,4 +1,4 @@
-import { ClientError } from '../../packages/client/src/internal.ts';
+import { ClientError } from '../wire/client-error.ts';
 import { doubtAbout, type IndexPlan } from './full-text/index-plan.ts';
 import type { LaterCommits } from './later-commits.ts';
 import { type Doubt, Refusal, StrictRefusal } from './refusal.ts';

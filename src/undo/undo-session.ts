@@ -1,10 +1,5 @@
 import { randomInt } from 'node:crypto';
-import {
-  ClientError,
-  type Connection,
-  DatabaseConnection,
-} from '../../packages/client/src/internal.ts';
-import { isUnknownRequest } from '../admin/cluster.ts';
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../admin/leader-access.ts';
 import { Failure } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
@@ -14,6 +9,9 @@ import type { SchemaQueries } from '../changes/diff/table-definition.ts';
 import { type Lineage, lineageOfCluster } from '../protocol/cluster-lineage.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { readReport } from '../protocol/report.ts';
+import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
+import { isUnknownRequest } from '../wire/queries/cluster.ts';
 import { begin, type ScriptOptions } from './undo-script.ts';
 import type { Write } from './upload.ts';
 import { undoCookieStep } from './version-diff.ts';

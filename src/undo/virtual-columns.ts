@@ -1,7 +1,7 @@
-import { ClientError } from '../../packages/client/src/internal.ts';
 import { tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
 import { quotedName } from '../formats/sql-names.ts';
+import { ClientError } from '../wire/client-error.ts';
 import type { LeaderSql } from './undo-session.ts';
 
 /** A column of the table that `--copy-to` copies. */

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { Cluster } from '../../src/admin/cluster.ts';
+import { Cluster } from '../../src/wire/queries/cluster.ts';
 import { dumpHash } from '../suites/multi-server/dump-hash.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/daemon.ts';

@@ -3,9 +3,9 @@
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { Connection } from '../../packages/client/src/connection.ts';
 import { connect } from '../../packages/client/src/index.ts';
 import { noParameters } from '../../src/protocol/parameters.ts';
+import { Connection } from '../../src/wire/connection.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';

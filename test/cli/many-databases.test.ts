@@ -2,8 +2,8 @@
 
 import { readdirSync } from 'node:fs';
 import t from 'tap';
-import { Connection } from '../../packages/client/src/connection.ts';
 import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
+import { Connection } from '../../src/wire/connection.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';

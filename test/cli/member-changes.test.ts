@@ -1,7 +1,7 @@
 import t from 'tap';
-import { ClientError } from '../../packages/client/src/internal.ts';
 import { afterOtherChanges } from '../../src/admin/member-changes.ts';
 import { errorTable } from '../../src/base/errors.ts';
+import { ClientError } from '../../src/wire/client-error.ts';
 
 t.test('a change that runs out of time behind another reports that one', async (t) => {
   const { message } = errorTable.changeInProgress;

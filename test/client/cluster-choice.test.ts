@@ -1,5 +1,5 @@
 import t from 'tap';
-import { type Answer, chooseCluster } from '../../packages/client/src/cluster-choice.ts';
+import { type Answer, chooseCluster } from '../../src/wire/cluster-choice.ts';
 
 type Answers = readonly (Answer | undefined)[];
 

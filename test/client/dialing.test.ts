@@ -2,17 +2,9 @@ import dns from 'node:dns';
 import { Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
-import {
-  attemptDelayMs,
-  connectToHost,
-} from '../../packages/client/src/dialing/connect-to-host.ts';
-import {
-  freshForMs,
-  maxNames,
-  patienceMs,
-  Resolver,
-} from '../../packages/client/src/dialing/resolver.ts';
-import { lookupError, systemLookup } from '../../packages/client/src/dialing/system-lookup.ts';
+import { attemptDelayMs, connectToHost } from '../../src/wire/dialing/connect-to-host.ts';
+import { freshForMs, maxNames, patienceMs, Resolver } from '../../src/wire/dialing/resolver.ts';
+import { lookupError, systemLookup } from '../../src/wire/dialing/system-lookup.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 import { until } from '../support/until.ts';
 

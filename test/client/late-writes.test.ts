@@ -1,8 +1,8 @@
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import t from 'tap';
-import { Connection } from '../../packages/client/src/connection.ts';
 import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
+import { Connection } from '../../src/wire/connection.ts';
 import { daemonFor } from '../support/daemon.ts';
 
 const { address } = await daemonFor(t, ['--max-message-size', '64KiB']);

@@ -2,14 +2,14 @@ import { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import { failedAt } from '../../packages/client/src/dialing/dial-error.ts';
-import { Resolver } from '../../packages/client/src/dialing/resolver.ts';
-import { connectToLeader, ServerList } from '../../packages/client/src/leader.ts';
-import { whenReady } from '../../packages/client/src/socket.ts';
 import { Framer } from '../../src/protocol/framer.ts';
 import { decodeRequest } from '../../src/protocol/requests.ts';
 import { responses } from '../../src/protocol/responses.ts';
 import { Writer } from '../../src/protocol/words.ts';
+import { failedAt } from '../../src/wire/dialing/dial-error.ts';
+import { Resolver } from '../../src/wire/dialing/resolver.ts';
+import { connectToLeader, ServerList } from '../../src/wire/leader.ts';
+import { whenReady } from '../../src/wire/socket.ts';
 
 /** A connection to the server with id `self`, which names server 1 as the leader. */
 function socketTo(self: bigint): Socket {

@@ -4,7 +4,7 @@ import { randomFillSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { nullLogger as logger } from '../../src/base/logger.ts';
-import { clusterView } from '../../src/cluster/members/cluster-view.ts';
+import { clusterView } from '../../src/cluster/members/view/cluster-view.ts';
 import { introductionIn } from '../../src/cluster/peers/introduction.ts';
 import { peerLimits } from '../../src/cluster/peers/peer-limits.ts';
 import { RaftThread } from '../../src/cluster/raft-thread/raft-thread.ts';

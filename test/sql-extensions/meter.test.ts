@@ -2,11 +2,11 @@
 
 import t from 'tap';
 import { needsFullEngine } from '../../src/base/missing-sql.ts';
-import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import {
   addedFunctionNames,
   addedTableFunctionNames,
 } from '../../src/sql-extensions/functions/added-functions.ts';
+import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
 import { chunkBytes, newUse } from '../../src/vfs/files/temporary-space.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';

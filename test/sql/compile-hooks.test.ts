@@ -1,5 +1,4 @@
 import t from 'tap';
-import { compileEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { SqliteConnection } from '../../src/sql/connection.ts';
 import { walkerLayouts } from '../../src/sql/engines/compile-hooks.ts';
 import { SqliteCore } from '../../src/sql/engines/core.ts';
@@ -9,6 +8,7 @@ import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../src/sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import { scratchDatabase } from '../../src/sql/schema-queries.ts';
+import { compileEngine } from '../../src/sql-threads/engine-loader.ts';
 import { builtEngines } from '../support/engines.ts';
 
 const host = { wallClockMs: () => 0, randomBytes: (target) => target.fill(7) };

@@ -1,8 +1,8 @@
 // Plan: both-engines
 
 import t from 'tap';
-import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import type { Connection } from '../../src/sql/engine.ts';
+import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { usualEngine } from '../support/engines.ts';

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { Failure } from '../../src/base/errors.ts';
-import { compileEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { walkerLayouts } from '../../src/sql/engines/compile-hooks.ts';
 import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
+import { compileEngine } from '../../src/sql-threads/engine-loader.ts';
 
 const { module } = compileEngine('sqlite-wasm');
 const host = { wallClockMs: () => 0, randomBytes: () => {}, sha256: () => new Uint8Array(32) };

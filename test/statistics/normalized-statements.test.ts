@@ -3,7 +3,7 @@
 import t from 'tap';
 import { explain } from '../../src/observe/explain/explain.ts';
 import { readSchema } from '../../src/observe/explain/schema.ts';
-import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
 import { Harness, type HarnessOptions } from '../gateway/harness.ts';
 import { needyStatements, servedStatements, shopSchema } from '../observe/explain/shop.ts';
 import { sqlite } from '../support/native-sqlite.ts';

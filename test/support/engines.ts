@@ -1,3 +1,4 @@
+import type { Definition } from '../../src/sql-extensions/user/definitions.ts';
 import {
   compileEngine,
   describeForeignCode,
@@ -7,8 +8,7 @@ import {
   loadEngine,
   withForeignCode,
   withoutForeignCode,
-} from '../../src/runtime/sql-threads/engine-loader.ts';
-import type { Definition } from '../../src/sql-extensions/user/definitions.ts';
+} from '../../src/sql-threads/engine-loader.ts';
 import { testEngine } from './settings.ts';
 
 /** The reason to skip the tests of the engine `sqlite-full`, or false if they can run. */

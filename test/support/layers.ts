@@ -4,9 +4,9 @@ export const core =
 
 /** Matches the code outside the core that the core may depend on. */
 const infrastructure = [
-  /^src\/(base|runtime|settings|security|frontends\/relay)\//,
-  /^src\/(admin|observe)\/[^/]+$/,
-  /^(packages\/client|native-aio)\//,
+  /^src\/(base|wire|runtime|settings|security|frontends\/relay)\//,
+  /^src\/observe\/[^/]+$/,
+  /^native-aio\//,
 ];
 
 /** Returns true for code that the core must not reach. A new directory is optional by default. */

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Test } from 'tap';
-import type { Dial } from '../../packages/client/src/socket.ts';
-import { Cluster } from '../../src/admin/cluster.ts';
 import { askControl } from '../../src/observe/control.ts';
 import type { Status } from '../../src/observe/status.ts';
+import { Cluster } from '../../src/wire/queries/cluster.ts';
+import type { Dial } from '../../src/wire/socket.ts';
 import { type DaemonOptions, daemonCommand, temporaryDirectory } from './daemon.ts';
 import {
   lastingPort,

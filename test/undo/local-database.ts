@@ -1,4 +1,3 @@
-import { ClientError } from '../../packages/client/src/internal.ts';
 import { DqliteError } from '../../src/base/errors.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { runOwn } from '../../src/sql/own-sql.ts';
@@ -9,6 +8,7 @@ import { RowFile } from '../../src/undo/row-file.ts';
 import { RowHistory } from '../../src/undo/row-history.ts';
 import { UndoRun } from '../../src/undo/undo-run.ts';
 import { schemaOf } from '../../src/undo/version-diff.ts';
+import { ClientError } from '../../src/wire/client-error.ts';
 import { schemaQueries as engine } from '../changes/diff/native.ts';
 
 /** A database in the server's engine, which keeps its own history in place of an archive. */

@@ -1,7 +1,7 @@
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 import type { Value } from '../../../src/protocol/values.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
 import { type Effects, effectsOfText } from './effects.ts';
-import { ClientError } from './errors.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
 import { commitOf, type WriteId } from './outcomes.ts';
 import { type BoundSql, bound, parameterNamesIn } from './parameters.ts';

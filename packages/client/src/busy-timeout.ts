@@ -1,5 +1,5 @@
+import type { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Deadline } from './deadline.ts';
 import type { Effects } from './effects.ts';
 import { notExecuted } from './retry.ts';
 

@@ -1,7 +1,7 @@
-import type { Connection } from './connection.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import type { Connection } from '../../../src/wire/connection.ts';
+import { type Deadline, pause, untilAborted } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import { type Deadline, pause, untilAborted } from './deadline.ts';
-import { ClientError } from './errors.ts';
 
 /** Connects to a server and opens the database. */
 export type OpenConnection = (signal: AbortSignal | undefined) => Promise<DatabaseConnection>;

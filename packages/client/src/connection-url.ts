@@ -1,6 +1,7 @@
-import { ClientError } from './errors.ts';
-import type { ConnectOptions, TlsOptions } from './options.ts';
-import { readTlsFiles } from './tls.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import { readTlsFiles } from '../../../src/wire/tls.ts';
+import type { TlsOptions } from '../../../src/wire/tls-options.ts';
+import type { ConnectOptions } from './options.ts';
 
 const urlForm = 'dqlite://HOST:PORT,HOST:PORT/DATABASE';
 

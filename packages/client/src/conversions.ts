@@ -1,7 +1,7 @@
-import { firstZero } from '../../../src/protocol/kinds.ts';
 import type { Value } from '../../../src/protocol/values.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import { refuseNul } from '../../../src/wire/refuse-nul.ts';
 import { declaredValueOf } from './declared-types.ts';
-import { ClientError } from './errors.ts';
 import type { ColumnValue, Parameter, Reading, Result } from './values.ts';
 
 /**
@@ -69,19 +69,6 @@ export function resultOf(
     lastInsertId: exact ? Number(lastInsertId) : lastInsertId,
     rowsAffected: Number(rowsAffected),
   };
-}
-
-/**
- * Rejects a string that contains NUL, because the protocol's strings are NUL-terminated.
- * @throws ClientError `misuse`
- */
-export function refuseNul(text: string | Uint8Array): void {
-  const isWhole = typeof text === 'string' ? !text.includes('\0') : firstZero(text) < 0;
-  if (isWhole) return;
-  throw new ClientError(
-    'misuse',
-    'cannot send a string that contains a NUL character: send it as a Buffer, and write CAST(? AS TEXT) to store it as text',
-  );
 }
 
 function integer(value: bigint): Value {

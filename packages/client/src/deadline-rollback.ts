@@ -1,5 +1,5 @@
+import { Alarm, type Deadline, pause } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import { Alarm, type Deadline, pause } from './deadline.ts';
 import { rollBack } from './transaction-probe.ts';
 
 /** The interval at which to check whether an interrupted statement has ended. */

@@ -1,6 +1,6 @@
+import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Change, Commit, CommitPart, RawText } from './commit.ts';
 import { fromWire } from './conversions.ts';
-import { ClientError } from './errors.ts';
 import { type JsonValue, parseExactly, wireValueOf } from './json-values.ts';
 import type { ChangesOptions } from './options.ts';
 import { named } from './rows.ts';

@@ -2,6 +2,19 @@
  * The public API of the client library (see docs/guides/client.md). The package's type declarations are
  * generated from the files referenced here, so those files must export only public API.
  */
+
+export {
+  BusyError,
+  ClientError,
+  type ClientErrorCode,
+  ConnectionError,
+  InterruptedError,
+  MisuseError,
+  NoLeaderError,
+  SqlError,
+  SubscriptionError,
+} from '../../../src/wire/client-error.ts';
+export type { TlsOptions } from '../../../src/wire/tls-options.ts';
 export type {
   AnyTables,
   Change,
@@ -13,17 +26,6 @@ export type {
 } from './commit.ts';
 export { connect, Database } from './database.ts';
 export type { RequestMessage } from './diagnostics.ts';
-export {
-  BusyError,
-  ClientError,
-  type ClientErrorCode,
-  ConnectionError,
-  InterruptedError,
-  MisuseError,
-  NoLeaderError,
-  SqlError,
-  SubscriptionError,
-} from './errors.ts';
 export { knexClient } from './knex-client.ts';
 export { type LibsqlClient, libsqlClient } from './libsql-client.ts';
 export type {
@@ -32,7 +34,6 @@ export type {
   ConnectOptions,
   DatabaseEvents,
   SubscriptionOptions,
-  TlsOptions,
   TransactionOptions,
 } from './options.ts';
 export type { ReservedSession } from './reserved-session.ts';

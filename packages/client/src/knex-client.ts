@@ -1,5 +1,5 @@
+import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Database } from './database.ts';
-import { ClientError } from './errors.ts';
 import { inTurn } from './in-turn.ts';
 import type { ReservedSession } from './reserved-session.ts';
 import { withSqliteErrors } from './sqlite-error.ts';

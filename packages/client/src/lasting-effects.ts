@@ -1,6 +1,6 @@
 import { isOn, pragmaTraits } from '../../../src/base/sql-pragmas.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Effects } from './effects.ts';
-import { ClientError } from './errors.ts';
 
 /**
  * Rejects statements that leave state behind on the connection, since later calls may run on a

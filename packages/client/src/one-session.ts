@@ -1,6 +1,6 @@
+import type { Deadline } from '../../../src/wire/deadline.ts';
 import { BusyTimeout } from './busy-timeout.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Deadline } from './deadline.ts';
 import { type Effects, effectsOfText } from './effects.ts';
 import { refuseLastingEffects } from './lasting-effects.ts';
 import type { CallOptions } from './options.ts';

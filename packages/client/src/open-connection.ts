@@ -1,10 +1,10 @@
-import type { Connection } from './connection.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import type { Connection } from '../../../src/wire/connection.ts';
+import { eitherOf, pause } from '../../../src/wire/deadline.ts';
+import { attemptDelayMs } from '../../../src/wire/dialing/connect-to-host.ts';
+import { connectToLeader, type ServerList } from '../../../src/wire/leader.ts';
 import type { OpenConnection } from './connection-pool.ts';
 import { DatabaseConnection, type OpenOptions } from './database-connection.ts';
-import { eitherOf, pause } from './deadline.ts';
-import { attemptDelayMs } from './dialing/connect-to-host.ts';
-import { ClientError } from './errors.ts';
-import { connectToLeader, type ServerList } from './leader.ts';
 import { notExecuted, pauseAfter } from './retry.ts';
 
 /**

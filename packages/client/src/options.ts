@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Endpoint } from '../../../src/base/address.ts';
+import type { TlsOptions } from '../../../src/wire/tls-options.ts';
 import type { Integers } from './values.ts';
 
 /** Options for `connect`. */
@@ -61,30 +62,6 @@ export interface ConnectOptions {
    * @internal
    */
   readonly inProcess?: ((endpoint: Endpoint) => Socket | undefined) | undefined;
-}
-
-/** The TLS certificates and key, as PEM strings. */
-export interface TlsOptions {
-  /** The certificates of the CAs that sign the server certificates. */
-  readonly ca: string | readonly string[];
-  /**
-   * The client certificate and its key. A `dqlited` server that uses TLS requires them, unless it
-   * is configured to let users log in with passwords.
-   */
-  readonly cert?: string;
-  readonly key?: string;
-  /**
-   * The files that the PEM strings were read from. They are reloaded for each new connection.
-   * @internal
-   */
-  readonly files?: TlsPaths;
-}
-
-/** The paths of the PEM files for `TlsOptions`. */
-export interface TlsPaths {
-  readonly ca: readonly string[];
-  readonly cert?: string;
-  readonly key?: string;
 }
 
 /** The events that a `Database` emits. */

@@ -1,6 +1,6 @@
+import { ClientError } from '../../../src/wire/client-error.ts';
+import type { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Deadline } from './deadline.ts';
-import { ClientError } from './errors.ts';
 import type { BoundSql } from './parameters.ts';
 import { notExecuted } from './retry.ts';
 

@@ -1,7 +1,7 @@
 import { SqlLexer } from '../../../src/base/sql-lexer.ts';
 import type { Value } from '../../../src/protocol/values.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
 import { toWire } from './conversions.ts';
-import { ClientError } from './errors.ts';
 import { Sql } from './sql.ts';
 import type { Parameter, Parameters } from './values.ts';
 

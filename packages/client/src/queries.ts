@@ -1,7 +1,7 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
+import { SqlError } from '../../../src/wire/client-error.ts';
 import { resultOf } from './conversions.ts';
 import { type Effects, effectsOfText } from './effects.ts';
-import { SqlError } from './errors.ts';
 import type { FirstRows } from './first-rows.ts';
 import type { CallOptions } from './options.ts';
 import { type BoundSql, bound } from './parameters.ts';

@@ -1,8 +1,8 @@
+import { ClientError } from '../../../src/wire/client-error.ts';
+import type { Deadline } from '../../../src/wire/deadline.ts';
+import type { ServerList } from '../../../src/wire/leader.ts';
 import { ConnectionPool, type OpenConnection } from './connection-pool.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Deadline } from './deadline.ts';
-import { ClientError } from './errors.ts';
-import type { ServerList } from './leader.ts';
 import { SilenceMonitor } from './silence-monitor.ts';
 
 /** After a read-only connection fails, all reads go to the leader for this long. */

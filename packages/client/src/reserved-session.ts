@@ -1,7 +1,7 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import type { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Deadline } from './deadline.ts';
-import { ClientError } from './errors.ts';
 import { type FirstRows, whenEnded } from './first-rows.ts';
 import type { CallOptions } from './options.ts';
 import { type Call, Queries } from './queries.ts';

@@ -1,7 +1,7 @@
 import { conflictCode } from '../../../src/base/error-table.ts';
-import { type Limit, pause } from './deadline.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import { type Limit, pause } from '../../../src/wire/deadline.ts';
 import type { Effects } from './effects.ts';
-import { ClientError } from './errors.ts';
 
 /** The delay between retries. */
 const retryPauseMs = 50;

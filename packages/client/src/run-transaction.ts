@@ -1,7 +1,7 @@
+import { type ClientError, InterruptedError, SqlError } from '../../../src/wire/client-error.ts';
+import type { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Deadline } from './deadline.ts';
 import { DeadlineRollback } from './deadline-rollback.ts';
-import { type ClientError, InterruptedError, SqlError } from './errors.ts';
 import { commitOf, isInDoubt, type WriteId } from './outcomes.ts';
 import { isConflict, notExecuted } from './retry.ts';
 import type { Loan } from './sharing.ts';

@@ -1,9 +1,9 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import type { Deadline } from '../../../src/wire/deadline.ts';
 import { BusyTimeout } from './busy-timeout.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Deadline } from './deadline.ts';
 import type { Counter, Effects } from './effects.ts';
-import { ClientError } from './errors.ts';
 import { refuseLastingEffects } from './lasting-effects.ts';
 import { partlyExecuted } from './retry.ts';
 import type { Loan, Sharing } from './sharing.ts';

@@ -4,10 +4,10 @@ import {
   transitionAfterFailure,
 } from '../../../src/base/failed-transaction.ts';
 import { commits, type Savepoints, savepointsAfter } from '../../../src/base/savepoints.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import type { Limit } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Limit } from './deadline.ts';
 import type { Counter, Effects } from './effects.ts';
-import { ClientError } from './errors.ts';
 import { isLeaderGone, notExecuted, partlyExecuted } from './retry.ts';
 import { fateOf, isAbort, rollBack } from './transaction-probe.ts';
 

@@ -1,8 +1,8 @@
 import type { Value } from '../../../src/protocol/values.ts';
+import { SqlError } from '../../../src/wire/client-error.ts';
+import { Alarm, type Deadline } from '../../../src/wire/deadline.ts';
 import type { OpenConnection } from './connection-pool.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import { Alarm, type Deadline } from './deadline.ts';
-import { SqlError } from './errors.ts';
 import type { FirstRows } from './first-rows.ts';
 
 /**

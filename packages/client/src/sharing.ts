@@ -1,7 +1,7 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
+import type { Deadline } from '../../../src/wire/deadline.ts';
 import type { BusyTimeout } from './busy-timeout.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import type { Deadline } from './deadline.ts';
 import type { Effects } from './effects.ts';
 import type { CallOptions } from './options.ts';
 

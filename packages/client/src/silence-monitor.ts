@@ -1,5 +1,5 @@
+import { connectToLeader, type ServerList } from '../../../src/wire/leader.ts';
 import type { ConnectionPool } from './connection-pool.ts';
-import { connectToLeader, type ServerList } from './leader.ts';
 
 /**
  * A server that has not responded for this long is suspected of being down. Checks run at the same

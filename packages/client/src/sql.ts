@@ -1,4 +1,4 @@
-import { ClientError } from './errors.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Parameter } from './values.ts';
 
 /**

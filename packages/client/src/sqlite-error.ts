@@ -1,5 +1,5 @@
 import { baseCode, extendedCode } from '../../../src/base/sqlite-code-names.ts';
-import { type BusyError, ClientError, type SqlError } from './errors.ts';
+import { type BusyError, ClientError, type SqlError } from '../../../src/wire/client-error.ts';
 
 /**
  * A SQLite error with the properties that `sqlite3` and `@libsql/client` provide, which Drizzle and

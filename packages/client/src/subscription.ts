@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import { baseCode } from '../../../src/base/sqlite-code-names.ts';
-import { openSocket } from './cluster-guard.ts';
-import { errorOfSignal, pause } from './deadline.ts';
-import { ClientError, SubscriptionError } from './errors.ts';
-import { connectionError, type Dial, refusalOf } from './socket.ts';
+import { ClientError, SubscriptionError } from '../../../src/wire/client-error.ts';
+import { openSocket } from '../../../src/wire/cluster-guard.ts';
+import { errorOfSignal, pause } from '../../../src/wire/deadline.ts';
+import { connectionError, type Dial, refusalOf } from '../../../src/wire/socket.ts';
 
 /** The cluster and database that a subscription reads from. */
 export interface Source {

@@ -1,5 +1,5 @@
-import { errorOfSignal } from './deadline.ts';
-import { ClientError } from './errors.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import { errorOfSignal } from '../../../src/wire/deadline.ts';
 import type { SubscriptionOptions } from './options.ts';
 import type { Source } from './subscription.ts';
 

@@ -1,7 +1,7 @@
 import { abortCode, errorTable } from '../../../src/base/error-table.ts';
+import { ClientError, SqlError } from '../../../src/wire/client-error.ts';
+import { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
-import { Deadline } from './deadline.ts';
-import { ClientError, SqlError } from './errors.ts';
 
 /**
  * The timeout for the statements that probe or roll back a transaction. If it expires, the

@@ -1,6 +1,6 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
-import { checkLimit, Deadline, earlierOf } from './deadline.ts';
-import { ClientError } from './errors.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import { checkLimit, Deadline, earlierOf } from '../../../src/wire/deadline.ts';
 import { type FirstRows, whenEnded } from './first-rows.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
 import { type Call, Queries } from './queries.ts';

@@ -1,6 +1,8 @@
-import { ClientError, Connection, type Dial } from '../../../packages/client/src/internal.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import { Connection } from '../../wire/connection.ts';
+import type { Dial } from '../../wire/socket.ts';
 import type { FeedDirectory } from './feed-directory.ts';
 import type { FeedLog, Range } from './feed-log.ts';
 import { keepsFeeds, type Outcome, type Piece } from './pieces.ts';

@@ -1,6 +1,7 @@
-import { ClientError, type Connection } from '../../../packages/client/src/internal.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { ResponseOf } from '../../protocol/responses.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import type { Connection } from '../../wire/connection.ts';
 import type { FeedLog } from './feed-log.ts';
 import { decodeRecords } from './record.ts';
 

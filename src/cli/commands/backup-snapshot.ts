@@ -1,15 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import {
-  connectToLeader,
-  refusedForMs,
-  ServerList,
-} from '../../../packages/client/src/internal.ts';
 import { pollSnapshot } from '../../admin/backup.ts';
 import { isUncertain } from '../../admin/leader-access.ts';
 import { Failure } from '../../base/errors.ts';
 import type { SnapshotProgress } from '../../protocol/backup.ts';
+import { connectToLeader, refusedForMs, ServerList } from '../../wire/leader.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { parsePath, type ServersOptions, withServers } from '../shared-options.ts';

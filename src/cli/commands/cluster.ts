@@ -1,6 +1,4 @@
 import type { Command } from 'commander';
-import { ClientError, signalOf } from '../../../packages/client/src/internal.ts';
-import { Cluster, describeServer, type Member, setWeight } from '../../admin/cluster.ts';
 import { afterOtherChanges, ensureRole } from '../../admin/member-changes.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
@@ -8,6 +6,9 @@ import { escaped } from '../../base/terminal-text.ts';
 import { knownProgress } from '../../observe/status-report.ts';
 import type { Role } from '../../protocol/log.ts';
 import { choice, memberAddress, unsigned64 } from '../../settings/setting-kinds.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import { signalOf } from '../../wire/deadline.ts';
+import { Cluster, describeServer, type Member, setWeight } from '../../wire/queries/cluster.ts';
 import { type ConfirmOptions, confirm, yesOption } from '../confirm.ts';
 import { askLocalServer, type LocalServerOptions } from '../local-server.ts';
 import { type MemberDetails, memberTable } from '../output/member-table.ts';

@@ -1,5 +1,4 @@
 import type { Command } from 'commander';
-import { signalOf } from '../../../packages/client/src/internal.ts';
 import type { ListedDatabase } from '../../admin/database-list.ts';
 import type { Settings } from '../../admin/database-settings.ts';
 import { type CopyProgress, Databases } from '../../admin/databases.ts';
@@ -12,6 +11,7 @@ import {
   inheritedValue,
   unknownSetting,
 } from '../../protocol/database-settings.ts';
+import { signalOf } from '../../wire/deadline.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { DatabaseConnection, signalOf } from '../../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { askForSettings } from '../../admin/database-settings.ts';
 import { isExistsError } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
@@ -9,6 +9,7 @@ import { UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import { uncheckedFile } from '../../sqlite-file/unchecked-file.ts';
+import { signalOf } from '../../wire/deadline.ts';
 import {
   type ConfirmOptions,
   confirmReplacingDatabase,

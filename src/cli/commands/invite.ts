@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
-import { parsePinnedAddress } from '../../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { isWildcardName } from '../../security/certificates/holder.ts';
+import { parsePinnedAddress } from '../../wire/dialing/shared-names.ts';
 import { packagedService, serviceConfig } from '../local-server.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import {

@@ -1,11 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { ServerList } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { maxLeaseMs, minLeaseMs } from '../../protocol/leases.ts';
 import { findSqliteExtension } from '../../runtime/native/sqlite-extension.ts';
 import { duration, size } from '../../settings/setting-kinds.ts';
 import { inheritanceOf } from '../../sqlite-bridge/inheritance.ts';
 import { MappedFile } from '../../sqlite-bridge/mapped-file.ts';
+import { ServerList } from '../../wire/leader.ts';
 import { ProgramExit } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parsePath, parserOf, type ServersOptions, withServers } from '../shared-options.ts';

@@ -1,12 +1,13 @@
 import { fstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { Option } from 'commander';
-import { ClientError, signalOf } from '../../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import { type RowFormat, rowFormats } from '../../formats/row-printers.ts';
 import { system } from '../../runtime/native/system.ts';
 import { choice } from '../../settings/setting-kinds.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import { signalOf } from '../../wire/deadline.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';

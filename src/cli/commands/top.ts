@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import { ClientError } from '../../../packages/client/src/internal.ts';
 import { Failure } from '../../base/errors.ts';
 import type { Load } from '../../observe/load.ts';
 import type { Status } from '../../observe/status.ts';
+import { ClientError } from '../../wire/client-error.ts';
 import { ctrlC, readKeys } from '../keys.ts';
 import { print, type Terminal } from '../output/terminal.ts';
 import { topLines } from '../output/top-screen.ts';

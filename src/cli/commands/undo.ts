@@ -1,5 +1,4 @@
 import { type Command, Option } from 'commander';
-import { signalOf } from '../../../packages/client/src/internal.ts';
 import { checkExists } from '../../admin/check-exists.ts';
 import { Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
@@ -22,6 +21,7 @@ import { UndoSession } from '../../undo/undo-session.ts';
 import type { Write } from '../../undo/upload.ts';
 import { type Row, schemaOf, tableIn } from '../../undo/version-diff.ts';
 import { type CopiedColumn, computableColumns, unlessRefused } from '../../undo/virtual-columns.ts';
+import { signalOf } from '../../wire/deadline.ts';
 import { withArchiveOrAdvice } from '../archive-options.ts';
 import {
   type CommitOptions,

@@ -1,16 +1,14 @@
 import { type Command, Option } from 'commander';
 import {
   type ChangesOptions,
-  connectToLeader,
   feedLines,
-  refusedForMs,
   resultLines,
   resultTables,
-  ServerList,
   type Source,
 } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { onlyReads } from '../../base/sql-kinds.ts';
+import { connectToLeader, refusedForMs, ServerList } from '../../wire/leader.ts';
 import { HeldOutput } from '../output/held-output.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { changeLines, ResultScreen } from '../output/watch-screen.ts';

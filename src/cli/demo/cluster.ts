@@ -3,10 +3,10 @@ import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ClientError } from '../../../packages/client/src/internal.ts';
-import { Cluster } from '../../admin/cluster.ts';
 import { Failure } from '../../base/errors.ts';
 import { anySignal } from '../../base/signals.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import { Cluster } from '../../wire/queries/cluster.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { DemoServer } from './server.ts';
 

@@ -1,6 +1,6 @@
-import type { Member } from '../../admin/cluster.ts';
 import { knownProgress } from '../../observe/status-report.ts';
 import type { MemberLog } from '../../protocol/responses.ts';
+import type { Member } from '../../wire/queries/cluster.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
 

@@ -1,4 +1,3 @@
-import { ClientError } from '../../../packages/client/src/internal.ts';
 import { checkExists } from '../../admin/check-exists.ts';
 import { Databases, NoSuchDatabase } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
@@ -6,6 +5,7 @@ import { Failure, isCorruptionCode, UsageError } from '../../base/errors.ts';
 import { type DumpSource, dumpAsSql, dumpSchema } from '../../formats/sql-dump.ts';
 import { isOneOf } from '../../formats/sql-names.ts';
 import { singleQuotedForDump } from '../../observe/explain/single-quoted.ts';
+import { ClientError } from '../../wire/client-error.ts';
 import { say } from '../output/terminal.ts';
 import type { ShellSession } from './shell-session.ts';
 

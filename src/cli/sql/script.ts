@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { ClientError } from '../../../packages/client/src/internal.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
 import { dispensableTableOf } from '../../base/internal-tables.ts';
+import { ClientError } from '../../wire/client-error.ts';
 import { say } from '../output/terminal.ts';
 import { type Chunks, scriptBytes } from './script-encoding.ts';
 import { type ScriptItem, ScriptReader, type Statement } from './script-reader.ts';

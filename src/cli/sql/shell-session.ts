@@ -1,7 +1,7 @@
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { signalOf } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
+import { signalOf } from '../../wire/deadline.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import type { ServersOptions } from '../shared-options.ts';
 import type { SentStatement, SqlRunner } from '../sql-runner.ts';

@@ -1,13 +1,11 @@
-import {
-  ClientError,
-  type DatabaseConnection,
-  errorOfSignal,
-} from '../../../packages/client/src/internal.ts';
+import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { isUncertain } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { counted } from '../../base/trace.ts';
 import { quotedName } from '../../formats/sql-names.ts';
 import { disablePretenuring } from '../../runtime/process/heap-options.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import { errorOfSignal } from '../../wire/deadline.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { csvTable } from './csv-table.ts';

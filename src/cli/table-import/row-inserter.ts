@@ -1,6 +1,7 @@
-import { ClientError, type DatabaseConnection } from '../../../packages/client/src/internal.ts';
+import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
+import { ClientError } from '../../wire/client-error.ts';
 import { type Chunk, type Row, shown, shownValue } from './table.ts';
 
 /**

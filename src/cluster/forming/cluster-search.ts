@@ -1,6 +1,3 @@
-import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
-import { isUnknownRequest, leaderKnownBy, reportOf } from '../../admin/cluster.ts';
-import { isOneName, type Sighting, sightingsBehind } from '../../admin/listed-servers.ts';
 import { hostOf } from '../../base/address.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -12,6 +9,10 @@ import { bootstrap, isFresh, newClusterName } from '../../storage/directory/boot
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../storage/disk/disk.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import { isUnknownRequest, leaderKnownBy, reportOf } from '../../wire/queries/cluster.ts';
+import { isOneName, type Sighting, sightingsBehind } from '../../wire/queries/listed-servers.ts';
+import type { Dial } from '../../wire/socket.ts';
 import { Formation } from './formation.ts';
 import type { FoundingRules } from './next-step.ts';
 

@@ -1,7 +1,7 @@
-import type { Sighting } from '../../admin/listed-servers.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
+import type { Sighting } from '../../wire/queries/listed-servers.ts';
 import { type FoundingRules, nextStep, type Step } from './next-step.ts';
 
 export interface FormationDependencies {

@@ -1,6 +1,6 @@
-import type { Sighting } from '../../admin/listed-servers.ts';
 import type { Role, Server } from '../../protocol/log.ts';
 import type { Founding, Report, ServerName } from '../../protocol/report.ts';
+import type { Sighting } from '../../wire/queries/listed-servers.ts';
 
 /** The settings that govern how a cluster is bootstrapped. */
 export interface FoundingRules {

@@ -1,10 +1,10 @@
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { isOneName } from '../../admin/listed-servers.ts';
 import { hostOf, isLocal, parseAddress, withPort } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
 import { resolver } from '../../runtime/native/resolver.ts';
 import type { Config } from '../../settings/config.ts';
+import { isOneName } from '../../wire/queries/listed-servers.ts';
 import { NotResolvedYet } from './own-name.ts';
 
 /** Returns a host's IP addresses, or none if the name does not resolve yet. */

@@ -1,12 +1,12 @@
 import { createSocket } from 'node:dgram';
 import { isIP } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { dialErrorOf } from '../../../packages/client/src/internal.ts';
 import { parseAddress, withPort } from '../../base/address.ts';
 import { Failure } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { resolver } from '../../runtime/native/resolver.ts';
 import type { Config } from '../../settings/config.ts';
+import { dialErrorOf } from '../../wire/dialing/dial-error.ts';
 
 /** An attempt waits this long for lookups. A later answer serves the next attempt. */
 const attemptMs = 1000;

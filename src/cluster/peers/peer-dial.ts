@@ -1,10 +1,10 @@
 import type { Duplex } from 'node:stream';
-import type { Dial as ClientDial } from '../../../packages/client/src/internal.ts';
 import { parseAddress } from '../../base/address.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { peerAbilities, requests } from '../../protocol/requests.ts';
 import { Writer } from '../../protocol/words.ts';
 import type { Sender } from '../../raft/events.ts';
+import type { Dial as ClientDial } from '../../wire/socket.ts';
 
 /** The protocol version, which is sent as the first 8 bytes of every connection. */
 const protocolVersion = 1n;

@@ -1,10 +1,10 @@
-import type { Dial } from '../../../packages/client/src/internal.ts';
-import { leaderKnownBy, membersKnownBy, reportOf } from '../../admin/cluster.ts';
-import { isListening } from '../../admin/listening.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Report } from '../../protocol/report.ts';
 import type { Sender } from '../../raft/events.ts';
+import { leaderKnownBy, membersKnownBy, reportOf } from '../../wire/queries/cluster.ts';
+import { isListening } from '../../wire/queries/listening.ts';
+import type { Dial } from '../../wire/socket.ts';
 
 /**
  * Queries to the server at `address` about its cluster. Each rejects if the server does not

@@ -1,7 +1,4 @@
 import type { Readable } from 'node:stream';
-import { knownServersBehind } from '../../../packages/client/src/internal.ts';
-import { contactFailureOf } from '../../admin/contact-failure.ts';
-import { listedServers } from '../../admin/listed-servers.ts';
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import { WireError } from '../../base/errors.ts';
@@ -15,6 +12,9 @@ import type { Outbound, Sender, Transition } from '../../raft/events.ts';
 import type { RaftStore, Transport, TransportEvents } from '../../raft/ports.ts';
 import type { Server, Snapshot } from '../../raft/types.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
+import { knownServersBehind } from '../../wire/dialing/shared-names.ts';
+import { contactFailureOf } from '../../wire/queries/contact-failure.ts';
+import { listedServers } from '../../wire/queries/listed-servers.ts';
 import type { OwnPagesUse } from '../catch-up/snapshot-assembly.ts';
 import type { Introduction } from './introduction.ts';
 import { MovedMembers } from './moved-members.ts';

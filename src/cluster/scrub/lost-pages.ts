@@ -1,5 +1,3 @@
-import type { Dial } from '../../../packages/client/src/internal.ts';
-import { pageOf } from '../../admin/cluster.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
@@ -7,6 +5,8 @@ import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import { crc } from '../../storage/disk/crc.ts';
 import type { StoredPage } from '../../storage/scrub/damage.ts';
 import { LostPageError } from '../../vfs/backing/page-source.ts';
+import { pageOf } from '../../wire/queries/cluster.ts';
+import type { Dial } from '../../wire/socket.ts';
 
 /** The timeout for fetching a page from another server. */
 const responseTimeoutMs = 1000;

@@ -1,7 +1,7 @@
-import type { Dial } from '../../../packages/client/src/internal.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
+import type { Dial } from '../../wire/socket.ts';
 import type { LinkUser, OpenLink } from './link.ts';
 import { LocalLink } from './local-link.ts';
 import { RemoteLink } from './remote-link.ts';

@@ -1,6 +1,6 @@
-import { ClientError } from '../../../packages/client/src/internal.ts';
 import { conflictCode } from '../../base/error-table.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
+import { ClientError } from '../../wire/client-error.ts';
 import { SessionEnded } from './wire-session.ts';
 
 /**

@@ -1,12 +1,9 @@
 import type { Socket } from 'node:net';
-import {
-  ClientError,
-  Connection,
-  type Dial,
-  dialWithLogin,
-} from '../../../packages/client/src/internal.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import { anybody, type Identity } from '../../gateway/ports/access.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import { Connection } from '../../wire/connection.ts';
+import { type Dial, dialWithLogin } from '../../wire/socket.ts';
 import type { Link, LinkUser } from './link.ts';
 
 /** The timeout for connecting to another server. */

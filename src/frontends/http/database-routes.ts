@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util';
-import { ClientError, type Dial } from '../../../packages/client/src/internal.ts';
 import { DatabaseExists, Databases, NoSuchDatabase } from '../../admin/databases.ts';
 import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
 import { parseAddress } from '../../base/address.ts';
@@ -7,6 +6,8 @@ import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { anybody, type Identity } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../observe/audit.ts';
+import { ClientError } from '../../wire/client-error.ts';
+import type { Dial } from '../../wire/socket.ts';
 import type { Links } from '../forwarding/links.ts';
 import { localSocket } from '../forwarding/local-socket.ts';
 import { dialFor } from '../forwarding/remote-link.ts';

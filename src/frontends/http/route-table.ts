@@ -1,4 +1,3 @@
-import type { Dial } from '../../../packages/client/src/internal.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Feeds } from '../../changes/feed/feeds.ts';
 import { LiveQueries } from '../../changes/live/live-queries.ts';
@@ -9,6 +8,7 @@ import type { Operations } from '../../observe/operations.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { Invitations } from '../../security/certificates/invitations.ts';
 import { type Config, maxResponseBytes } from '../../settings/config.ts';
+import type { Dial } from '../../wire/socket.ts';
 import { leaderWaitMs } from '../forwarding/leader-sessions.ts';
 import { Links } from '../forwarding/links.ts';
 import { createSessions } from '../forwarding/sessions.ts';

@@ -1,9 +1,10 @@
-import { type Dial, openSocket } from '../../../packages/client/src/internal.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Session } from '../../gateway/sessions/session.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { StartReading } from '../../runtime/sockets/reading.ts';
+import { openSocket } from '../../wire/cluster-guard.ts';
+import type { Dial } from '../../wire/socket.ts';
 import { Relay } from './relay.ts';
 
 /** The time limit for connecting to the leader and introducing the client. */

@@ -1,7 +1,7 @@
 import { connect, type ListenOptions, type Server, Socket } from 'node:net';
 import { getSystemErrorName } from 'node:util';
-import { type Dial, dialWithResolver, whenReady } from '../../../packages/client/src/internal.ts';
 import type { Endpoint } from '../../base/address.ts';
+import { type Dial, dialWithResolver, whenReady } from '../../wire/socket.ts';
 import { loadNativeAddon, type NativeAddon } from './addon.ts';
 import { resolver } from './resolver.ts';
 import { testNetwork } from './test-network.ts';

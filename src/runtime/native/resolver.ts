@@ -1,6 +1,7 @@
 import { isIP, Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { lookupError, Resolver, systemLookup } from '../../../packages/client/src/internal.ts';
+import { Resolver } from '../../wire/dialing/resolver.ts';
+import { lookupError, systemLookup } from '../../wire/dialing/system-lookup.ts';
 import { loadNativeAddon } from './addon.ts';
 
 /** The exit code of `getent` when the lookup fails, for whatever reason. */

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
-import { failedAt } from '../../../packages/client/src/internal.ts';
 import type { Endpoint } from '../../base/address.ts';
+import { failedAt } from '../../wire/dialing/dial-error.ts';
 
 /**
  * The links from one server of a test cluster to the other servers, with the state of each (cut or

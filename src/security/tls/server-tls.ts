@@ -1,5 +1,4 @@
 import { resolve } from 'node:path';
-import type { Dial } from '../../../packages/client/src/internal.ts';
 import type { Timer } from '../../base/clock.ts';
 import { UsageError } from '../../base/errors.ts';
 import { Listeners } from '../../base/listeners.ts';
@@ -8,6 +7,7 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import { checkEvery } from '../../runtime/process/node-clock.ts';
 import type { TlsFiles } from '../../settings/tls-files.ts';
+import type { Dial } from '../../wire/socket.ts';
 import { commonNameIn, describeCertificates } from '../certificates/description.ts';
 import {
   authoritiesOf,

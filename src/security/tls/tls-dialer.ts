@@ -1,10 +1,7 @@
-import {
-  type Dial,
-  dialWithTls,
-  refusesTls,
-  type TlsDialSettings,
-} from '../../../packages/client/src/internal.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
+import type { Dial } from '../../wire/socket.ts';
+import { dialWithTls, type TlsDialSettings } from '../../wire/tls.ts';
+import { refusesTls } from '../../wire/tls-errors.ts';
 import type { TlsCredentials } from './credentials.ts';
 
 export interface TlsDialerOptions extends TlsDialSettings {

@@ -1,10 +1,10 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
-import { Connection } from '../../../packages/client/src/connection.ts';
 import { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
 import { isExpected } from '../../../src/base/errors.ts';
 import { importTable } from '../../../src/cli/table-import/import-table.ts';
+import { Connection } from '../../../src/wire/connection.ts';
 import { bufferedText } from '../../support/buffered-text.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { Resolver } from '../../../packages/client/src/dialing/resolver.ts';
-import { listedServers, sightingsBehind } from '../../../src/admin/listed-servers.ts';
 import type { ServerId } from '../../../src/base/ids.ts';
 import type { Report } from '../../../src/protocol/report.ts';
+import { Resolver } from '../../../src/wire/dialing/resolver.ts';
+import { listedServers, sightingsBehind } from '../../../src/wire/queries/listed-servers.ts';
 
 /** Returns the ids of the servers behind a name, given the id at each IP address. 0 is silent. */
 async function idsBehind(entry: string, ids: Record<string, number>): Promise<number[]> {

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
-import { keepAddressCurrent } from '../../../src/cluster/members/address-correction.ts';
+import { keepAddressCurrent } from '../../../src/cluster/members/joining/address-correction.ts';
 
 const identity = { id: 3n, address: 'here:1' };
 const leader = { id: 1n, address: 'leader:1' };

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { cloneVerdict } from '../../../src/cluster/members/clone-verdict.ts';
+import { cloneVerdict } from '../../../src/cluster/members/joining/clone-verdict.ts';
 
 const members = [2n, 3n].map((id) => ({ id, address: `old${id}`, role: 'voter' }));
 const reportOf = (id, address, more) => ({

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { DataAge } from '../../../src/cluster/members/data-age.ts';
+import { DataAge } from '../../../src/cluster/members/view/data-age.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 function world() {

@@ -4,7 +4,7 @@ import type { Index, Instant, ServerId } from '../../../src/base/ids.ts';
 import type { Logger } from '../../../src/base/logger.ts';
 import { AppendTimes } from '../../../src/cluster/consensus/append-times.ts';
 import type { RaftNodeStatus } from '../../../src/cluster/consensus/raft-node.ts';
-import { DiskHealth, quickerVoter } from '../../../src/cluster/members/disk-health.ts';
+import { DiskHealth, quickerVoter } from '../../../src/cluster/members/leading/disk-health.ts';
 import type { Transition } from '../../../src/raft/events.ts';
 import type { PeerStatus, RaftStatus } from '../../../src/raft/status.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { minLastTerm } from '../../../src/cluster/members/divergence.ts';
+import { minLastTerm } from '../../../src/cluster/members/identity/divergence.ts';
 import { finishAside, markAside } from '../../../src/storage/directory/set-aside.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { DqliteError } from '../../../src/base/errors.ts';
-import { ExpiredLeader } from '../../../src/cluster/members/expired-leader.ts';
+import { ExpiredLeader } from '../../../src/cluster/members/leading/expired-leader.ts';
 import { takeTurns } from '../../suites/sim/turns.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 

@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { ServerId } from '../../../src/base/ids.ts';
 import type { Logger } from '../../../src/base/logger.ts';
-import { FingerprintCheck } from '../../../src/cluster/members/fingerprint-check.ts';
+import { FingerprintCheck } from '../../../src/cluster/members/integrity/fingerprint-check.ts';
 import type { Report } from '../../../src/protocol/report.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 

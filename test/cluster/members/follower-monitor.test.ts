@@ -1,7 +1,10 @@
 import t from 'tap';
 import type { Index, Instant, ServerId } from '../../../src/base/ids.ts';
 import type { Logger } from '../../../src/base/logger.ts';
-import { FollowerMonitor, logsOfMembers } from '../../../src/cluster/members/follower-monitor.ts';
+import {
+  FollowerMonitor,
+  logsOfMembers,
+} from '../../../src/cluster/members/view/follower-monitor.ts';
 import type { PeerStatus, RaftStatus } from '../../../src/raft/status.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 

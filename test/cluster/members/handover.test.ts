@@ -1,7 +1,7 @@
 import t from 'tap';
 import { DqliteError } from '../../../src/base/errors.ts';
 import { nullLogger } from '../../../src/base/logger.ts';
-import { handOver } from '../../../src/cluster/members/handover.ts';
+import { handOver } from '../../../src/cluster/members/leading/handover.ts';
 
 /**
  * Runs the leadership handover of a stopping leader. Its first transfer attempts fail with the

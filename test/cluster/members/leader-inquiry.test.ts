@@ -1,10 +1,10 @@
 // Plan: long
 
 import t from 'tap';
-import { Cluster } from '../../../src/admin/cluster.ts';
-import { LeaderInquiry } from '../../../src/cluster/members/leader-inquiry.ts';
+import { LeaderInquiry } from '../../../src/cluster/members/view/leader-inquiry.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
 import { nodeClock } from '../../../src/runtime/process/node-clock.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { daemonFor } from '../../support/daemon.ts';
 
 t.test('only a server that the members have accepted finds their leader', async (t) => {

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { MismatchRepair } from '../../../src/cluster/members/mismatch-repair.ts';
+import { MismatchRepair } from '../../../src/cluster/members/integrity/mismatch-repair.ts';
 
 const server = (id: number) => ({ id: BigInt(id), address: String(id), role: 'voter' });
 const deltas = { isOn: true, snapshotIndex: 0, mismatchIndex: 0 };

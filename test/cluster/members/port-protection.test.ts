@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { protectPort } from '../../../src/cluster/members/port-protection.ts';
+import { protectPort } from '../../../src/cluster/members/identity/port-protection.ts';
 import { loadConfig } from '../../../src/settings/config.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';

@@ -3,8 +3,11 @@ import type { Clock, Timer } from '../../../src/base/clock.ts';
 import { DqliteError } from '../../../src/base/errors.ts';
 import type { Instant, ServerId, Term } from '../../../src/base/ids.ts';
 import { nullLogger } from '../../../src/base/logger.ts';
-import { type MemberView, nextRoleChange } from '../../../src/cluster/members/role-decision.ts';
-import { RoleManager } from '../../../src/cluster/members/role-manager.ts';
+import {
+  type MemberView,
+  nextRoleChange,
+} from '../../../src/cluster/members/leading/role-decision.ts';
+import { RoleManager } from '../../../src/cluster/members/leading/role-manager.ts';
 import type { Role, Server } from '../../../src/protocol/log.ts';
 import type { Change, Transition } from '../../../src/raft/events.ts';
 import type { RaftStatus } from '../../../src/raft/status.ts';

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { DqliteError } from '../../../src/base/errors.ts';
 import { nullLogger } from '../../../src/base/logger.ts';
-import { UnfitLeader } from '../../../src/cluster/members/unfit-leader.ts';
+import { UnfitLeader } from '../../../src/cluster/members/leading/unfit-leader.ts';
 import type { Transition } from '../../../src/raft/events.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 

@@ -5,7 +5,7 @@ import { readdirSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { connect } from 'node:net';
 import t from 'tap';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand, daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort, startServer } from '../../support/server-process.ts';

@@ -9,7 +9,7 @@ import { type Explanation, planLines } from '../../../src/observe/explain/explan
 import { readSchema, type Schema } from '../../../src/observe/explain/schema.ts';
 import { SchemaCopy } from '../../../src/observe/explain/schema-copy.ts';
 import { tokensOf } from '../../../src/observe/explain/tokens.ts';
-import { loadEngine } from '../../../src/runtime/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../../src/sql-threads/engine-loader.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
 import { needyStatements, servedStatements, shopRows, shopSchema } from './shop.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { connect } from '../../../packages/client/src/index.ts';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { program } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';

@@ -2,10 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { loadEngine, withForeignCode } from '../../../src/runtime/sql-threads/engine-loader.ts';
 import { runOwn } from '../../../src/sql/own-sql.ts';
 import { scratchDatabase } from '../../../src/sql/schema-queries.ts';
 import { definitionsOf } from '../../../src/sql-extensions/user/definitions.ts';
+import { loadEngine, withForeignCode } from '../../../src/sql-threads/engine-loader.ts';
 import { usualEngine } from '../../support/engines.ts';
 import { shippedNode } from '../interop/tools.ts';
 

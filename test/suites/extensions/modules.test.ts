@@ -2,9 +2,9 @@
 
 /** The modules of `sqlite-full`, on the built program. */
 import t from 'tap';
-import { loadEngine } from '../../../src/runtime/sql-threads/engine-loader.ts';
 import { runOwn } from '../../../src/sql/own-sql.ts';
 import { scratchDatabase } from '../../../src/sql/schema-queries.ts';
+import { loadEngine } from '../../../src/sql-threads/engine-loader.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
 import { noFullEngine } from '../../support/engines.ts';

@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { chromium, type Page } from 'playwright-core';
 import t from 'tap';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import { freePort, lastingPort, startServer } from '../../support/server-process.ts';

@@ -1,9 +1,9 @@
 // Plan: long
 
 import t from 'tap';
-import { Cluster } from '../../../src/admin/cluster.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import type { Status } from '../../../src/observe/status.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';

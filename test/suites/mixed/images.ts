@@ -3,8 +3,8 @@ import { mkdtemp, open, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { ClientError } from '../../../packages/client/src/errors.ts';
 import { dumpFiles } from '../../../src/admin/dump.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
 
 const execute = promisify(execFile);
 

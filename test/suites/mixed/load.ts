@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { ClientError } from '../../../packages/client/src/errors.ts';
 import { connect, type Database } from '../../../packages/client/src/index.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
 import { goProgram } from '../interop/tools.ts';
 
 /** The result of a workload. */

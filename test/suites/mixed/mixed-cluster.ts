@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { Database } from '../../../packages/client/src/database.ts';
-import { ClientError } from '../../../packages/client/src/errors.ts';
-import { Cluster } from '../../../src/admin/cluster.ts';
 import { convertToC } from '../../../src/admin/offline/conversion.ts';
 import type { Role } from '../../../src/protocol/log.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { daemonCommand } from '../../support/daemon.ts';
 import { isFree } from '../../support/ports.ts';
 import {

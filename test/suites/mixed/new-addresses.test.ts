@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort, startServer } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';

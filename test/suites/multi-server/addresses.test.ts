@@ -3,8 +3,8 @@
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { Cluster } from '../../../src/admin/cluster.ts';
 import { askControl } from '../../../src/observe/control.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { daemonCommand, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
 import { ciOnly } from '../../support/settings.ts';

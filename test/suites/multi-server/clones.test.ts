@@ -3,12 +3,12 @@
 import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { Connection } from '../../../packages/client/src/internal.ts';
-import { Cluster, membersKnownBy, reportOf } from '../../../src/admin/cluster.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { archiveNameOf } from '../../../src/protocol/report.ts';
 import { readFoundingFile } from '../../../src/storage/directory/app-files.ts';
 import { readOriginal } from '../../../src/storage/directory/clone-marker.ts';
+import { Connection } from '../../../src/wire/connection.ts';
+import { Cluster, membersKnownBy, reportOf } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';

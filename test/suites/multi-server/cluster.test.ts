@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { roleChanged } from '../../../src/cluster/members/role-manager.ts';
+import { roleChanged } from '../../../src/cluster/members/leading/role-manager.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { ciOnly, numberSetting } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { Application } from '../../sqlite-bridge/application.ts';
 import { browserProgram } from '../interop/tools.ts';
 import { Listed, untilThreeVoters } from './listed.ts';

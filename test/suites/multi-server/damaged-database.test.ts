@@ -4,9 +4,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { ServerList } from '../../../packages/client/src/leader.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
 import { PageClient } from '../../../src/sqlite-bridge/page-client.ts';
+import { ServerList } from '../../../src/wire/leader.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';

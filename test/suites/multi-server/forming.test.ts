@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { Cluster, reportOf } from '../../../src/admin/cluster.ts';
+import { Cluster, reportOf } from '../../../src/wire/queries/cluster.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { lastingPort, type ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';

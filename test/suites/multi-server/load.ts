@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect, type Database } from '../../../packages/client/src/database.ts';
-import type { TlsOptions } from '../../../packages/client/src/options.ts';
+import type { TlsOptions } from '../../../src/wire/tls-options.ts';
 import { isNightly } from '../../support/settings.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 

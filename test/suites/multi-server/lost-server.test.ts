@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { Database } from '../../../packages/client/src/database.ts';
-import { reportOf } from '../../../src/admin/cluster.ts';
+import { reportOf } from '../../../src/wire/queries/cluster.ts';
 import { until } from '../../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 

@@ -1,10 +1,10 @@
 // Plan: long
 
 import t, { type Test } from 'tap';
-import { Connection } from '../../../packages/client/src/connection.ts';
 import { connect, type Database } from '../../../packages/client/src/database.ts';
 import { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { Connection } from '../../../src/wire/connection.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { ciOnly } from '../../support/settings.ts';
 import { untilAcknowledged } from '../../support/unknown-outcome.ts';
 import { until } from '../../support/until.ts';

@@ -2,10 +2,10 @@
 
 import { cp } from 'node:fs/promises';
 import t from 'tap';
-import { Cluster, membersKnownBy, reportOf } from '../../../src/admin/cluster.ts';
 import { readIdentity } from '../../../src/storage/directory/app-files.ts';
 import { readCommitNote } from '../../../src/storage/directory/commit-note.ts';
 import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
+import { Cluster, membersKnownBy, reportOf } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { readMilestones } from '../../support/milestones.ts';
 import { suspend } from '../../support/suspend.ts';

@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { dialSocket, dialWithNode } from '../../../packages/client/src/socket.ts';
-import { dialWithTls } from '../../../packages/client/src/tls.ts';
+import { dialSocket, dialWithNode } from '../../../src/wire/socket.ts';
+import { dialWithTls } from '../../../src/wire/tls.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';

@@ -4,8 +4,8 @@
 import { subscribe } from 'node:diagnostics_channel';
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import { freshForMs } from '../../../packages/client/src/dialing/resolver.ts';
 import { seededRandom } from '../../../src/base/random.ts';
+import { freshForMs } from '../../../src/wire/dialing/resolver.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { enterPrivateNetwork } from './private-network.ts';

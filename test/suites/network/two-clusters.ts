@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { TlsOptions } from '../../../packages/client/src/options.ts';
-import { type Dial, dialWithNode } from '../../../packages/client/src/socket.ts';
-import { dialWithTls, readTlsFiles } from '../../../packages/client/src/tls.ts';
-import { askServer, leaderKnownBy, membersKnownBy } from '../../../src/admin/cluster.ts';
 import { listDatabases } from '../../../src/admin/database-list.ts';
+import { askServer, leaderKnownBy, membersKnownBy } from '../../../src/wire/queries/cluster.ts';
+import { type Dial, dialWithNode } from '../../../src/wire/socket.ts';
+import { dialWithTls, readTlsFiles } from '../../../src/wire/tls.ts';
+import type { TlsOptions } from '../../../src/wire/tls-options.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { program, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';

@@ -2,14 +2,10 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import {
-  connectToLeader,
-  type Dial,
-  ServerList,
-  untilAborted,
-} from '../../../packages/client/src/internal.ts';
-import { dialWithNode } from '../../../packages/client/src/socket.ts';
-import { Cluster } from '../../../src/admin/cluster.ts';
+import { untilAborted } from '../../../src/wire/deadline.ts';
+import { connectToLeader, ServerList } from '../../../src/wire/leader.ts';
+import { Cluster } from '../../../src/wire/queries/cluster.ts';
+import { type Dial, dialWithNode } from '../../../src/wire/socket.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 

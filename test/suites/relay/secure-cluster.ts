@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { dialWithNode } from '../../../packages/client/src/socket.ts';
-import { dialWithTls, readTlsFiles } from '../../../packages/client/src/tls.ts';
+import { dialWithNode } from '../../../src/wire/socket.ts';
+import { dialWithTls, readTlsFiles } from '../../../src/wire/tls.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { TestCluster } from '../../support/test-cluster.ts';

@@ -3,20 +3,15 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import {
-  Connection,
-  connectToLeader,
-  DatabaseConnection,
-  type Dial,
-  dialWithLogin,
-  dialWithTls,
-  ServerList,
-} from '../../../packages/client/src/internal.ts';
-import { dialWithNode } from '../../../packages/client/src/socket.ts';
-import { askServer, Cluster, leaderKnownBy } from '../../../src/admin/cluster.ts';
+import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { ensureRole } from '../../../src/admin/member-changes.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
+import { Connection } from '../../../src/wire/connection.ts';
+import { connectToLeader, ServerList } from '../../../src/wire/leader.ts';
+import { askServer, Cluster, leaderKnownBy } from '../../../src/wire/queries/cluster.ts';
+import { type Dial, dialWithLogin, dialWithNode } from '../../../src/wire/socket.ts';
+import { dialWithTls } from '../../../src/wire/tls.ts';
 import { auditOf } from '../../support/audit.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';

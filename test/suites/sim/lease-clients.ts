@@ -1,6 +1,3 @@
-import { pause } from '../../../packages/client/src/deadline.ts';
-import { ServerList } from '../../../packages/client/src/leader.ts';
-import { whenReady } from '../../../packages/client/src/socket.ts';
 import { isExpected } from '../../../src/base/errors.ts';
 import type { Random } from '../../../src/base/random.ts';
 import { ownCapabilities } from '../../../src/protocol/capabilities.ts';
@@ -10,6 +7,9 @@ import { Lease } from '../../../src/sqlite-bridge/lease.ts';
 import type { LeaseMemory } from '../../../src/sqlite-bridge/lease-memory.ts';
 import { PageClient } from '../../../src/sqlite-bridge/page-client.ts';
 import { emptyDatabasePage } from '../../../src/vfs/page-one.ts';
+import { pause } from '../../../src/wire/deadline.ts';
+import { ServerList } from '../../../src/wire/leader.ts';
+import { whenReady } from '../../../src/wire/socket.ts';
 import type { Host } from './host.ts';
 import type { Clients } from './service.ts';
 import { dialIn } from './simulated-socket.ts';

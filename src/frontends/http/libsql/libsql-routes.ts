@@ -1,8 +1,8 @@
-import type { Dial } from '../../../../packages/client/src/internal.ts';
 import { onlyReads } from '../../../base/sql-kinds.ts';
 import { enclosed, joined } from '../../../formats/long-text.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
+import type { Dial } from '../../../wire/socket.ts';
 import type { SessionTarget } from '../../forwarding/idle-sessions.ts';
 import type { Sessions } from '../../forwarding/sessions.ts';
 import { parseJson } from '../body/json.ts';

@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { type IncomingMessage, request as sendRequest } from 'node:http';
-import { type Dial, openSocket } from '../../../../packages/client/src/internal.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
 import { requestStream } from '../../../runtime/native/request-stream.ts';
+import { openSocket } from '../../../wire/cluster-guard.ts';
+import type { Dial } from '../../../wire/socket.ts';
 import type { Exchange } from '../exchange.ts';
 import { headersFor } from '../forwarded-client.ts';
 import { aborted, type HttpError } from '../http-error.ts';

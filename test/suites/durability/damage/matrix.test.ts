@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { dialWithNode } from '../../../../packages/client/src/socket.ts';
 import { inspectDataDirectory } from '../../../../src/admin/offline/inspection.ts';
 import { salvage } from '../../../../src/admin/offline/salvage.ts';
 import { DirectoryStore } from '../../../../src/archive/store/directory-store.ts';
 import { seededRandom } from '../../../../src/base/random.ts';
 import { readFoundingFile, readIdentity } from '../../../../src/storage/directory/app-files.ts';
 import { readLosses } from '../../../../src/storage/directory/losses.ts';
+import { dialWithNode } from '../../../../src/wire/socket.ts';
 import { ScriptedServer } from '../../../client/scripted-server.ts';
 import { collect, storeOn } from '../../../storage/store-support.ts';
 import { isInThisPart, numberSetting, testSeed, textSetting } from '../../../support/settings.ts';
