@@ -117,7 +117,7 @@ export interface MemberReport {
    * The latest checksum of the member's databases, which is compared between members to detect
    * divergence. Undefined if the member has not computed one yet or runs an older version.
    */
-  readonly fingerprint?: Fingerprint | undefined;
+  readonly fingerprint?: DataFingerprint | undefined;
   /**
    * Whether the data directory holds a log and snapshots that were moved to an `aside-TIME`
    * directory because they diverged from the rest of the cluster.
@@ -195,13 +195,13 @@ export interface ReportedCondition {
 }
 
 /**
- * Database checksums (`Fingerprint`) are computed only at log indexes that are multiples of this,
+ * Database checksums (`DataFingerprint`) are computed only at log indexes that are multiples of this,
  * so that they can be compared between servers.
  */
-export const fingerprintStep = 256;
+export const dataFingerprintStep = 256;
 
 /** A checksum of a server's databases as of a log index. It must be identical on all servers. */
-export interface Fingerprint {
+export interface DataFingerprint {
   readonly index: number;
   readonly sum: string;
 }
@@ -260,7 +260,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(failures !== undefined && { failures: failuresOf(failures) }),
     ...(silent !== undefined && { silent: arrayOf(silent).map(textOf) }),
     ...(typeof lag === 'number' && { lag }),
-    fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
+    fingerprint: fingerprint === undefined ? undefined : certificateFingerprint(fingerprint),
     ...(writesArchive === true && { writesArchive }),
     ...(archiving !== undefined && { archiving: archivingOf(archiving) }),
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),
@@ -359,7 +359,7 @@ function textsOf(value: unknown): { readonly [name: string]: string } {
   return Object.fromEntries(entries.map(([name, text]) => [name, textOf(text)]));
 }
 
-function fingerprintOf(value: unknown): Fingerprint {
+function certificateFingerprint(value: unknown): DataFingerprint {
   const { index, sum } = objectOf(value);
   if (typeof index !== 'number') throw malformed('fingerprint');
   return { index, sum: textOf(sum) };

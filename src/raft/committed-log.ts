@@ -72,6 +72,6 @@ export function committedFrom(
  * commit anything during the lease.
  */
 function knownAt(state: Core['state'], now: Instant): Instant {
-  if (state.kind === 'leader') return Math.min(now, state.leaseUntil) as Instant;
+  if (state.kind === 'leader') return Math.min(now, state.leaderLeaseUntil) as Instant;
   return state.kind === 'follower' ? state.heardAt : (Number.NEGATIVE_INFINITY as Instant);
 }

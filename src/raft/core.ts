@@ -166,14 +166,14 @@ interface Follower {
   heardAt: Instant;
   /**
    * How long after `heardAt` this server refuses to vote for other servers. It is normally one
-   * election timeout, and drops to `leasePromiseMs` when the connection from the leader breaks.
+   * election timeout, and drops to `leaderLeasePromiseMs` when the connection from the leader breaks.
    */
   promiseMs: number;
   /**
    * The minimum time after `heardAt` during which this server must not vote for another server,
    * because the leader's lease relies on it.
    */
-  leasePromiseMs: number;
+  leaderLeasePromiseMs: number;
   /**
    * A random number in [0, 1) that staggers the followers' election timeouts. It is redrawn on
    * every state change.
@@ -254,7 +254,7 @@ export interface Leader {
    */
   waitsSince: Instant;
   /** Until this time, no other server can be elected, so this server can serve reads locally. */
-  leaseUntil: Instant;
+  leaderLeaseUntil: Instant;
 }
 
 /**
@@ -449,7 +449,7 @@ export function becomeFollower(core: Core, term: Term, leader: Sender | undefine
     suspected: false,
     heardAt,
     promiseMs: before?.promiseMs ?? core.options.electionTimeoutMs,
-    leasePromiseMs: before?.leasePromiseMs ?? core.options.electionTimeoutMs,
+    leaderLeasePromiseMs: before?.leaderLeasePromiseMs ?? core.options.electionTimeoutMs,
     jitter: 0,
     postponed: false,
     electionAt: core.now,

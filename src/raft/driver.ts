@@ -57,7 +57,7 @@ export interface DriverDependencies {
    * revocation, local reads stop before those messages can get another server elected.
    * `untilWallMs` is the same deadline on the wall clock.
    */
-  readonly onLease: (until: Instant, term: Term, untilWallMs?: number) => void;
+  readonly onLeaderLease: (until: Instant, term: Term, untilWallMs?: number) => void;
   /**
    * Called when this server's Raft state (role, term, leader, membership and so on) changes, just
    * before the state machine is told.
@@ -237,7 +237,7 @@ export class Driver implements TransportEvents {
   }
 
   /** The time until which the leader can serve reads locally, or -Infinity if it holds no lease. */
-  get leaseUntil(): Instant {
+  get leaderLeaseUntil(): Instant {
     return this.#lease;
   }
 
@@ -333,11 +333,11 @@ export class Driver implements TransportEvents {
 
   /** Executes the effects in the order that `Effects` specifies. */
   #executeEffects(effects: Effects, raft: Raft): void {
-    const { machine, onLease, onSettle, transport } = this.#deps;
-    const { leaseUntil } = raft;
-    if (leaseUntil !== this.#lease) {
-      this.#lease = leaseUntil;
-      onLease(leaseUntil, raft.term, this.#suspensions.toWallMs(leaseUntil));
+    const { machine, onLeaderLease, onSettle, transport } = this.#deps;
+    const { leaderLeaseUntil } = raft;
+    if (leaderLeaseUntil !== this.#lease) {
+      this.#lease = leaderLeaseUntil;
+      onLeaderLease(leaderLeaseUntil, raft.term, this.#suspensions.toWallMs(leaderLeaseUntil));
     }
     // Send before writing to disk. These messages do not depend on the write, and sending them
     // first lets replication overlap with it.

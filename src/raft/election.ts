@@ -69,7 +69,7 @@ export function suspectLeader(core: Core, peer: ServerId): void {
   const { options, state, timing } = core;
   if (state.kind !== 'follower' || state.leader?.id !== peer || state.suspected) return;
   state.suspected = true;
-  state.promiseMs = state.leasePromiseMs;
+  state.promiseMs = state.leaderLeasePromiseMs;
   if (!mayCampaign(core)) return;
   const before = voters(core).filter(({ id }) => id < options.id && id !== peer);
   const spreadMs = (before.length + randomFraction(core) / 2) * timing.heartbeatMs;
@@ -269,7 +269,7 @@ function yieldToCandidate(core: Core, other: RequestVote): void {
     suspected: false,
     heardAt: never,
     promiseMs: options.electionTimeoutMs,
-    leasePromiseMs: options.electionTimeoutMs,
+    leaderLeasePromiseMs: options.electionTimeoutMs,
     jitter: randomFraction(core),
     postponed: false,
     electionAt: after(core.now, delayMs),

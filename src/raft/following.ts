@@ -153,7 +153,7 @@ function follow(
   state.postponed = false;
   state.promiseMs = timing.connectedPromiseMs;
   const usualMs = lease?.hasShortLease ? options.promiseMs : options.electionTimeoutMs;
-  state.leasePromiseMs = timing.leasePromiseMs(usualMs);
+  state.leaderLeasePromiseMs = timing.leaderLeasePromiseMs(usualMs);
   state.electionAt = after(core.now, timing.silenceMs(state.jitter, core.now));
 }
 
@@ -262,7 +262,7 @@ function standingFor(
       ? admission !== undefined && admission.leader?.catchUpTo === undefined
       : request.wantsStanding;
   if (!isWanted) return undefined;
-  const promiseMs = state.kind === 'follower' ? state.leasePromiseMs : 0;
+  const promiseMs = state.kind === 'follower' ? state.leaderLeasePromiseMs : 0;
   return {
     promiseMs: Math.floor(Math.min(promiseMs, options.maxPromiseMs)),
     admissionNonce: admission?.nonce ?? 0,

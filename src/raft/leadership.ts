@@ -52,7 +52,7 @@ export function becomeLeader(core: Core): void {
     beatAt: core.now,
     batchAt: forever,
     waitsSince: forever,
-    leaseUntil: never,
+    leaderLeaseUntil: never,
   };
   appendBarrier(core);
 }
@@ -116,11 +116,11 @@ export function scheduleHeartbeats(core: Core, leader: Leader): boolean {
 function idleBeatAt(core: Core, leader: Leader): Instant | undefined {
   const { log, now, options } = core;
   const { quick } = options;
-  if (quick?.idleHeartbeatMs === undefined || now >= leader.leaseUntil) return undefined;
+  if (quick?.idleHeartbeatMs === undefined || now >= leader.leaderLeaseUntil) return undefined;
   const { reads, rounds } = leader;
   const activeRound = Math.max(reads.round, rounds.newestBefore(log.lastIndex));
   if (rounds.current - activeRound < idleRounds) return undefined;
-  const slackMs = quick.promiseMs - options.leaseMarginMs - quick.idleHeartbeatMs;
+  const slackMs = quick.promiseMs - options.leaderLeaseMarginMs - quick.idleHeartbeatMs;
   const keepUp = replicationTargets(core, leader).every(
     ({ progress: { match, promisedUntil, roundTripMs = 0 } }) =>
       match === log.lastIndex &&

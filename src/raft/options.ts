@@ -83,7 +83,7 @@ export interface RaftOptions {
    * The maximum clock drift between two servers over `promiseMs`. Every lease is shortened in this
    * proportion.
    */
-  readonly leaseMarginMs: number;
+  readonly leaderLeaseMarginMs: number;
   /** A snapshot is taken once this many entries have been applied since the last one. */
   readonly snapshotThreshold: number;
   /**
@@ -146,7 +146,7 @@ export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions
     heartbeatMs: electionTimeoutMs / 10,
     batchIntervalMs: 0,
     inquiryMs: electionTimeoutMs / 20,
-    leaseMarginMs: Math.max(1, (given.quick?.promiseMs ?? promiseMs) / 10),
+    leaderLeaseMarginMs: Math.max(1, (given.quick?.promiseMs ?? promiseMs) / 10),
     snapshotThreshold: 4096,
     snapshotThresholdBytes: 128 << 20,
     snapshotTrailing: 8192,

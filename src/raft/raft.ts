@@ -34,8 +34,8 @@ import {
   useCommitted,
 } from './following.ts';
 import { mayHaveLeader, newInquiry, standbyWaitMs } from './inquiry.ts';
+import { renewLeaderLease } from './leader-lease.ts';
 import { becomeLeader, checkQuorum, scheduleHeartbeats } from './leadership.ts';
-import { renewLease } from './lease.ts';
 import { Log } from './log.ts';
 import { advanceChange, advanceParting, depose, isDeposed, onChange } from './membership.ts';
 import type { PeerMessage } from './messages.ts';
@@ -133,7 +133,7 @@ export class Raft {
         suspected: false,
         heardAt,
         promiseMs: options.electionTimeoutMs,
-        leasePromiseMs: options.electionTimeoutMs,
+        leaderLeasePromiseMs: options.electionTimeoutMs,
         jitter: 0,
         postponed: false,
         electionAt: now,
@@ -182,8 +182,8 @@ export class Raft {
    * The time until which the leader can serve reads locally, or -Infinity if this server is not the
    * leader or holds no lease.
    */
-  get leaseUntil(): Instant {
-    return this.#core.state.kind === 'leader' ? this.#core.state.leaseUntil : never;
+  get leaderLeaseUntil(): Instant {
+    return this.#core.state.kind === 'leader' ? this.#core.state.leaderLeaseUntil : never;
   }
 
   /** All entries up to this index are durable on this server. */
@@ -445,7 +445,7 @@ function lead(core: Core, leader: Leader): void {
   advanceChange(core, leader);
   advanceParting(core, leader);
   advanceTransfer(core, leader, due);
-  renewLease(core, leader);
+  renewLeaderLease(core, leader);
   const round = advanceReads(core, leader);
   const deposed = isDeposed(core);
   if (!deposed) proveByEntry(core, leader);

@@ -31,7 +31,7 @@ export function advanceReads(core: Core, leader: Leader): boolean {
   }
   if (reads.waiting.length === 0 || !knowsCommitted(core, leader)) return false;
   if (
-    core.now < leader.leaseUntil ||
+    core.now < leader.leaderLeaseUntil ||
     voters(core).every((server) => server.id === core.options.id)
   ) {
     for (const ticket of reads.waiting) core.outbox.done(ticket, core.commitIndex);

@@ -11,7 +11,7 @@ import {
   servers,
 } from './core.ts';
 import type { Sender } from './events.ts';
-import { notePromise } from './lease.ts';
+import { notePromise } from './leader-lease.ts';
 import type { AppendEntriesResult } from './messages.ts';
 import type { Progress } from './progress.ts';
 import { reachedByVoters } from './quorum.ts';

@@ -77,7 +77,7 @@ export class Timing {
    * Returns how long this server must withhold its vote after hearing from the leader, so that the
    * leader's lease stays valid. Returns `otherwiseMs` unless the quick timeouts are in effect.
    */
-  leasePromiseMs(otherwiseMs: number): number {
+  leaderLeasePromiseMs(otherwiseMs: number): number {
     return this.#quick()?.promiseMs ?? otherwiseMs;
   }
 

@@ -2,7 +2,7 @@ import { WireError } from '../base/errors.ts';
 import type { Index, Term } from '../base/ids.ts';
 import type { EntryName } from '../protocol/log.ts';
 import { WrongBaseError } from '../protocol/page-delta.ts';
-import { fingerprintStep } from '../protocol/report.ts';
+import { dataFingerprintStep } from '../protocol/report.ts';
 import type { Applied } from '../raft/events.ts';
 import { LostPageError } from '../vfs/backing/page-source.ts';
 import type { Catalog } from './catalog.ts';
@@ -117,7 +117,7 @@ export class Applier {
       }
     }
     this.skipTo(entry);
-    if (entry.index % fingerprintStep === 0) {
+    if (entry.index % dataFingerprintStep === 0) {
       this.#remote.finish();
       this.#deps.commits.reached(entry.index);
     }

@@ -33,7 +33,7 @@ export interface CommitSubscriber {
   replaced?(entry: EntryName): void;
   /**
    * Called when the databases reflect exactly the entries up to `index`, so that their state can be
-   * compared across servers. It is only called for indexes that are multiples of `fingerprintStep`,
+   * compared across servers. It is only called for indexes that are multiples of `dataFingerprintStep`,
    * so every server is called at the same ones.
    */
   reached?(index: Index): void;

@@ -22,7 +22,7 @@ import type { ForeignCode } from '../sql-extensions/foreign/foreign-names.ts';
 import { withStandIns } from '../sql-extensions/foreign/stand-ins.ts';
 import type { Definition } from '../sql-extensions/user/definitions.ts';
 import { foreignNameOf, withDefinitions } from '../sql-extensions/user/user-functions.ts';
-import { fingerprintOf } from '../statistics/normalize/fingerprint.ts';
+import { statementFingerprint } from '../statistics/normalize/fingerprint.ts';
 import { undoRecorder as recorder } from '../undo/recording/recorder.ts';
 import { shortDigest } from './extension-modules.ts';
 
@@ -131,7 +131,7 @@ export function loadEngine(
       host: whole,
       limits,
       extensions: added,
-      fingerprintOf,
+      statementFingerprint,
       recorder,
     });
 }

@@ -6,7 +6,7 @@ import { newHistory } from './connection-history.ts';
 import { ConnectionSettings } from './connection-settings.ts';
 import type { WriteWatcher } from './engine.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
-import { nameHash } from './fingerprint.ts';
+import { nameHash } from './statement-fingerprint.ts';
 
 /** A read that the authorizer has reported. Names are decoded as Latin-1. */
 export interface TableRead {

@@ -388,7 +388,7 @@ export class SqliteConnection implements CoreConnection {
     core.finalize(pointer);
     if ('tail' in replacement) return this.#preparedAdded(replacement, sql, offset);
     const text = Buffer.from(sql.subarray(offset, tail));
-    return { statement: new ServerStatement(text, replacement, core.fingerprintOf), tail };
+    return { statement: new ServerStatement(text, replacement, core.statementFingerprint), tail };
   }
 
   /** Wraps a write that the server executes, so that a rebuild can repeat it like any other. */
@@ -401,7 +401,7 @@ export class SqliteConnection implements CoreConnection {
     };
     const write = (): void =>
       void (isRecording(this) ? runRecorded(this, { sql: text }, run) : run());
-    return { statement: new ServerStatement(text, write, this.core.fingerprintOf), tail };
+    return { statement: new ServerStatement(text, write, this.core.statementFingerprint), tail };
   }
 
   /**

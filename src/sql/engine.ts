@@ -10,7 +10,7 @@ import type { Version } from '../vfs/versions/version.ts';
 import type { ConnectionHistory } from './connection-history.ts';
 import type { Settings } from './connection-settings.ts';
 import type { ReplaySeed } from './engines/host.ts';
-import type { Fingerprint } from './fingerprint.ts';
+import type { StatementFingerprint } from './statement-fingerprint.ts';
 import type { TableRowid } from './table-rowid.ts';
 
 export type { ReplaySeed, Settings };
@@ -378,7 +378,7 @@ export interface StatementDetails {
   readonly connectionBound: boolean;
   readonly analyzes: boolean;
   readonly writesTemporaryOnly?: boolean;
-  readonly fingerprint: Fingerprint;
+  readonly fingerprint: StatementFingerprint;
   readonly parameterNames: readonly (string | undefined)[];
   readonly columns: readonly {
     readonly name: string;
@@ -416,7 +416,7 @@ export interface Statement extends ParameterSink {
   /** The SQL text, without parameter values. The caller must not modify it. */
   readonly sql: Uint8Array;
   /** The normalized statement, which is computed on first use. */
-  readonly fingerprint: Fingerprint;
+  readonly fingerprint: StatementFingerprint;
   readonly parameterCount: number;
   /**
    * Returns a parameter's name including its prefix, such as `:id` or `?2`, or undefined for a bare

@@ -2,7 +2,7 @@ import { assertSession } from '../base/assert.ts';
 import { changesRows, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
 import type { PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Statement, StatementDetails, StorageClass } from './engine.ts';
-import type { Fingerprint } from './fingerprint.ts';
+import type { StatementFingerprint } from './statement-fingerprint.ts';
 
 export function detailsOf(statement: Statement): StatementDetails {
   const { analyzes, columnCount, connectionBound, explains, parameterCount, readOnly } = statement;
@@ -44,7 +44,7 @@ export class RemoteStatement implements Statement {
     return this.sql.length;
   }
 
-  get fingerprint(): Fingerprint {
+  get fingerprint(): StatementFingerprint {
     return this.details.fingerprint;
   }
 

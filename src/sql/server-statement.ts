@@ -2,8 +2,8 @@ import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import { outOfRange } from './connection-errors.ts';
 import type { EmulatedPragma, PragmaValue } from './emulated-pragmas.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
-import type { Fingerprint, Fingerprinter } from './fingerprint.ts';
 import { valueByValue } from './sqlite-statement.ts';
+import type { StatementFingerprint, StatementFingerprinter } from './statement-fingerprint.ts';
 
 /**
  * A statement that the server executes instead of SQLite: either a pragma with at most one row, or
@@ -25,7 +25,7 @@ export class ServerStatement implements Statement {
   readonly repeats: boolean;
   readonly #names: readonly string[];
   readonly #action: EmulatedPragma | (() => void);
-  readonly #fingerprintOf: Fingerprinter;
+  readonly #statementFingerprint: StatementFingerprinter;
   #values: readonly PragmaValue[] = [];
   #stepped = false;
 
@@ -33,7 +33,7 @@ export class ServerStatement implements Statement {
   constructor(
     sql: Uint8Array,
     action: EmulatedPragma | (() => void),
-    fingerprintOf: Fingerprinter,
+    statementFingerprint: StatementFingerprinter,
   ) {
     const isWrite = typeof action === 'function';
     this.sql = sql;
@@ -42,11 +42,11 @@ export class ServerStatement implements Statement {
     this.repeats = isWrite || action.repeats;
     this.#names = isWrite ? [] : action.columns;
     this.#action = action;
-    this.#fingerprintOf = fingerprintOf;
+    this.#statementFingerprint = statementFingerprint;
   }
 
-  get fingerprint(): Fingerprint {
-    return this.#fingerprintOf(this.sql, this.readOnly);
+  get fingerprint(): StatementFingerprint {
+    return this.#statementFingerprint(this.sql, this.readOnly);
   }
 
   get columnCount(): number {

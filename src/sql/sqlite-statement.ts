@@ -18,7 +18,6 @@ import type { TableRead } from './connection-uses.ts';
 import { type Statement, type StorageClass, storageClass, type Work } from './engine.ts';
 import type { CoreConnection, Stepper } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
-import type { Fingerprint } from './fingerprint.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { withStoredStrings } from './quoted-strings.ts';
 import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
@@ -31,6 +30,7 @@ import {
   refreshSchemaPragmas,
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
+import type { StatementFingerprint } from './statement-fingerprint.ts';
 
 const nothing = new Uint8Array(0);
 
@@ -106,7 +106,7 @@ export class SqliteStatement implements Statement {
   #pointer: number;
   #sql: Uint8Array | undefined;
   #sqlBytes: number | undefined;
-  #fingerprint: Fingerprint | undefined;
+  #fingerprint: StatementFingerprint | undefined;
   /** See `ConnectionUses.names`. Kept until the fingerprint has been computed. */
   #names: readonly number[] | undefined;
   #shape: RowShape | undefined;
@@ -212,9 +212,9 @@ export class SqliteStatement implements Statement {
     return tablesVisited(this.#reported);
   }
 
-  get fingerprint(): Fingerprint {
+  get fingerprint(): StatementFingerprint {
     if (this.#fingerprint === undefined) {
-      this.#fingerprint = this.#connection.core.fingerprintOf(
+      this.#fingerprint = this.#connection.core.statementFingerprint(
         this.#sql ?? this.#sqlInPlace(),
         this.readOnly,
         this.#names,

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { Outcome, StatementObserver } from '../gateway/statements/statement-observer.ts';
 import type { Connection, Statement } from '../sql/engine.ts';
-import { type Fingerprint, uncounted } from '../sql/fingerprint.ts';
+import { type StatementFingerprint, uncounted } from '../sql/statement-fingerprint.ts';
 import { type Executions, succeededAt } from '../sql/thread/executions.ts';
 import { rejected } from './normalize/fingerprint.ts';
 import type { Call, StatementStatistics, StatementTable } from './statement-statistics.ts';
@@ -31,7 +31,7 @@ export class StatementMeter implements Call, StatementObserver {
   slowestSql: string | undefined;
   #slowestMs = 0;
   readonly #deps: StatementMeterDependencies;
-  #fingerprint: Fingerprint | undefined;
+  #fingerprint: StatementFingerprint | undefined;
   /** When the current statement began, if the request may have several. Otherwise NaN. */
   #startedAt = Number.NaN;
 
@@ -103,7 +103,12 @@ export class StatementMeter implements Call, StatementObserver {
     this.#clear();
   }
 
-  #record(fingerprint: Fingerprint, durationMs: number, endedAt: number, failed: boolean): void {
+  #record(
+    fingerprint: StatementFingerprint,
+    durationMs: number,
+    endedAt: number,
+    failed: boolean,
+  ): void {
     this.durationMs = durationMs;
     this.endedAt = endedAt;
     this.failed = failed;

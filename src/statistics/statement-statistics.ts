@@ -4,7 +4,7 @@ import {
   type MemberStatement,
 } from '../protocol/statement-statistics.ts';
 import type { Work } from '../sql/engine.ts';
-import type { Fingerprint } from '../sql/fingerprint.ts';
+import type { StatementFingerprint } from '../sql/statement-fingerprint.ts';
 
 /** An upper bound on the heap memory of an entry, apart from its text. */
 const entryBytes = 1536;
@@ -24,7 +24,7 @@ export interface Call extends Readonly<Work> {
 }
 
 class Entry {
-  readonly fingerprint: Fingerprint;
+  readonly fingerprint: StatementFingerprint;
   readonly table: StatementTable;
   calls = 0;
   errors = 0;
@@ -40,7 +40,7 @@ class Entry {
   endedAt = 0;
   readonly durations = new Array<number>(durationBuckets).fill(0);
 
-  constructor(fingerprint: Fingerprint, table: StatementTable) {
+  constructor(fingerprint: StatementFingerprint, table: StatementTable) {
     this.fingerprint = fingerprint;
     this.table = table;
   }
@@ -63,7 +63,7 @@ class Entry {
   }
 }
 
-/** The statements of one database, by `Fingerprint.id`. */
+/** The statements of one database, by `StatementFingerprint.id`. */
 export type StatementTable = Map<number, Entry>;
 
 /**
@@ -83,11 +83,11 @@ export class StatementStatistics {
     this.#tables = tables;
   }
 
-  record(table: StatementTable, fingerprint: Fingerprint, call: Call): void {
+  record(table: StatementTable, fingerprint: StatementFingerprint, call: Call): void {
     (table.get(fingerprint.id) ?? this.#create(table, fingerprint))?.add(call);
   }
 
-  #create(table: StatementTable, fingerprint: Fingerprint): Entry | undefined {
+  #create(table: StatementTable, fingerprint: StatementFingerprint): Entry | undefined {
     const bytes = bytesOf(fingerprint);
     if (bytes > this.#maxBytes * (1 - keptShare)) return undefined;
     if (this.#bytes + bytes > this.#maxBytes) this.#evict();
@@ -122,7 +122,7 @@ export class StatementStatistics {
   }
 }
 
-function bytesOf({ sql }: Fingerprint): number {
+function bytesOf({ sql }: StatementFingerprint): number {
   return entryBytes + 2 * sql.length;
 }
 

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { decodeHolder } from '../../src/archive/format/holder.ts';
-import { maxRestMs } from '../../src/archive/lease/lease-rest.ts';
+import { maxRestMs } from '../../src/archive/lease/writer-lease-rest.ts';
 import { restore } from '../../src/archive/restore/restore.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';

@@ -4,7 +4,7 @@ import type { Test } from 'tap';
 import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
 import { findArchives } from '../../src/archive/format/find-archive.ts';
 import { holderOf } from '../../src/archive/format/holder.ts';
-import { fingerprintOf } from '../../src/archive/format/keyring.ts';
+import { keyFingerprint } from '../../src/archive/format/keyring.ts';
 import { numberOf } from '../../src/archive/format/names.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
@@ -45,12 +45,12 @@ export async function untilArchived(
       const found = (await cluster.status(node)).archive;
       archive = found;
       const isComplete = found?.ageMs !== undefined && found.ageMs < askedAt - sinceAt;
-      if (!isComplete || found.encryption?.key !== fingerprintOf(key)) return false;
+      if (!isComplete || found.encryption?.key !== keyFingerprint(key)) return false;
       const [stored] = await findArchives(location ?? directoryPlace(found.to));
       const end = (await holderOf(stored))?.end;
       return end !== undefined && numberOf(end.timeline) === found.timeline;
     },
-    () => `the archive is complete with key ${fingerprintOf(key)}: ${JSON.stringify(archive)}`,
+    () => `the archive is complete with key ${keyFingerprint(key)}: ${JSON.stringify(archive)}`,
     2,
   );
 }

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { fingerprintOf, Keyring } from '../../src/archive/format/keyring.ts';
+import { Keyring, keyFingerprint } from '../../src/archive/format/keyring.ts';
 import { restorableRanges } from '../../src/archive/restore/periods.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
@@ -21,7 +21,7 @@ async function keysByTimeline(site: SimulatedSite): Promise<string[][]> {
   for (const name of site.names(/^(?!.*(writer$|jumps\/|log\/9000))/)) {
     const { key } = await new Keyring([keyA, keyB, keyC]).open(name, site.bucket.objects.get(name));
     const timeline = /timelines\/([^/]+)/.exec(name)?.[1] ?? '';
-    found.set(timeline, (found.get(timeline) ?? new Set()).add(fingerprintOf(key)));
+    found.set(timeline, (found.get(timeline) ?? new Set()).add(keyFingerprint(key)));
   }
   return [...found.values()].map((keys) => [...keys]);
 }
@@ -35,7 +35,7 @@ function writerOf(site: SimulatedSite) {
 function untilKey(site: SimulatedSite, key: Buffer | undefined): Promise<void> {
   const sinceAt = site.clock.now();
   const isDone = ({ writer: { progress } }) =>
-    progress.key === fingerprintOf(key) && progress.completeAt > sinceAt;
+    progress.key === keyFingerprint(key) && progress.completeAt > sinceAt;
   return site.until(() => site.servers.every(isDone), 'all members see the key in use');
 }
 
@@ -64,7 +64,7 @@ t.test('rotations leave no gap and mix no keys, even if the writer dies during o
         await site.until(
           () =>
             site.names(pattern).length > before ||
-            writerOf(site)?.writer.progress.key === fingerprintOf(keys[0]),
+            writerOf(site)?.writer.progress.key === keyFingerprint(keys[0]),
           'the upload begins',
         );
         const { id } = writerOf(site) ?? site.servers[1];
@@ -144,7 +144,7 @@ t.test('the key does not change while a member lacks it, whichever member writes
   const { writer } = site.start(1, { keys: [keyB, keyA], leads: false });
   await site.write(20);
   t.match(writer.progress, { writer: 'server 1', obstacleToKey: /lacks the key/ });
-  t.same(await keysByTimeline(site), [[fingerprintOf(keyA)]]);
+  t.same(await keysByTimeline(site), [[keyFingerprint(keyA)]]);
 });
 
 t.test('a single server that is given a key writes no more plaintext', async (t) => {
@@ -174,11 +174,11 @@ t.test('a timeline whose key was removed early is left intact, and then expires'
   const { writer } = site.start();
   await site.verified();
   t.match(writer.progress, { problem: undefined, health: { damagedMs: undefined } });
-  t.same(Object.values(writer.progress.health.keys), [keyA, keyB, keyC].map(fingerprintOf));
+  t.same(Object.values(writer.progress.health.keys), [keyA, keyB, keyC].map(keyFingerprint));
   t.same(site.names(/^cluster\/(log|timelines\/000002)/), before);
   await site.run(13 * minute);
-  t.same(Object.values(writer.progress.health.keys), [fingerprintOf(keyC)]);
-  t.same(await keysByTimeline(site), [[fingerprintOf(keyC)]]);
+  t.same(Object.values(writer.progress.health.keys), [keyFingerprint(keyC)]);
+  t.same(await keysByTimeline(site), [[keyFingerprint(keyC)]]);
 });
 
 t.test("the lost record of an earlier timeline is repaired with that timeline's key", async (t) => {
@@ -195,7 +195,7 @@ t.test("the lost record of an earlier timeline is repaired with that timeline's 
   t.ok(site.bucket.objects.has(record));
   t.same(
     await keysByTimeline(site),
-    [keyA, keyB, keyC].map((key) => [fingerprintOf(key)]),
+    [keyA, keyB, keyC].map((key) => [keyFingerprint(key)]),
   );
 });
 

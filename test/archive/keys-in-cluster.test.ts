@@ -1,7 +1,7 @@
 // Plan: long, parts 2
 
 import t, { type Test } from 'tap';
-import { fingerprintOf } from '../../src/archive/format/keyring.ts';
+import { keyFingerprint } from '../../src/archive/format/keyring.ts';
 import { nodeClock } from '../../src/runtime/process/node-clock.ts';
 import { Load } from '../suites/multi-server/load.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -65,7 +65,7 @@ for (const [at, store] of ['a directory', 'a bucket'].slice(0, stores).entries()
       },
       () => 'the archive has the last write',
     );
-    t.same([...new Set(ranges.map(({ key }) => key))], keys.map(fingerprintOf).reverse());
+    t.same([...new Set(ranges.map(({ key }) => key))], keys.map(keyFingerprint).reverse());
     t.same(
       ranges.filter(
         ({ from }, i) => i > 0 && Date.parse(from) > Date.parse(ranges[i - 1].until) + 1,
@@ -75,7 +75,7 @@ for (const [at, store] of ['a directory', 'a bucket'].slice(0, stores).entries()
     );
     t.match(
       (await dqlited(list, location.environment)).err,
-      `key ${fingerprintOf(keyA)} is needed until`,
+      `key ${keyFingerprint(keyA)} is needed until`,
     );
 
     const missingAt = async (beforeMs: number | undefined) => {

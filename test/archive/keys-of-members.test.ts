@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { fingerprintOf } from '../../src/archive/format/keyring.ts';
+import { keyFingerprint } from '../../src/archive/format/keyring.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { TestCluster } from '../support/test-cluster.ts';
@@ -23,11 +23,11 @@ t.test('a member with another key is reported, and backups go on', async (t) => 
   const others = [await cluster.add(2, wrong.flags), await cluster.add(3)];
   await cluster.untilRoles({ voter: 3 });
   t.match(await untilCondition(leader, 'archive_keys_differ'), {
-    cause: `${fingerprintOf(keyB)} on ${others[0].address}`,
+    cause: `${keyFingerprint(keyB)} on ${others[0].address}`,
   });
   for (const node of others) {
     const isNoticed = async () =>
-      (await cluster.status(node)).archive?.encryption?.missingKeys[0] === fingerprintOf(keyA);
+      (await cluster.status(node)).archive?.encryption?.missingKeys[0] === keyFingerprint(keyA);
     await until(isNoticed, () => 'the member notices that it lacks the key');
   }
   await sql('INSERT INTO t VALUES (1)');

@@ -5,7 +5,7 @@ import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { fingerprintOf, readKeyring } from '../../src/archive/format/keyring.ts';
+import { keyFingerprint, readKeyring } from '../../src/archive/format/keyring.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { followAdvice } from '../support/follow-advice.ts';
@@ -24,7 +24,7 @@ import {
 t.setTimeout(240_000);
 t.jobs = 4;
 
-const [a, b] = [keyA, keyB].map(fingerprintOf);
+const [a, b] = [keyA, keyB].map(keyFingerprint);
 
 /** Starts a single server, and waits until its archive has a row. */
 async function archivingServer(t: Test, key: Buffer | undefined) {

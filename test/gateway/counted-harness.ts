@@ -5,7 +5,7 @@ import { DqliteError } from '../../src/base/errors.ts';
 import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import { extensions } from '../../src/sql-extensions/extensions.ts';
-import { fingerprintOf } from '../../src/statistics/normalize/fingerprint.ts';
+import { statementFingerprint } from '../../src/statistics/normalize/fingerprint.ts';
 import { undoRecorder as recorder } from '../../src/undo/recording/recorder.ts';
 import { counterAt, countingModule } from '../support/counting-module.ts';
 import { Harness } from './harness.ts';
@@ -35,7 +35,7 @@ export function countedHarness() {
     host,
     limits: { now },
     extensions,
-    fingerprintOf,
+    statementFingerprint,
     recorder,
   });
   const harness = new Harness({

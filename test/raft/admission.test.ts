@@ -52,7 +52,7 @@ t.test('a leader admits a server that has a barrier which the others have commit
 t.test('a server that awaits admission gives the leader no quorum, lease or read', async (t) => {
   const server = new SingleServer().lead(1, 3).tick(500).ack(3, asking(7)).read();
   t.same(server.ack(3, asking(7)).outcomes, ['pending']);
-  t.ok(server.raft.leaseUntil < server.now);
+  t.ok(server.raft.leaderLeaseUntil < server.now);
   t.equal(server.tick(499).state, 'leader');
   t.equal(server.tick().state, 'follower');
 });

@@ -90,7 +90,7 @@ export class Checkers {
    * entry.
    */
   lease(server: TestServer, now: Instant): void {
-    if (server.raft === undefined || now >= server.raft.leaseUntil) return;
+    if (server.raft === undefined || now >= server.raft.leaderLeaseUntil) return;
     this.#reads++;
     assert(
       server.machine.index >= this.#acknowledged,

@@ -71,7 +71,7 @@ function benchOf(roles: Roles, options: Partial<RaftOptions> = {}, disk: Partial
     random: seededRandom(1),
     logger: { ...nullLogger, warn: () => note('warn'), error: () => note('error') },
     onSettle: (one) => note(`settle ${one.ticket} ${one.outcome === 'done' ? 'done' : one.why}`),
-    onLease: () => {},
+    onLeaderLease: () => {},
     fatal: (error) => note(`fatal ${(error as { code?: string }).code ?? error}`),
     onStep: (event) => note(`step ${describeEvent(event)}`),
   };
@@ -149,7 +149,7 @@ t.test('a driver that has not started has no state, and refuses every request', 
   t.strictSame([driver.status(), driver.transition], [undefined, undefined]);
   t.equal(await driver.committed(index(1), 8), undefined);
   t.equal(await driver.openSnapshot(), undefined);
-  t.equal(driver.leaseUntil, Number.NEGATIVE_INFINITY);
+  t.equal(driver.leaderLeaseUntil, Number.NEGATIVE_INFINITY);
   propose(1);
   driver.request({ type: 'read', ticket: 2 });
   driver.request({ type: 'committed', ticket: 3, entry: entryAt(1) });

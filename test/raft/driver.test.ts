@@ -96,7 +96,7 @@ class Bench {
       logger: nullLogger,
       onTransition: () => this.onTransition(),
       onSettle: ({ ticket, outcome }: Settlement) => this.events.push(`${ticket} ${outcome}`),
-      onLease: (until) => this.events.push(until > this.now ? 'lease' : 'no lease'),
+      onLeaderLease: (until) => this.events.push(until > this.now ? 'lease' : 'no lease'),
       fatal: (error) => this.events.push(`fatal ${(error as Error).message}`),
     });
   }
@@ -227,7 +227,7 @@ t.test('the lease ends before TimeoutNow is sent', async (t) => {
   const bench = new Bench({ 1: 'voter', 2: 'voter' });
   const leadership = await elected(bench);
   await respond(bench, leadership, 2, 2);
-  t.ok(bench.driver.leaseUntil > bench.now);
+  t.ok(bench.driver.leaderLeaseUntil > bench.now);
   bench.events.length = 0;
   bench.driver.request({ type: 'transfer', ticket: 9, to: undefined });
   t.equal(bench.events[0], 'no lease');

@@ -9,7 +9,7 @@ const leader = (setup?: Setup) => new SingleServer(setup).lead(1, 3);
 const named = ({ sent }: SingleServer) =>
   sent.filter(({ message }) => message.kind === 'timeoutNow').map(({ to }) => Number(to.id));
 const isTransferring = (server: SingleServer) => server.raft.transition.transferring;
-const hasLease = (server: SingleServer) => server.raft.leaseUntil > server.now;
+const hasLease = (server: SingleServer) => server.raft.leaderLeaseUntil > server.now;
 
 t.test('only the leader transfers, and only to one voter that serves clients', async (t) => {
   t.same(new SingleServer().transfer(1).outcomes, ['notLeader']);

@@ -4,14 +4,17 @@ import { quick, SingleServer } from './single-server.ts';
 const idleHeartbeatMs = 120;
 
 function newLeader(): SingleServer {
-  return new SingleServer({ quick: { ...quick, idleHeartbeatMs }, leaseMarginMs: 20 }).lead(1, 3);
+  return new SingleServer({ quick: { ...quick, idleHeartbeatMs }, leaderLeaseMarginMs: 20 }).lead(
+    1,
+    3,
+  );
 }
 
 /** Exchanges heartbeats, and returns the last interval. Throws if the lease lapses. */
 function intervalAfter(leader, rounds: number, { peers = [1, 3], roundTripMs = 1 } = {}): number {
   for (let round = 0; round < rounds; round++) {
     leader.tick().wait(roundTripMs);
-    if (leader.now >= leader.raft.leaseUntil) throw new Error('the lease has lapsed');
+    if (leader.now >= leader.raft.leaderLeaseUntil) throw new Error('the lease has lapsed');
     for (const peer of peers) leader.ack(peer);
   }
   return leader.timerMs + roundTripMs;

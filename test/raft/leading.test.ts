@@ -5,7 +5,7 @@ import { fiveVoters, threeVoters } from './marked-entries.ts';
 import { quick, type Setup, SingleServer } from './single-server.ts';
 
 const leader = (setup?: Setup) => new SingleServer(setup).lead(1, 3);
-const leaseMs = (server: SingleServer) => server.raft.leaseUntil - server.now;
+const leaseMs = (server: SingleServer) => server.raft.leaderLeaseUntil - server.now;
 const promising = (promiseMs: number) => ({ standing: { promiseMs, admissionNonce: 0 } });
 /** The response of a C server. */
 const plain = { round: 0, standing: undefined };

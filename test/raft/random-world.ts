@@ -96,7 +96,7 @@ export class World implements Surroundings {
     const options = testOptions(id(n), {
       electionTimeoutMs: timeoutMs,
       heartbeatMs: 20,
-      leaseMarginMs: 10,
+      leaderLeaseMarginMs: 10,
       snapshotThreshold: this.#random.int(5, 60),
       // The byte threshold is low, so that a server that replays a long log after a restart takes
       // snapshots along the way.

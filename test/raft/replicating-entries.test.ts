@@ -273,7 +273,7 @@ t.test('only the response of the target lets a transfer go ahead', (t) => {
 t.test("a follower's promise gives the leader a lease", (t) => {
   const leader = leading({ roles: twoVoters });
   leader.accept(5, { standing: { promiseMs: 1000, admissionNonce: 0 } });
-  t.equal(leader.raft.leaseUntil, 2900);
+  t.equal(leader.raft.leaderLeaseUntil, 2900);
   t.end();
 });
 

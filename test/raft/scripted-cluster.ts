@@ -184,7 +184,7 @@ export class ScriptedCluster implements Surroundings {
       this.#lines.push(String((this.#server(args[0]).raft?.nextDeadline ?? 0) - this.#now));
     },
     lease: ({ args }) => {
-      const until = this.#server(args[0]).raft?.leaseUntil ?? Number.NaN;
+      const until = this.#server(args[0]).raft?.leaderLeaseUntil ?? Number.NaN;
       this.#lines.push(until > this.#now ? `for ${Math.round(until - this.#now)} ms` : 'none');
     },
   };

@@ -24,15 +24,15 @@ t.test('the default times follow from the election timeout and the promise', asy
   t.has(raftOptions({ id: id(1) }), {
     electionTimeoutMs: 3000,
     promiseMs: 3000,
-    leaseMarginMs: 300,
+    leaderLeaseMarginMs: 300,
   });
   t.has(testOptions(id(1), { quick }), {
     heartbeatMs: 100,
     inquiryMs: 50,
-    leaseMarginMs: 20,
+    leaderLeaseMarginMs: 20,
     isWitness: false,
   });
-  t.has(raftOptions({ id: id(1), promiseMs: 5 }), { maxPromiseMs: 5, leaseMarginMs: 1 });
+  t.has(raftOptions({ id: id(1), promiseMs: 5 }), { maxPromiseMs: 5, leaderLeaseMarginMs: 1 });
 });
 
 t.test('by default, a leader keeps 4 GiB of log for a follower that catches up', async (t) => {
@@ -43,7 +43,7 @@ t.test('the quick times apply only if both the server and its leader use them', 
   const times = (timing: Timing) => [
     timing.heartbeatMs,
     timing.connectedPromiseMs,
-    timing.leasePromiseMs(777),
+    timing.leaderLeasePromiseMs(777),
     timing.silenceMs(0.5, now),
     timing.reconnectMs(now),
   ];

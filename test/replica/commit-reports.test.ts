@@ -8,7 +8,7 @@ import {
   timeOf,
 } from '../../src/protocol/commands.ts';
 import { settingsDatabase } from '../../src/protocol/database-settings.ts';
-import { fingerprintStep } from '../../src/protocol/report.ts';
+import { dataFingerprintStep } from '../../src/protocol/report.ts';
 import { headBytesOf } from '../../src/vfs/checkpoint/part-in-log.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { drive } from '../support/drive.ts';
@@ -116,7 +116,7 @@ t.test('at each fingerprint step, the databases reflect exactly the entries so f
   const server = new ScriptedServer();
   const heard = commitsOf(server);
   server.machine.commits.subscribe({ reached: (index) => heard.push(`reached ${index}`) });
-  server.apply(...Array(fingerprintStep + 1).fill(small('a')));
+  server.apply(...Array(dataFingerprintStep + 1).fill(small('a')));
   t.strictSame(heard, ['a 256 0', 'reached 256', 'a 257 0']);
   t.end();
 });

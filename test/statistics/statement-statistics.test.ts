@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 import t from 'tap';
 import { internalHint } from '../../src/base/sql-hints.ts';
 import { durationBucket, noTotals } from '../../src/protocol/statement-statistics.ts';
-import { fingerprintOf } from '../../src/statistics/normalize/fingerprint.ts';
+import { statementFingerprint } from '../../src/statistics/normalize/fingerprint.ts';
 import { StatementSums } from '../../src/statistics/statement-report.ts';
 import {
   StatementStatistics,
@@ -145,7 +145,7 @@ t.test('a flood of distinct statements fits the limit, and evicts nothing that m
   let endedAt = 0.5;
   const run = (table: StatementTable, sql: string, durationMs: number): void => {
     const call = { ...noTotals, failed: false, durationMs, endedAt: endedAt++ };
-    statistics.record(table, fingerprintOf(Buffer.from(sql), true), call);
+    statistics.record(table, statementFingerprint(Buffer.from(sql), true), call);
   };
   for (let i = 0; i < 100; i++) run(ours, `SELECT slow${i}`, 20);
   const before = heapBytes();

@@ -46,7 +46,7 @@ export class FakeConsensus implements Consensus, Proposer {
     };
   }
 
-  leaseHeld(): boolean {
+  holdsLeaderLease(): boolean {
     return this.lease;
   }
 

@@ -8,7 +8,7 @@ import { type ArchiveKey, isEncrypted, Undecryptable, unpack } from './packing.t
 const fingerprintDigits = 16;
 
 /** Names a key without revealing it. The result is `noKey` for plaintext. */
-export function fingerprintOf(key: ArchiveKey): string {
+export function keyFingerprint(key: ArchiveKey): string {
   if (key === undefined) return noKey;
   const digest = createHmac('sha256', key).update('dqlited archive key').digest('hex');
   return digest.slice(0, fingerprintDigits);
@@ -23,7 +23,7 @@ export class Keyring {
   /** @param onPlaintext called the first time that an object is not encrypted, if there are keys */
   constructor(keys: readonly Uint8Array[] = [], onPlaintext?: () => void) {
     this.keys = keys.map((key) => Buffer.from(key));
-    this.fingerprints = this.keys.map(fingerprintOf);
+    this.fingerprints = this.keys.map(keyFingerprint);
     if (keys.length > 0) this.#onPlaintext = onPlaintext;
   }
 

@@ -6,7 +6,7 @@ import { unknownKey } from '../../protocol/backup.ts';
 import type { ObjectStore, StoredObject } from '../store/object-store.ts';
 import { type Chain, chainAfter } from './chain.ts';
 import { getObject } from './get-object.ts';
-import { fingerprintOf, type Keyring } from './keyring.ts';
+import { type Keyring, keyFingerprint } from './keyring.ts';
 import { decodeRun, encodeRun, type Run } from './log-run.ts';
 import * as names from './names.ts';
 import {
@@ -148,7 +148,7 @@ export class Timeline {
 
   /** The fingerprint of the key for new objects. */
   get fingerprint(): string {
-    return fingerprintOf(this.#key);
+    return keyFingerprint(this.#key);
   }
 
   /**
@@ -161,7 +161,7 @@ export class Timeline {
       // Plaintext from before the timeline had a key must not hide that key.
       if (found !== undefined && !isEncrypted(bytes)) continue;
       try {
-        return fingerprintOf((await this.#keyring.open(name, bytes)).key);
+        return keyFingerprint((await this.#keyring.open(name, bytes)).key);
       } catch (error) {
         if (error instanceof Undecryptable) found = unknownKey;
         else if (!(error instanceof Damage)) throw error;

@@ -5,7 +5,7 @@ import type { Archive } from '../format/archive.ts';
 import { type ArchiveHealth, decodeHolder, encodeHolder, type Holder } from '../format/holder.ts';
 import { firstTimeline, type TimelineName, writerName } from '../format/names.ts';
 import { type Heartbeat, HeartbeatMonitor, type ReceivedHeartbeat } from './heartbeat.ts';
-import { hasNews, LeaseRest } from './lease-rest.ts';
+import { hasNews, WriterLeaseRest } from './writer-lease-rest.ts';
 
 /**
  * The interval at which the writer sends heartbeats and, unless it is resting, renews the lease. A
@@ -77,7 +77,7 @@ export interface Outsider {
   readonly ownWatermark: Watermark | undefined;
 }
 
-export interface LeaseDependencies {
+export interface WriterLeaseDependencies {
   readonly archive: Archive;
   /** The identity under which this server appears in the lease. */
   readonly self: Pick<Holder, 'server' | 'address' | 'cluster' | 'replaced'>;
@@ -116,7 +116,7 @@ export class WriterLease {
   begun: TimelineName | undefined;
   /** Set by the writer and published like `watermark`. */
   health: ArchiveHealth = {};
-  readonly #deps: LeaseDependencies;
+  readonly #deps: WriterLeaseDependencies;
   readonly #run = randomBytes(8).toString('hex');
   #renewal = 0;
   #leaseNumber = 0;
@@ -135,7 +135,7 @@ export class WriterLease {
   #refreshedAt = Number.NEGATIVE_INFINITY as Instant;
   /** Rules out resting until a renewal has succeeded. */
   #mustRenew = false;
-  readonly #rest: LeaseRest;
+  readonly #rest: WriterLeaseRest;
   readonly #heartbeats: HeartbeatMonitor;
   #members: readonly string[] = [];
   /**
@@ -169,9 +169,9 @@ export class WriterLease {
   /** Set while a non-member holds the lease. `since` is when this server first saw that. */
   #outsider: (Outsider & { readonly since: Instant }) | undefined;
 
-  constructor(deps: LeaseDependencies) {
+  constructor(deps: WriterLeaseDependencies) {
     this.#deps = deps;
-    this.#rest = new LeaseRest(deps.clock, deps.archive.store);
+    this.#rest = new WriterLeaseRest(deps.clock, deps.archive.store);
     this.#heartbeats = new HeartbeatMonitor(deps.clock);
   }
 

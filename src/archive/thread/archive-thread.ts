@@ -13,7 +13,7 @@ import {
 } from '../../protocol/backup.ts';
 import { coarseClock } from '../../runtime/process/node-clock.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
-import { fingerprintOf } from '../format/keyring.ts';
+import { keyFingerprint } from '../format/keyring.ts';
 import { decodeHeartbeat } from '../lease/heartbeat.ts';
 import type { ArchiveProgress } from '../writer/archive-writer.ts';
 import { type ArchiveThreadData, type MainThreadQueries, services } from './archive-messages.ts';
@@ -69,7 +69,7 @@ export class ArchiveThread {
 
   constructor(data: ArchiveThreadData, questions: MainThreadQueries, clock: Clock, logger: Logger) {
     this.#data = data;
-    this.#fingerprints = data.keys.map((key) => fingerprintOf(Buffer.from(key)));
+    this.#fingerprints = data.keys.map((key) => keyFingerprint(Buffer.from(key)));
     this.#clock = clock;
     this.#startedAt = clock.now();
     this.#logger = logger;

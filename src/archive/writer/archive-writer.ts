@@ -6,7 +6,7 @@ import {
   unknownKey,
 } from '../../protocol/backup.ts';
 import type { ArchiveHealth } from '../format/holder.ts';
-import { fingerprintOf } from '../format/keyring.ts';
+import { keyFingerprint } from '../format/keyring.ts';
 import { numberOf, type TimelineName } from '../format/names.ts';
 import { Undecryptable } from '../format/packing.ts';
 import type { Heartbeat } from '../lease/heartbeat.ts';
@@ -475,7 +475,7 @@ export class ArchiveWriter {
     if (archive.keyring.first === undefined) return;
     health.keys = { ...health.keys, [name]: fingerprint };
     health.keepMs = keepMs;
-    if (fingerprint !== fingerprintOf(archive.keyring.first)) {
+    if (fingerprint !== keyFingerprint(archive.keyring.first)) {
       this.#rotation = new KeyRotation(this.#deps, timelineWriter);
     }
   }

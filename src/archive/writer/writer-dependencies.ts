@@ -1,12 +1,14 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Index, Instant } from '../../base/ids.ts';
 import type { TimelineStart } from '../format/timeline.ts';
-import type { LeaseDependencies } from '../lease/writer-lease.ts';
+import type { WriterLeaseDependencies } from '../lease/writer-lease.ts';
 import type { BufferSizes } from './buffer-sizes.ts';
 import type { DigestUploadDependencies } from './digest-upload.ts';
 import type { LogSource } from './log-source.ts';
 
-export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUploadDependencies {
+export interface ArchiveWriterDependencies
+  extends WriterLeaseDependencies,
+    DigestUploadDependencies {
   readonly source: LogSource;
   readonly sizes: BufferSizes;
   /**

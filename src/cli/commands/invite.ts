@@ -101,21 +101,21 @@ function serviceCommand(token: string, environment: Terminal['environment']): st
  */
 async function authorityFor(address: string, directory: string) {
   const { authorityOf } = await import('../../security/certificates/accept-invitation.ts');
-  const { fingerprintOf, splitCertificates } = await import(
+  const { certificateFingerprint, splitCertificates } = await import(
     '../../security/certificates/description.ts'
   );
   const { readValidAuthority } = await import(
     '../../security/certificates/certificate-directory.ts'
   );
   const authority = await readValidAuthority(directory);
-  const fingerprints = splitCertificates(authority.certificate).map(fingerprintOf);
+  const fingerprints = splitCertificates(authority.certificate).map(certificateFingerprint);
   const endpoint = parsePinnedAddress(address);
   const shown =
     endpoint &&
     (await authorityOf(endpoint, fingerprints).catch((error: Error) => {
       throw new Failure(`new servers could not reach ${address}: ${error.message}`);
     }));
-  if (shown !== undefined) return { authority, fingerprint: fingerprintOf(shown) };
+  if (shown !== undefined) return { authority, fingerprint: certificateFingerprint(shown) };
   throw new UsageError(
     `the certificate of the server at ${address} is not from the CA in ${directory}: name the right directory with --dir`,
   );

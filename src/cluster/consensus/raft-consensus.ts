@@ -28,7 +28,7 @@ export interface RaftRequests extends Proposer {
    * not count, because another leader may have committed entries in between that the caller has not
    * seen.
    */
-  leaseHeld(term: Term): boolean;
+  holdsLeaderLease(term: Term): boolean;
 }
 
 export interface RaftConsensusDependencies {
@@ -78,8 +78,8 @@ export class RaftConsensus implements Consensus, StateMachine {
     return transferring ? { ...latest, transferring } : latest;
   }
 
-  leaseHeld(): boolean {
-    return this.#deps.requests.leaseHeld(this.#latest.term);
+  holdsLeaderLease(): boolean {
+    return this.#deps.requests.holdsLeaderLease(this.#latest.term);
   }
 
   confirmLeadership(): Promise<void> {

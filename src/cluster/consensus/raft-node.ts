@@ -50,7 +50,7 @@ export interface RaftNodeOptions {
 export interface RaftNodeDependencies
   extends Pick<
     DriverDependencies,
-    'machine' | 'onSettle' | 'onLease' | 'onApplied' | 'watchSnapshot' | 'fatal'
+    'machine' | 'onSettle' | 'onLeaderLease' | 'onApplied' | 'watchSnapshot' | 'fatal'
   > {
   readonly store: RaftStore;
   readonly clock: Clock;
@@ -163,14 +163,14 @@ export class RaftNode {
       ...(dial === undefined ? {} : { dial }),
       ...(queries === undefined ? {} : { queries }),
     });
-    const { machine, onSettle, onLease, onApplied, watchSnapshot, fatal } = deps;
+    const { machine, onSettle, onLeaderLease, onApplied, watchSnapshot, fatal } = deps;
     this.driver = new Driver({
       machine,
       clock,
       random,
       logger,
       onSettle,
-      onLease,
+      onLeaderLease,
       onApplied: (entry) => {
         onApplied?.(entry);
         this.#applied = { index: entry.index, term: entry.term };
@@ -279,7 +279,7 @@ export class RaftNode {
    * writes have completed.
    */
   async stop(): Promise<void> {
-    this.#deps.onLease(never, 0 as Term);
+    this.#deps.onLeaderLease(never, 0 as Term);
     const idle = this.driver.stop();
     this.#peers.close();
     this.#sharing?.cancel();

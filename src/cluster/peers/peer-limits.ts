@@ -50,7 +50,7 @@ export interface PeerLimits {
   /** The maximum number of outbound links. Opening another one evicts the least recently used. */
   readonly links: number;
   /**
-   * The maximum number of connections that may wait to be vetted by `PeerAdmission`. Beyond that,
+   * The maximum number of connections that may wait to be vetted by `PeerVetting`. Beyond that,
    * the oldest one is closed.
    */
   readonly pendingNewcomers: number;
@@ -66,7 +66,7 @@ export interface PeerLimits {
   /**
    * When an unknown server connects, this server asks the members that it knows whether that server
    * belongs to the cluster. If none of them can name a leader for this long, it asks the unknown
-   * server itself for its member list (see `PeerAdmission`).
+   * server itself for its member list (see `PeerVetting`).
    */
   readonly noLeaderTimeoutMs: number;
   /**

@@ -18,12 +18,12 @@ import { listedServers } from '../../wire/queries/listed-servers.ts';
 import type { OwnPagesUse } from '../catch-up/snapshot-assembly.ts';
 import type { Introduction } from './introduction.ts';
 import { MovedMembers } from './moved-members.ts';
-import { type Newcomer, PeerAdmission } from './peer-admission.ts';
 import { PeerConnection } from './peer-connection.ts';
 import { type Dial, introduction, peerDial } from './peer-dial.ts';
 import type { PeerLimits } from './peer-limits.ts';
 import { type LinkDependencies, type LinkState, PeerLink } from './peer-link.ts';
 import { type PeerQueries, peerQueriesWith } from './peer-queries.ts';
+import { type Newcomer, PeerVetting } from './peer-vetting.ts';
 import { WarningLimit } from './warning-limit.ts';
 
 export interface PeersDependencies {
@@ -85,7 +85,7 @@ export class Peers implements Transport {
   readonly #links = new Map<ServerId, PeerLink>();
   /** The inbound connections. */
   readonly #inbound = new Map<ServerId, PeerConnection>();
-  readonly #admission: PeerAdmission;
+  readonly #vetting: PeerVetting;
   readonly #moved: MovedMembers;
   /** The members that can report which pages of a snapshot they are missing. */
   readonly #comparing = new Set<ServerId>();
@@ -119,7 +119,7 @@ export class Peers implements Transport {
       greet,
       warn: this.#warn.bind(this),
     });
-    this.#admission = new PeerAdmission({
+    this.#vetting = new PeerVetting({
       ...deps,
       get join() {
         return cluster.flatMap((one) => [one, ...knownServersBehind(one, connectTo.resolver)]);
@@ -171,7 +171,7 @@ export class Peers implements Transport {
 
   /**
    * Takes over a connection on which another server has sent CONNECT, and starts reading once
-   * `PeerAdmission` admits that server. Each member has one inbound connection, so a new one
+   * `PeerVetting` admits that server. Each member has one inbound connection, so a new one
    * replaces the old.
    * @param leftover bytes already received after CONNECT
    */
@@ -180,7 +180,7 @@ export class Peers implements Transport {
     if (why !== undefined) this.#warn(sender, why, 'refused a server', 0n);
     else this.wasDialed = true;
     if (this.#closed || why !== undefined) stream.destroy();
-    else this.#admission.arrived({ stream, sender, leftover });
+    else this.#vetting.arrived({ stream, sender, leftover });
   }
 
   /**
@@ -225,7 +225,7 @@ export class Peers implements Transport {
   raftStateChanged(raftState: Transition): void {
     this.#leader = raftState.leader?.id;
     this.#moved.raftStateChanged(raftState);
-    this.#admission.raftStateChanged(raftState);
+    this.#vetting.raftStateChanged(raftState);
     // A link between followers carries no messages, but `status` must not show a former address.
     for (const member of raftState.configuration.servers)
       this.#links.get(member.id)?.moveTo(this.#moved.addressOf(member));
@@ -268,7 +268,7 @@ export class Peers implements Transport {
   close(): void {
     this.#closed = true;
     this.#moved.close();
-    this.#admission.close();
+    this.#vetting.close();
     for (const link of this.#links.values()) link.close();
     for (const connection of this.#inbound.values()) connection.destroy();
     this.#links.clear();

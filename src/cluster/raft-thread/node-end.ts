@@ -7,7 +7,7 @@ import type { RaftRequest } from '../consensus/raft-consensus.ts';
 import { CommandPacking, type PackedCommand } from './packed-commands.ts';
 import { RemoteMachine } from './remote-machine.ts';
 import { type NodeService, services } from './services.ts';
-import type { SharedLease } from './shared-lease.ts';
+import type { SharedLeaderLease } from './shared-leader-lease.ts';
 
 /** The subset of the Raft node that the main thread uses. */
 export interface RemoteNode {
@@ -21,11 +21,14 @@ export interface RemoteNode {
 }
 
 /** The Raft dependencies that live on the main thread. */
-export type RemoteNodeDependencies = Pick<DriverDependencies, 'machine' | 'onSettle' | 'onLease'>;
+export type RemoteNodeDependencies = Pick<
+  DriverDependencies,
+  'machine' | 'onSettle' | 'onLeaderLease'
+>;
 
 export interface NodeEndDependencies<Node> {
   readonly channel: Channel;
-  readonly lease: SharedLease;
+  readonly lease: SharedLeaderLease;
   /**
    * Lets the state machine restore from the checkpoint file. If omitted, it has to read each
    * snapshot in full.
@@ -53,7 +56,7 @@ export class NodeEnd<Node extends RemoteNode> implements NodeService {
     this.node = createNode({
       machine: this.#machine,
       onSettle: (settlement) => main.tell('settle', settlement),
-      onLease: (until, term, untilWallMs) => lease.set(until, term, untilWallMs),
+      onLeaderLease: (until, term, untilWallMs) => lease.set(until, term, untilWallMs),
     });
   }
 

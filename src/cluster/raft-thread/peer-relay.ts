@@ -31,8 +31,8 @@ export function lendSocket(channel: Channel, socket: Socket): Address<RelayedSoc
 /**
  * Returns a stream of a relayed connection's bytes. Destroying the stream closes the connection.
  */
-export function borrowSocket(channel: Channel, lease: Address<RelayedSocket>): Readable {
-  const socket = channel.remote(lease);
+export function borrowSocket(channel: Channel, loan: Address<RelayedSocket>): Readable {
+  const socket = channel.remote(loan);
   const stream = Readable.from(socket.stream('read', creditBytes), { objectMode: false });
   return stream.once('close', socket.release);
 }

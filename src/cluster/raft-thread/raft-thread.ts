@@ -29,7 +29,7 @@ import {
   type RaftThreadStatus,
   services,
 } from './services.ts';
-import { SharedLease } from './shared-lease.ts';
+import { SharedLeaderLease } from './shared-leader-lease.ts';
 import { ThreadRequests } from './thread-requests.ts';
 
 export type RaftThreadOptions = Omit<RaftThreadData, 'handover' | 'lease'>;
@@ -96,7 +96,7 @@ export class RaftThread {
    */
   constructor(options: RaftThreadOptions, deps: RaftThreadDependencies) {
     this.#deps = deps;
-    const lease = new SharedLease(nodeClock);
+    const lease = new SharedLeaderLease(nodeClock);
     const data = { ...options, handover: this.#descriptors.address, lease: lease.memory };
     this.#worker = runRaftProgram(data, options.log === undefined ? [] : [options.log]);
     const channel = new Channel(this.#worker, nodeClock);

@@ -51,7 +51,7 @@ import {
   type RaftThreadStatus,
   services,
 } from './services.ts';
-import { SharedLease } from './shared-lease.ts';
+import { SharedLeaderLease } from './shared-leader-lease.ts';
 import { SharedMemoryAccount } from './shared-memory-account.ts';
 import { ThreadLogger } from './thread-logger.ts';
 
@@ -116,7 +116,7 @@ class RaftWorker implements RaftThreadService {
     const readRepair = this.#readRepair();
     const end = new NodeEnd({
       channel,
-      lease: new SharedLease(nodeClock, data.lease),
+      lease: new SharedLeaderLease(nodeClock, data.lease),
       checkpoints: store,
       onShared: (memory) => sharedMemory.add(memory),
       createNode: (deps) =>

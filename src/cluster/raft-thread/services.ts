@@ -38,7 +38,7 @@ export interface RaftThreadData {
   /** Undefined if the servers communicate in plaintext. */
   readonly tls: PeerTlsOptions | undefined;
   readonly handover: HandoverAddress;
-  /** The memory backing a `SharedLease`. All threads use the same clock. */
+  /** The memory backing a `SharedLeaderLease`. All threads use the same clock. */
   readonly lease: SharedArrayBuffer;
   /** The port through which another thread reads the committed log, if any. */
   readonly log?: MessagePort | undefined;

@@ -7,13 +7,13 @@ import type { UnencodedPart } from '../../vfs/checkpoint/unencoded-part.ts';
 import type { RaftRequest, RaftRequests } from '../consensus/raft-consensus.ts';
 import { CommandPacking, type PackedCommand } from './packed-commands.ts';
 import { type NodeService, services } from './services.ts';
-import type { SharedLease } from './shared-lease.ts';
+import type { SharedLeaderLease } from './shared-leader-lease.ts';
 
 /** Sends the main thread's requests to the Raft thread. */
 export class ThreadRequests implements RaftRequests {
   readonly batches: Batches = { send: () => this.#send(), reads: () => this.#reads };
   readonly #node: Remote<NodeService>;
-  readonly #lease: SharedLease;
+  readonly #lease: SharedLeaderLease;
   readonly #packing = new CommandPacking();
   #lastTicket: Ticket = 0;
   /**
@@ -24,16 +24,16 @@ export class ThreadRequests implements RaftRequests {
   #term = 0 as Term;
   /**
    * The number of client reads so far. Every read checks the leader lease, so this counts the calls
-   * to `leaseHeld`.
+   * to `holdsLeaderLease`.
    */
   #reads = 0;
 
-  constructor(channel: Channel, lease: SharedLease) {
+  constructor(channel: Channel, lease: SharedLeaderLease) {
     this.#node = channel.remote(services.node);
     this.#lease = lease;
   }
 
-  leaseHeld(term: Term): boolean {
+  holdsLeaderLease(term: Term): boolean {
     this.#reads++;
     return this.#lease.held(term);
   }

@@ -12,11 +12,11 @@ import type { Dial } from '../../wire/socket.ts';
 import { leaderWaitMs } from '../forwarding/leader-sessions.ts';
 import { Links } from '../forwarding/links.ts';
 import { createSessions } from '../forwarding/sessions.ts';
-import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
 import { type DefaultOpening, openingOfDefault } from './default-database.ts';
 import { dumpRoutes } from './dump-routes.ts';
+import { enrollmentRoute } from './enrollment-route.ts';
 import { explainRoute } from './explain-route.ts';
 import { fileRoutes } from './file-routes.ts';
 import { HttpError } from './http-error.ts';
@@ -114,7 +114,7 @@ export function routeTable(
     config.witness ? redirectedRoutes(routes, witness) : routes;
   const routes = [
     ...operationsRoutes(server.operations, address),
-    admissionRoute(server.invitations, server.access.audit),
+    enrollmentRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes(links),
     ...fast(serverRoutes(server.version)),

@@ -13,7 +13,6 @@ import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { ReadConnections } from '../reads/read-connections.ts';
 import type { Steps } from '../waiting/task.ts';
 import type { LockRemedy } from '../writes/lock-waits.ts';
-import { admit, admitElsewhere, tryAdmit } from './admission.ts';
 import type {
   Attempt,
   Call,
@@ -32,6 +31,7 @@ import { MainThread } from './main-thread.ts';
 import type { Wanted } from './moved-transaction.ts';
 import { MovedTransaction } from './moved-transaction.ts';
 import { PageFaults } from './page-faults.ts';
+import { admit, admitElsewhere, tryAdmit } from './statement-admission.ts';
 import type { PausedRead } from './streamed-reads.ts';
 import { StreamedReads } from './streamed-reads.ts';
 import { inspectOnThread, readOnThread } from './thread-call.ts';

@@ -8,11 +8,11 @@ import type { BoundText, Done, Ended, Taken } from '../../sql/thread/messages.ts
 import type { LongStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
-import { admitElsewhere } from './admission.ts';
 import type { StatementResult, Stopped } from './attempt.ts';
 import { sent } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 import { sessionSurvives } from './context.ts';
+import { admitElsewhere } from './statement-admission.ts';
 import type { ThreadCall, ThreadResult, ThreadRun } from './thread-call.ts';
 import { longStatement, startOnThread } from './thread-call.ts';
 import type { TransactionThread } from './transaction.ts';

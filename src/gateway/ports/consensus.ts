@@ -15,7 +15,7 @@ export interface Consensus {
    * Returns true if this server is the leader and holds the lease. No other server can then be
    * leader, so local reads are linearizable (Raft dissertation, section 6.4.1).
    */
-  leaseHeld(): boolean;
+  holdsLeaderLease(): boolean;
   /**
    * Resolves once a quorum has confirmed that this server was still the leader at some point after
    * this call, and everything committed by then has been applied locally. Rejects with `notLeader`

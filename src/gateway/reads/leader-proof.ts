@@ -32,7 +32,7 @@ export class LeaderProof implements ReadProof {
   }
 
   held(): boolean {
-    return this.#consensus.leaseHeld();
+    return this.#consensus.holdsLeaderLease();
   }
 
   wait(waiter: Waiter): Wait {

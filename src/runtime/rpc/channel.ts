@@ -32,7 +32,7 @@ type Message =
   | { readonly kind: 'cancel'; readonly id: number }
   | { readonly kind: 'done'; readonly id: number; readonly value: unknown }
   | { readonly kind: 'failed'; readonly id: number; readonly error: PackedError }
-  | { readonly kind: 'release'; readonly lease: number };
+  | { readonly kind: 'release'; readonly loan: number };
 
 /** An outstanding call or stream that this thread has started. */
 interface Pending {
@@ -82,13 +82,13 @@ export class Channel {
 
   /**
    * Exposes `object` to the other thread until that thread releases it. Returns the object's
-   * address (its lease), which the caller must send to the other thread.
+   * address (its loan), which the caller must send to the other thread.
    */
   lend<Api extends Lendable>(object: Api): Address<Api> {
-    const lease = ++this.#lastId;
-    if (this.isOpen) this.#objects.set(lease, object);
+    const loan = ++this.#lastId;
+    if (this.isOpen) this.#objects.set(loan, object);
     else object.release();
-    return lease as Address<Api>;
+    return loan as Address<Api>;
   }
 
   /** Returns a proxy for the object that the other thread serves or has lent at this address. */
@@ -96,7 +96,7 @@ export class Channel {
     const outbox = this.#outbox;
     let isReleased = false;
     const request = (method: PropertyKey, args: readonly unknown[]): Request => {
-      assert(!isReleased, 'a lease is not used after its release');
+      assert(!isReleased, 'a loan is not used after its release');
       return { to, method: method as string, args: args.map((arg) => outbox.unpack(arg)) };
     };
     return {
@@ -116,7 +116,7 @@ export class Channel {
       stream: (method, creditBytes, ...args) =>
         this.#stream(request(method, args), creditBytes) as never,
       release: () => {
-        if (!isReleased) outbox.post({ kind: 'release', lease: to as number });
+        if (!isReleased) outbox.post({ kind: 'release', loan: to as number });
         isReleased = true;
       },
     };
@@ -195,7 +195,7 @@ export class Channel {
         this.#end(message.id)?.reject(unpackError(message.error));
         break;
       case 'release':
-        this.#release(message.lease);
+        this.#release(message.loan);
         break;
       default:
         unreachable(message);
@@ -234,9 +234,9 @@ export class Channel {
     return pending;
   }
 
-  #release(lease: number): void {
-    const object = this.#objects.get(lease) as Lendable | undefined;
-    this.#objects.delete(lease);
+  #release(loan: number): void {
+    const object = this.#objects.get(loan) as Lendable | undefined;
+    this.#objects.delete(loan);
     object?.release();
   }
 }

@@ -14,7 +14,7 @@ export function service<Api>(name: string): Address<Api> {
 
 /** An object that can be lent to another thread. */
 export interface Lendable {
-  /** Called exactly once, when the other thread releases its lease or the channel closes. */
+  /** Called exactly once, when the other thread releases its loan or the channel closes. */
   release(): void;
 }
 
@@ -71,6 +71,6 @@ export interface Remote<Api> {
     creditBytes: number,
     ...args: Arguments<Api[Name]>
   ): AsyncIterableIterator<Item<Api[Name]>>;
-  /** Ends the lease on a lent object. Idempotent. */
+  /** Ends the loan of an object. Idempotent. */
   release(): void;
 }

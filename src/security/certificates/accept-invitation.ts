@@ -6,14 +6,14 @@ import { Failure } from '../../base/errors.ts';
 import { connectTo } from '../../runtime/native/endpoints.ts';
 import { requestStream } from '../../runtime/native/request-stream.ts';
 import { commonDnsName } from './authority.ts';
-import type { Admission } from './invitations.ts';
+import type { Enrollment } from './invitations.ts';
 import type { JoinToken } from './token.ts';
 
 /** The route to which a new server POSTs the contents of its join token. */
-export const admissionPath = '/api/admission';
+export const enrollmentPath = '/api/admission';
 
-/** The body of an admission request. Binary fields are encoded as base64url. */
-export interface AdmissionRequest {
+/** The body of an enrollment request. Binary fields are encoded as base64url. */
+export interface EnrollmentRequest {
   readonly id: string;
   readonly secret: string;
   /** The new server's public key, in PEM format. */
@@ -34,10 +34,10 @@ export async function acceptInvitation(
   { address, authority, id, secret }: JoinToken,
   publicKey: string,
   hosts: readonly string[],
-): Promise<Admission> {
+): Promise<Enrollment> {
   const endpoint = parseAddress(address);
   if (endpoint === undefined) throw new Failure(`the token names no address, but "${address}"`);
-  const body: AdmissionRequest = {
+  const body: EnrollmentRequest = {
     id: id.toString('base64url'),
     secret: secret.toString('base64url'),
     publicKey,
@@ -113,7 +113,7 @@ async function post(endpoint: Endpoint, ca: string, body: string) {
     const sent = request(
       {
         ...('host' in endpoint ? endpoint : { socketPath: endpoint.path }),
-        path: admissionPath,
+        path: enrollmentPath,
         method: 'POST',
         headers: { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) },
         createConnection: () => requestStream(secure),

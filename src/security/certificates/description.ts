@@ -29,7 +29,7 @@ export function splitCertificates(text: string): string[] {
 }
 
 /** Returns the raw SHA-256 fingerprint of a PEM certificate. */
-export function fingerprintOf(certificate: string): Buffer {
+export function certificateFingerprint(certificate: string): Buffer {
   return createHash('sha256').update(new X509Certificate(certificate).raw).digest();
 }
 

@@ -30,7 +30,7 @@ export interface Acceptance {
 }
 
 /** The response to a new server: the PEM contents of its tls.crt and ca.crt. */
-export interface Admission {
+export interface Enrollment {
   readonly certificate: string;
   readonly authority: string;
 }
@@ -51,7 +51,7 @@ interface Invitation {
 
 type State =
   | { readonly kind: 'open'; readonly request: InvitationRequest }
-  | { readonly kind: 'used'; readonly publicKey: string; readonly admission: Promise<Admission> }
+  | { readonly kind: 'used'; readonly publicKey: string; readonly enrollment: Promise<Enrollment> }
   | { readonly kind: 'ended'; readonly reason: string };
 
 /** How long a token is valid. */
@@ -108,7 +108,7 @@ export class Invitations {
    * server can retry if the first response was lost.
    * @throws InvitationRefused
    */
-  async accept({ id, secret, publicKey, hosts }: Acceptance): Promise<Admission> {
+  async accept({ id, secret, publicKey, hosts }: Acceptance): Promise<Enrollment> {
     const invitation = this.#invitations.get(id.toString('hex'));
     if (invitation === undefined) {
       const reason = 'is unknown here: the server was restarted since, or the token is old';
@@ -124,7 +124,7 @@ export class Invitations {
     const { state } = invitation;
     if (state.kind === 'ended') throw new InvitationRefused(state.reason);
     if (state.kind === 'used') {
-      if (state.publicKey === publicKey) return state.admission;
+      if (state.publicKey === publicKey) return state.enrollment;
       throw new InvitationRefused('has already been used, and is valid only once');
     }
     const { authority, hosts: allowed } = state.request;
@@ -132,9 +132,9 @@ export class Invitations {
       const reason = `is for ${allowed.join(', ')}, not for ${hosts.join(', ')}`;
       throw new InvitationRefused(reason);
     }
-    const admission = admit(authority, allowed ?? hosts, publicKey);
-    invitation.state = { kind: 'used', publicKey, admission };
-    return admission;
+    const enrollment = admit(authority, allowed ?? hosts, publicKey);
+    invitation.state = { kind: 'used', publicKey, enrollment };
+    return enrollment;
   }
 
   /** Invalidates all invitations. */
@@ -148,7 +148,7 @@ async function admit(
   authority: Credentials,
   hosts: readonly string[],
   publicKey: string,
-): Promise<Admission> {
+): Promise<Enrollment> {
   // Loaded on demand to save memory.
   const { signCertificate } = await import('./authority.ts');
   const certificate = await signCertificate(authority, serverOn(hosts), publicKey);

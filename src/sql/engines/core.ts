@@ -17,8 +17,8 @@ import type { Confinement } from '../confinement.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
 import type { Connection, SqliteTransactionState, Statement, StopCheck } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
-import { type Fingerprinter, uncounted } from '../fingerprint.ts';
 import type { SchemaLog } from '../rebuild/schema-log.ts';
+import { type StatementFingerprinter, uncounted } from '../statement-fingerprint.ts';
 import { hookAttach } from './attach-hook.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
@@ -198,7 +198,7 @@ export class SqliteCore {
         readonly replaced: readonly string[];
       }
     | undefined;
-  fingerprintOf: Fingerprinter = () => uncounted;
+  statementFingerprint: StatementFingerprinter = () => uncounted;
   readonly compileBudget: CompileBudget;
   readonly checks: StopChecks;
   readonly meter: WorkMeter;

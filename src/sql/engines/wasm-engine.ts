@@ -1,9 +1,9 @@
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { SqliteConnection } from '../connection.ts';
 import type { Connection, ConnectionUse, DefaultValue, Engine, KeyField } from '../engine.ts';
-import type { Fingerprinter } from '../fingerprint.ts';
 import { applyQuotingRule } from '../quoted-strings.ts';
 import { defaultsOf, scratchDatabase, storedKeyOf } from '../schema-queries.ts';
+import type { StatementFingerprinter } from '../statement-fingerprint.ts';
 import type { SqliteBuild } from './build.ts';
 import type { CoreConnection, SqlExtensions, WriteRecorder } from './core.ts';
 import { SqliteCore } from './core.ts';
@@ -17,7 +17,7 @@ export interface EngineDependencies {
   readonly extensions?: SqlExtensions;
   readonly recorder?: WriteRecorder;
   /** If omitted, every statement is `uncounted`. */
-  readonly fingerprintOf?: Fingerprinter;
+  readonly statementFingerprint?: StatementFingerprinter;
 }
 
 // Limit ids for `sqlite3_limit` (https://www.sqlite.org/c3ref/c_limit_attached.html).
@@ -35,7 +35,7 @@ export class WasmEngine implements Engine {
 
   constructor(
     build: SqliteBuild,
-    { extensions, fingerprintOf, host, limits, recorder }: EngineDependencies,
+    { extensions, statementFingerprint, host, limits, recorder }: EngineDependencies,
   ) {
     this.build = build.name;
     this.#limits = { ...defaultEngineLimits, ...limits };
@@ -47,7 +47,7 @@ export class WasmEngine implements Engine {
     );
     this.#core.patch(privateLayoutOf(this.#core));
     this.#core.extensions = extensions;
-    if (fingerprintOf !== undefined) this.#core.fingerprintOf = fingerprintOf;
+    if (statementFingerprint !== undefined) this.#core.statementFingerprint = statementFingerprint;
     this.#added = extensions?.functions(this.#core);
     this.#recorderFor = recorder?.(this.#core);
     const { cachePages, readerCachePages } = this.#limits;

@@ -1,14 +1,14 @@
 import type { Connection, Statement, Work } from '../engine.ts';
-import type { Fingerprint } from '../fingerprint.ts';
+import type { StatementFingerprint } from '../statement-fingerprint.ts';
 
 interface Execution {
-  readonly fingerprint: Fingerprint;
+  readonly fingerprint: StatementFingerprint;
   readonly work: Work;
 }
 
 /** A statement that has succeeded. */
 interface Succeeded extends Readonly<Work> {
-  readonly fingerprint: Fingerprint;
+  readonly fingerprint: StatementFingerprint;
   readonly durationMs: number;
   readonly rowsChanged: number;
 }
@@ -18,7 +18,7 @@ interface Succeeded extends Readonly<Work> {
  * between threads would take a good part of the time of running it.
  */
 interface Packed {
-  readonly fingerprints: Fingerprint[];
+  readonly fingerprints: StatementFingerprint[];
   /** `figuresPerStatement` numbers for each fingerprint. */
   readonly figures: number[];
 }
@@ -29,7 +29,7 @@ const figuresPerStatement = 6;
 export function succeededAt({ figures, fingerprints }: Packed, position: number): Succeeded {
   const at = position * figuresPerStatement;
   return {
-    fingerprint: fingerprints[position] as Fingerprint,
+    fingerprint: fingerprints[position] as StatementFingerprint,
     durationMs: figures[at] as number,
     rowsChanged: figures[at + 1] as number,
     fullScanSteps: figures[at + 2] as number,

@@ -1,6 +1,6 @@
 import { hasHint, internalHint } from '../../base/sql-hints.ts';
 import { SqlLexer } from '../../base/sql-lexer.ts';
-import { type Fingerprint, nameHash, uncounted } from '../../sql/fingerprint.ts';
+import { nameHash, type StatementFingerprint, uncounted } from '../../sql/statement-fingerprint.ts';
 import { NormalizedText } from './normalized-text.ts';
 import { QueryNormalizer } from './query-normalizer.ts';
 import { ShapeCache } from './shape-cache.ts';
@@ -9,7 +9,7 @@ import { ShapeCache } from './shape-cache.ts';
  * Stands for all statements that did not compile. Their text is not kept, because a misplaced quote
  * makes values indistinguishable from names.
  */
-export const rejected: Fingerprint = {
+export const rejected: StatementFingerprint = {
   id: 0,
   sql: '/* statements that were rejected before they ran */',
   canExplain: false,
@@ -31,18 +31,22 @@ const namingWords = ['ALTER', 'ANALYZE', 'CREATE', 'DROP', 'PRAGMA', 'REINDEX'];
 const rowidNames = ['rowid', 'oid', '_rowid_'].map((name) => nameHash(Buffer.from(name), 0));
 
 const text = new NormalizedText();
-const shapes = new ShapeCache<Fingerprint>();
+const shapes = new ShapeCache<StatementFingerprint>();
 
-/** Implements `Fingerprinter`. Statements that carry `internalHint` are `uncounted`. */
-export function fingerprintOf(
+/** Implements `StatementFingerprinter`. Statements that carry `internalHint` are `uncounted`. */
+export function statementFingerprint(
   sql: Uint8Array,
   readOnly: boolean,
   names: readonly number[] = [],
-): Fingerprint {
+): StatementFingerprint {
   return shapes.find(sql) ?? normalize(sql, readOnly, names);
 }
 
-function normalize(sql: Uint8Array, readOnly: boolean, names: readonly number[]): Fingerprint {
+function normalize(
+  sql: Uint8Array,
+  readOnly: boolean,
+  names: readonly number[],
+): StatementFingerprint {
   const lexer = new SqlLexer(sql);
   while (lexer.nextOfAnyKind()) {
     const { kind } = lexer;

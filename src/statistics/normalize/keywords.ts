@@ -1,5 +1,5 @@
 import type { SqlLexer } from '../../base/sql-lexer.ts';
-import { nameHash } from '../../sql/fingerprint.ts';
+import { nameHash } from '../../sql/statement-fingerprint.ts';
 
 /**
  * What may follow a token.

@@ -1,4 +1,4 @@
-import { folded } from '../../sql/fingerprint.ts';
+import { folded } from '../../sql/statement-fingerprint.ts';
 
 /** Longer statements are cut, and count as one if they differ only after this point. */
 const maxNormalizedBytes = 16 * 1024;

@@ -1,5 +1,5 @@
 import { SqlLexer } from '../../base/sql-lexer.ts';
-import { nameHash } from '../../sql/fingerprint.ts';
+import { nameHash } from '../../sql/statement-fingerprint.ts';
 import { type Clause, type Expected, keywordOf } from './keywords.ts';
 import type { NormalizedText } from './normalized-text.ts';
 

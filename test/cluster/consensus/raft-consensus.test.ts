@@ -7,7 +7,7 @@ import {
   type RaftRequest,
   type RaftRequests,
 } from '../../../src/cluster/consensus/raft-consensus.ts';
-import { SharedLease } from '../../../src/cluster/raft-thread/shared-lease.ts';
+import { SharedLeaderLease } from '../../../src/cluster/raft-thread/shared-leader-lease.ts';
 import type { Applied, Change, Transition } from '../../../src/raft/events.ts';
 import type { StateMachine } from '../../../src/raft/ports.ts';
 import type { Snapshot } from '../../../src/raft/types.ts';
@@ -42,7 +42,7 @@ function fakeRaft() {
       throw new Error('no proposals');
     },
     ask: (question) => queries.push(question) - 1,
-    leaseHeld: () => true,
+    holdsLeaderLease: () => true,
   };
   return { queries, requests };
 }
@@ -184,28 +184,28 @@ t.test('a lease does not count when the main thread knows only an earlier leader
     after: () => ({ cancel: () => {} }),
     nextTurn: () => {},
   };
-  const served = new SharedLease(clock);
-  const granted = new SharedLease(clock, served.memory);
+  const served = new SharedLeaderLease(clock);
+  const granted = new SharedLeaderLease(clock, served.memory);
   const requests = {
     ...fakeRaft().requests,
-    leaseHeld: (term: Term): boolean => served.held(term),
+    holdsLeaderLease: (term: Term): boolean => served.held(term),
   };
   const self = 1n as ServerId;
   const consensus = new RaftConsensus({ self, machine: idleMachine, requests });
   consensus.transition(leading);
-  t.notOk(consensus.leaseHeld(), 'no lease was granted');
+  t.notOk(consensus.holdsLeaderLease(), 'no lease was granted');
 
   granted.set(20 as Instant, leading.term);
-  t.ok(consensus.leaseHeld());
+  t.ok(consensus.holdsLeaderLease());
 
   granted.set(Number.NEGATIVE_INFINITY as Instant, 4 as Term);
   granted.set(20 as Instant, 5 as Term);
-  t.notOk(consensus.leaseHeld(), 'this server has lost leadership and leads again');
+  t.notOk(consensus.holdsLeaderLease(), 'this server has lost leadership and leads again');
 
   consensus.transition({ ...leading, term: 5 as Term });
-  t.ok(consensus.leaseHeld());
+  t.ok(consensus.holdsLeaderLease());
 
   granted.set(10 as Instant, 5 as Term);
-  t.notOk(consensus.leaseHeld(), 'the lease has ended');
+  t.notOk(consensus.holdsLeaderLease(), 'the lease has ended');
   t.end();
 });

@@ -13,7 +13,7 @@ function world() {
     consensus: {
       latest: { leader: { id: 1n } },
       confirmLeadership: () => Promise.reject(new Error('no quorum')),
-      leaseHeld: () => state.lease,
+      holdsLeaderLease: () => state.lease,
     },
     newestEntry: () => new Promise((resolve) => responses.push(resolve as never)),
   } as never);

@@ -2,11 +2,8 @@ import { PassThrough } from 'node:stream';
 import t, { type Test } from 'tap';
 import type { ServerId } from '../../../src/base/ids.ts';
 import { type Introduction, mayBeAt } from '../../../src/cluster/peers/introduction.ts';
-import {
-  type AdmissionDependencies,
-  PeerAdmission,
-} from '../../../src/cluster/peers/peer-admission.ts';
 import { peerLimits } from '../../../src/cluster/peers/peer-limits.ts';
+import { PeerVetting, type VettingDependencies } from '../../../src/cluster/peers/peer-vetting.ts';
 import type { Sender, Transition } from '../../../src/raft/events.ts';
 import { placeWith, TestClock, turns } from './peer-world.ts';
 
@@ -29,25 +26,25 @@ const [a, b, c, d, e] = [1, 2, 3, 4, 5].map((id) => server(id)) as [
 const limits = peerLimits(3000);
 
 /**
- * Server 1's `PeerAdmission` and a record of its decisions. The other servers respond according to
+ * Server 1's `PeerVetting` and a record of its decisions. The other servers respond according to
  * `responses`.
  */
 class World {
   readonly clock = new TestClock();
-  readonly admission: PeerAdmission;
+  readonly admission: PeerVetting;
   readonly asked: string[] = [];
   readonly admitted: Sender[] = [];
   readonly refused: bigint[] = [];
   responses: Responses = {};
 
-  constructor(t: Test, deps: Partial<AdmissionDependencies> = {}) {
+  constructor(t: Test, deps: Partial<VettingDependencies> = {}) {
     const respond = (address: string, signal: AbortSignal) =>
       new Promise<Responses[string]>((resolve, reject) => {
         const known = this.responses[address];
         if (known !== undefined) resolve(known);
         signal.addEventListener('abort', () => reject(new Error('no response')));
       });
-    this.admission = new PeerAdmission({
+    this.admission = new PeerVetting({
       self: a,
       join: [],
       limits,

@@ -43,7 +43,7 @@ t.test('a single voter leads, commits and reads, and keeps its log over a restar
 
   t.same(machine.commands, texts);
   await server.host.consensus.confirmLeadership();
-  t.ok(server.host.consensus.leaseHeld());
+  t.ok(server.host.consensus.holdsLeaderLease());
   t.ok(machine.snapshots > 0);
   await t.rejects(server.host.consensus.transfer(undefined), { code: 'serverNotFound' });
   const status = await server.host.status();
@@ -54,7 +54,7 @@ t.test('a single voter leads, commits and reads, and keeps its log over a restar
   }
 
   await server.host.stop();
-  t.notOk(server.host.consensus.leaseHeld());
+  t.notOk(server.host.consensus.holdsLeaderLease());
   await t.rejects(server.host.consensus.confirmLeadership());
   const again = new TestServer(1n);
   await again.listen();

@@ -4,7 +4,7 @@ import { SharedArena, sharedChunkBytes } from '../../../src/base/shared-arena.ts
 import { MachineEnd } from '../../../src/cluster/raft-thread/machine-end.ts';
 import { NodeEnd, type RemoteNodeDependencies } from '../../../src/cluster/raft-thread/node-end.ts';
 import { services } from '../../../src/cluster/raft-thread/services.ts';
-import { SharedLease } from '../../../src/cluster/raft-thread/shared-lease.ts';
+import { SharedLeaderLease } from '../../../src/cluster/raft-thread/shared-leader-lease.ts';
 import { ThreadRequests } from '../../../src/cluster/raft-thread/thread-requests.ts';
 import { addTime, encodePart, pageBytes } from '../../../src/protocol/commands.ts';
 import type { Applied, RequestEvent } from '../../../src/raft/events.ts';
@@ -26,7 +26,7 @@ function entryOf(index: number, sizeBytes = 8, ticket?: number): Applied {
 function bench() {
   const clock = new VirtualClock();
   const [main, raft] = instantChannels(clock);
-  const lease = new SharedLease(clock);
+  const lease = new SharedLeaderLease(clock);
   /**
    * The calls that the main thread received. A batch of entries is recorded as its indexes, and any
    * other call by its name.

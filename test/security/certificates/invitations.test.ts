@@ -6,7 +6,7 @@ import { createServer } from 'node:tls';
 import t, { type Test } from 'tap';
 import { nullLogger } from '../../../src/base/logger.ts';
 import { originOf } from '../../../src/frontends/dqlite/client-origin.ts';
-import { admissionRoute } from '../../../src/frontends/http/admission-route.ts';
+import { enrollmentRoute } from '../../../src/frontends/http/enrollment-route.ts';
 import { HttpServer } from '../../../src/frontends/http/http-server.ts';
 import { HttpLogin } from '../../../src/frontends/http/login.ts';
 import { ClientMemory } from '../../../src/gateway/sessions/client-memory.ts';
@@ -47,7 +47,7 @@ async function inviting(t: Test, credentials?: Credentials) {
   const invitations = new Invitations(clock);
   const access = await ClientAccess.open({ access: undefined, maxWrongPasswords: 10 }, nullLogger);
   const http = new HttpServer({
-    routes: [admissionRoute(invitations, access.audit)],
+    routes: [enrollmentRoute(invitations, access.audit)],
     login: new HttpLogin(access),
     limits: { maxStalledQueryMs: 0 },
     maxBodyBytes: 10_000,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual as isEqual } from 'node:util';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import type { Fingerprint } from '../../../src/protocol/report.ts';
+import type { DataFingerprint } from '../../../src/protocol/report.ts';
 import { reportOf } from '../../../src/wire/queries/cluster.ts';
 import { dialWithNode } from '../../../src/wire/socket.ts';
 import { startDaemon } from '../../support/daemon.ts';
@@ -31,7 +31,7 @@ const damageOnSignal = join(import.meta.dirname, 'damage-on-signal.mjs');
  * after `index`, and returns that entry's index.
  */
 async function untilEqual(addresses: readonly string[], index: number): Promise<number> {
-  let found: (Fingerprint | undefined)[] = [];
+  let found: (DataFingerprint | undefined)[] = [];
   await until(
     async () => {
       const signal = AbortSignal.timeout(10_000);
@@ -50,7 +50,7 @@ async function untilEqual(addresses: readonly string[], index: number): Promise<
 t.test(
   'a leader with a damaged page serves no databases any more, and another one leads',
   async (t) => {
-    // Fingerprints follow the wall clock. If it ran ahead of the timers, each one would be replaced
+    // DataFingerprints follow the wall clock. If it ran ahead of the timers, each one would be replaced
     // before it was compared.
     const cluster = await steadyCluster(t, 3, flags);
     const load = await Load.start(cluster.addresses);

@@ -202,7 +202,7 @@ export function questionToLeader(
           const entry = service.newestEntry;
           travel(asker, () => resolve(entry));
         };
-        if (consensus.leaseHeld()) reply();
+        if (consensus.holdsLeaderLease()) reply();
         else service.proof.wait({ resume: reply, fail: refuse });
       });
     });

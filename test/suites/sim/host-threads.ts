@@ -3,7 +3,7 @@ import type { RaftRequests } from '../../../src/cluster/consensus/raft-consensus
 import { type DrivenByRaft, MachineEnd } from '../../../src/cluster/raft-thread/machine-end.ts';
 import { NodeEnd, type RemoteNodeDependencies } from '../../../src/cluster/raft-thread/node-end.ts';
 import { services } from '../../../src/cluster/raft-thread/services.ts';
-import { SharedLease } from '../../../src/cluster/raft-thread/shared-lease.ts';
+import { SharedLeaderLease } from '../../../src/cluster/raft-thread/shared-leader-lease.ts';
 import { ThreadRequests } from '../../../src/cluster/raft-thread/thread-requests.ts';
 import { Channel } from '../../../src/runtime/rpc/channel.ts';
 import type { HostClock } from './host-clock.ts';
@@ -39,7 +39,7 @@ export function connectThreads(deps: ThreadsDependencies): Threads {
   const port = new SimulatedPort(clocks.world, [clocks.main, clocks.raft], random, deps.port);
   const main = new Channel(port, clocks.main);
   const raft = new Channel(port.other, clocks.raft);
-  const lease = new SharedLease(clocks.main);
+  const lease = new SharedLeaderLease(clocks.main);
   const machine = createMachine(new ThreadRequests(main, lease));
   main.serve(services.machine, new MachineEnd(main, machine));
   const nodeEnd = new NodeEnd({

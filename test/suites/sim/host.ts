@@ -2,7 +2,7 @@ import { assert } from '../../../src/base/assert.ts';
 import { nullLogger } from '../../../src/base/logger.ts';
 import type { Random } from '../../../src/base/random.ts';
 import { RaftConsensus, type RaftRequests } from '../../../src/cluster/consensus/raft-consensus.ts';
-import { SharedLease } from '../../../src/cluster/raft-thread/shared-lease.ts';
+import { SharedLeaderLease } from '../../../src/cluster/raft-thread/shared-leader-lease.ts';
 import type { Settlement, Ticket, Transition } from '../../../src/raft/events.ts';
 import type { RaftOptions } from '../../../src/raft/options.ts';
 import type { RaftStore, StateMachine } from '../../../src/raft/ports.ts';
@@ -76,7 +76,10 @@ export interface Life<S> {
 }
 
 /** The dependencies of Raft that the state machine's side provides. */
-type MachineDependencies = Pick<RaftDependencies, 'machine' | 'onSettle' | 'onLease' | 'store'>;
+type MachineDependencies = Pick<
+  RaftDependencies,
+  'machine' | 'onSettle' | 'onLeaderLease' | 'store'
+>;
 
 type CreateRaft = (deps: MachineDependencies) => RaftProcess;
 
@@ -108,7 +111,7 @@ export class Host<S extends Service = Service> {
   autoRecovery = false;
   /** Set once the server has been replaced by one with a new id. It never starts again. */
   isRetired = false;
-  #lease: SharedLease | undefined;
+  #lease: SharedLeaderLease | undefined;
   readonly #deps: HostDependencies<S>;
   readonly #watch: Watch;
   #life: Life<S> | undefined;
@@ -215,15 +218,15 @@ export class Host<S extends Service = Service> {
     const { disk, members, network, around, createService, threads } = this.#deps;
     const store = this.#store();
     const service = createService(this.mainClock);
-    const lease = new SharedLease(this.clock);
+    const lease = new SharedLeaderLease(this.clock);
     this.#lease = lease;
     const createRaft: CreateRaft = (deps) =>
       network.createRaft(this, {
         ...this.#raftParts(),
         ...deps,
-        onLease: (...granted) => {
+        onLeaderLease: (...granted) => {
           lease.set(...granted);
-          deps.onLease(...granted);
+          deps.onLeaderLease(...granted);
         },
       });
     const connected =
@@ -245,7 +248,7 @@ export class Host<S extends Service = Service> {
     service: S,
     store: RaftStore,
     createRaft: CreateRaft,
-    lease: SharedLease,
+    lease: SharedLeaderLease,
   ): Connected {
     const requests = new InlineRequests(
       () => raft,
@@ -257,7 +260,7 @@ export class Host<S extends Service = Service> {
       store,
       machine: this.#observedByRaft(this.#observedOnMain(consensus)),
       onSettle: (settlement) => this.#settle(consensus, settlement),
-      onLease: () => {},
+      onLeaderLease: () => {},
     });
     return { consensus, raft, holdUp: () => {}, calm: () => {} };
   }
@@ -345,7 +348,7 @@ export class Host<S extends Service = Service> {
     const { batches } = requests;
     const run = this.#run;
     return {
-      leaseHeld: (term) => run === this.#run && requests.leaseHeld(term),
+      holdsLeaderLease: (term) => run === this.#run && requests.holdsLeaderLease(term),
       propose: (term, command) => {
         if (run !== this.#run) return neverSettled;
         around.proposing(this.id);

@@ -1,6 +1,6 @@
 import type { Term } from '../../../src/base/ids.ts';
 import type { RaftRequest, RaftRequests } from '../../../src/cluster/consensus/raft-consensus.ts';
-import type { SharedLease } from '../../../src/cluster/raft-thread/shared-lease.ts';
+import type { SharedLeaderLease } from '../../../src/cluster/raft-thread/shared-leader-lease.ts';
 import type { RequestEvent, Ticket } from '../../../src/raft/events.ts';
 import { encoded, type UnencodedPart } from '../../../src/vfs/checkpoint/unencoded-part.ts';
 import type { RaftProcess } from './network.ts';
@@ -8,18 +8,18 @@ import type { RaftProcess } from './network.ts';
 /** Submits requests to a Raft instance on the same thread. */
 export class InlineRequests implements RaftRequests {
   readonly #raft: () => RaftProcess;
-  readonly #lease: SharedLease;
+  readonly #lease: SharedLeaderLease;
   readonly #check: (run: () => void) => void;
   #lastTicket: Ticket = 0;
 
   /** @param check runs a request, and fails the simulation if it throws */
-  constructor(raft: () => RaftProcess, lease: SharedLease, check: (run: () => void) => void) {
+  constructor(raft: () => RaftProcess, lease: SharedLeaderLease, check: (run: () => void) => void) {
     this.#raft = raft;
     this.#lease = lease;
     this.#check = check;
   }
 
-  leaseHeld(term: Term): boolean {
+  holdsLeaderLease(term: Term): boolean {
     return this.#lease.held(term);
   }
 

@@ -6,7 +6,7 @@ import type { Host } from './host.ts';
 
 /** The Raft instance of one process, independent of its transport. */
 export interface RaftProcess extends RemoteNode {
-  readonly driver: Pick<Driver, 'request' | 'leaseUntil'>;
+  readonly driver: Pick<Driver, 'request' | 'leaderLeaseUntil'>;
   start(): Promise<void>;
 }
 

@@ -25,7 +25,7 @@ export const machineBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['committed entries never change', 'reads are not stale'],
   },
   'a leader assumes that its followers promise as long as it does': {
-    file: 'src/raft/lease.ts',
+    file: 'src/raft/leader-lease.ts',
     patches: [{ find: 'Math.min(standing?.promiseMs ?? 0, ownMs)', replace: 'ownMs' }],
     why: 'followers with shorter timeouts elect another leader during the lease',
     world: 'a leader with longer timeouts than its followers is cut off',
@@ -53,7 +53,7 @@ export const machineBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['no election during a lease', 'reads are not stale'],
   },
   'the main thread checks the lease only on the monotonic clock': {
-    file: 'src/cluster/raft-thread/shared-lease.ts',
+    file: 'src/cluster/raft-thread/shared-leader-lease.ts',
     patches: [{ find: 'this.#clock.wallMs?.() ?? 0', replace: '0' }],
     why: 'a deposed leader serves reads before Raft notices the suspension',
     world: 'a leader is suspended until another one is elected',

@@ -178,7 +178,10 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
   'a leader answers reads without a check that it still leads': {
     file: 'src/raft/reads.ts',
     patches: [
-      { find: '    core.now < leader.leaseUntil ||\n', replace: '    core.now > -Infinity ||\n' },
+      {
+        find: '    core.now < leader.leaderLeaseUntil ||\n',
+        replace: '    core.now > -Infinity ||\n',
+      },
     ],
     why: 'a deposed leader answers with old values',
     world: 'a leader hears late that its handover has succeeded',
@@ -197,14 +200,14 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['reads are not stale', 'linearizability'],
   },
   "the lease starts when the follower's answer arrives": {
-    file: 'src/raft/lease.ts',
+    file: 'src/raft/leader-lease.ts',
     patches: [{ find: 'after(sentAt,', replace: 'after(progress.heardAt,' }],
     why: 'the lease ends too late: it must start when the heartbeat is sent',
     world: 'the last follower of a leader answers late, and is then cut off',
     violates: ['no election during a lease'],
   },
   'the lease is longer than the promise of the followers': {
-    file: 'src/raft/lease.ts',
+    file: 'src/raft/leader-lease.ts',
     patches: [
       {
         find: 'promiseMs - (options',
@@ -216,7 +219,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['no election during a lease'],
   },
   'a leader keeps its lease while it transfers the leadership': {
-    file: 'src/raft/lease.ts',
+    file: 'src/raft/leader-lease.ts',
     patches: [
       {
         find: '  if (core.appliedIndex < leader.barrierIndex || leader.transfer !== undefined) return false;\n  return leader.inFlightTimeoutNow === undefined;',

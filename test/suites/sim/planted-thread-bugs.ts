@@ -3,7 +3,7 @@ import type { PlantedBug } from './planted-bug.ts';
 /** Bugs in the communication between the Raft thread and the main thread. */
 export const threadBugs: Readonly<Record<string, PlantedBug>> = {
   'the lease of a later leadership counts': {
-    file: 'src/cluster/raft-thread/shared-lease.ts',
+    file: 'src/cluster/raft-thread/shared-leader-lease.ts',
     patches: [{ find: 'this.#term[0] === term && this', replace: 'term !== undefined && this' }],
     why: 'a main thread that has not heard of the leaders in between answers from before them',
     world: 'a main thread misses that leadership was lost and regained',

@@ -245,7 +245,7 @@ export class RegisterClients implements Clients {
       if (service.index >= floor) read();
       else throw new Violation(`a read on ${id} sees entries up to ${service.index}, not ${floor}`);
     };
-    if (consensus.leaseHeld()) resume();
+    if (consensus.holdsLeaderLease()) resume();
     else service.proof.wait({ resume, fail: refused });
   }
 

@@ -92,7 +92,7 @@ export class SocketNetwork implements Network {
   }
 
   createRaft(host: Host, deps: RaftDependencies): RaftProcess {
-    const { clock, fatal, machine, onLease, onSettle, options, random, store } = deps;
+    const { clock, fatal, machine, onLeaderLease, onSettle, options, random, store } = deps;
     const { address, id } = host;
     const node = new RaftNode(
       {
@@ -109,7 +109,7 @@ export class SocketNetwork implements Network {
         random,
         logger: nullLogger,
         onSettle,
-        onLease,
+        onLeaderLease,
         fatal,
         dial: (to) => this.#dial(host, to),
         queries: this.#questionsOf(host),

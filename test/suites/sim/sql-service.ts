@@ -17,7 +17,7 @@ import { ThreadPool } from '../../../src/sql/thread/thread-pool.ts';
 import { extensions } from '../../../src/sql-extensions/extensions.ts';
 import { bridgeHandlers } from '../../../src/sqlite-bridge/server/handlers.ts';
 import { PageServer } from '../../../src/sqlite-bridge/server/page-server.ts';
-import { fingerprintOf } from '../../../src/statistics/normalize/fingerprint.ts';
+import { statementFingerprint } from '../../../src/statistics/normalize/fingerprint.ts';
 import { ServerStatistics } from '../../../src/statistics/server-statistics.ts';
 import { deltaCodec } from '../../../src/storage/log/delta-codec.ts';
 import { undoRecorder } from '../../../src/undo/recording/recorder.ts';
@@ -214,7 +214,7 @@ export class SqlService implements Service {
       host,
       limits,
       extensions,
-      fingerprintOf,
+      statementFingerprint,
       recorder: undoRecorder,
     });
   }

@@ -114,14 +114,14 @@ export function withQuickTiming(settings: WorldSettings, seed: number): WorldSet
   const hosts = settings.hosts.map((host, at) =>
     at < usualHosts
       ? host
-      : { ...host, raft: { ...host.raft, quick: quickTiming, leaseMarginMs: 2.5 } },
+      : { ...host, raft: { ...host.raft, quick: quickTiming, leaderLeaseMarginMs: 2.5 } },
   );
   return { ...settings, hosts };
 }
 
 /** Returns timing like that of a server with its own --network-latency. */
 export function fixedTiming(timeoutMs: number, promiseMs = timeoutMs): Partial<RaftOptions> {
-  return { electionTimeoutMs: timeoutMs, promiseMs, leaseMarginMs: promiseMs / 10 };
+  return { electionTimeoutMs: timeoutMs, promiseMs, leaderLeaseMarginMs: promiseMs / 10 };
 }
 
 /** Draws one server's timing. Some promises exceed `maxPromiseMs`, and some timeouts are shorter. */
@@ -193,7 +193,7 @@ function drawRaftOptions(random: Random, id: ServerId, maxEntries: number): Raft
     heartbeatMs: random.int(10, 45),
     // Vary this by server, so that each simulation has leaders with and without batching.
     batchIntervalMs: Number(id % 3n) * 5,
-    leaseMarginMs: 10,
+    leaderLeaseMarginMs: 10,
     snapshotThreshold: random.int(3, maxEntries),
     snapshotTrailing: happens(random, 20) ? 0 : random.int(0, maxEntries / 3),
     // Evict every entry from memory as early as possible.

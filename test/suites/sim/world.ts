@@ -377,7 +377,7 @@ export class World implements Surroundings {
    */
   #checkLeases(): void {
     for (const { id, life, mainClock } of this.#hosts) {
-      if (life === undefined || mainClock.paused || !life.consensus.leaseHeld()) continue;
+      if (life === undefined || mainClock.paused || !life.consensus.holdsLeaderLease()) continue;
       const serves = life.service.leadingTerm !== undefined;
       if (serves && life.service.index < this.checkers.acknowledgedIndex) {
         throw new Violation(

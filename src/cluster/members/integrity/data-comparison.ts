@@ -8,8 +8,8 @@ import type { DataDirectory } from '../../../storage/directory/directory.ts';
 import { reportOf } from '../../../wire/queries/cluster.ts';
 import type { Dial } from '../../../wire/socket.ts';
 import type { RaftThread } from '../../raft-thread/raft-thread.ts';
-import { FingerprintCheck } from './fingerprint-check.ts';
-import { type FingerprintSource, Fingerprints } from './fingerprints.ts';
+import { DataFingerprintCheck } from './data-fingerprint-check.ts';
+import { type DataFingerprintSource, DataFingerprints } from './data-fingerprints.ts';
 
 /** The timeout for fetching a member's fingerprint. */
 const reportTimeoutMs = 2000;
@@ -23,7 +23,7 @@ export interface DataComparisonDependencies {
   readonly machine: {
     readonly replicas: ReadonlyMap<
       string,
-      { readonly replicated: boolean; readonly database: FingerprintSource }
+      { readonly replicated: boolean; readonly database: DataFingerprintSource }
     >;
     readonly commits: Commits;
     stop(reason: string): void;
@@ -40,14 +40,14 @@ export interface DataComparisonDependencies {
  * those of the other members.
  */
 export class DataComparison {
-  readonly #fingerprints: Fingerprints;
-  readonly #check: FingerprintCheck;
+  readonly #fingerprints: DataFingerprints;
+  readonly #check: DataFingerprintCheck;
   readonly #deps: DataComparisonDependencies;
 
   constructor(deps: DataComparisonDependencies) {
     const { config, dial, logger, machine, raft, self } = deps;
     this.#deps = deps;
-    this.#check = new FingerprintCheck({
+    this.#check = new DataFingerprintCheck({
       self,
       members: () => raft.consensus.latest.configuration.servers,
       report: (address) => reportOf(address, undefined, AbortSignal.timeout(reportTimeoutMs), dial),
@@ -55,7 +55,7 @@ export class DataComparison {
       clock: nodeClock,
       logger,
     });
-    this.#fingerprints = new Fingerprints({
+    this.#fingerprints = new DataFingerprints({
       intervalMs: config.fingerprintInterval,
       clock: nodeClock,
       wallClockMs: () => Date.now(),

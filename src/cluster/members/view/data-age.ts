@@ -6,7 +6,7 @@ import type { EntryName } from '../../../protocol/log.ts';
 
 export interface DataAgeDependencies {
   readonly clock: Clock;
-  readonly consensus: Pick<Consensus, 'confirmLeadership' | 'latest' | 'leaseHeld'>;
+  readonly consensus: Pick<Consensus, 'confirmLeadership' | 'latest' | 'holdsLeaderLease'>;
   readonly machine: {
     readonly appliedIndex: Index;
     readonly follows: boolean;
@@ -76,7 +76,7 @@ export class DataAge {
     const confirmed = (): void => {
       if (at > this.#currentAt) this.#currentAt = at;
     };
-    if (consensus.leaseHeld()) confirmed();
+    if (consensus.holdsLeaderLease()) confirmed();
     else consensus.confirmLeadership().then(confirmed, () => {});
   }
 

@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { fingerprintStep } from '../../../../src/protocol/report.ts';
+import { dataFingerprintStep } from '../../../../src/protocol/report.ts';
 import { dqlited } from '../../../support/command-line.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
 import { sampleOf } from '../../../support/settings.ts';
@@ -85,7 +85,10 @@ for (const [page, text] of sampleOf('LOST_PAGES', Object.entries(pages), 1)) {
     t.match((await command('database', 'list')).out, /^app /m);
     t.match((await command('status')).out, 'data_lost');
 
-    const rows = Array.from({ length: 2 * fingerprintStep }, () => 'INSERT INTO t (v) VALUES (1)');
+    const rows = Array.from(
+      { length: 2 * dataFingerprintStep },
+      () => 'INSERT INTO t (v) VALUES (1)',
+    );
     t.equal(await sql(port, 'app', ...rows, 'SELECT count(*) FROM t'), String(rows.length + 1));
     t.ok(server.running, 'the server survives its fingerprints');
 

@@ -217,7 +217,7 @@ export class ServerProcess {
         },
         onApplied: ({ index, term }) => this.#unsynced({ note: { index, term } }),
         onSettle: () => {},
-        onLease: () => {},
+        onLeaderLease: () => {},
         listed: async () => list,
         dial: (to) => wires.dial(this, to),
         queries: {

@@ -1,10 +1,10 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Server } from '../../../protocol/log.ts';
-import type { Fingerprint, Report } from '../../../protocol/report.ts';
+import type { DataFingerprint, Report } from '../../../protocol/report.ts';
 import { majority } from '../../../raft/quorum.ts';
 
-export interface FingerprintCheckDependencies {
+export interface DataFingerprintCheckDependencies {
   readonly self: bigint;
   readonly members: () => readonly Server[];
   /**
@@ -31,11 +31,11 @@ const askAfterMs = [2000, 10_000, 60_000];
  * Compares this server's databases with those of the other members. Raft keeps them identical, so
  * they can only diverge through a memory fault, a disk fault or a bug.
  */
-export class FingerprintCheck {
-  readonly #deps: FingerprintCheckDependencies;
+export class DataFingerprintCheck {
+  readonly #deps: DataFingerprintCheckDependencies;
   #timer: Timer | undefined;
 
-  constructor(deps: FingerprintCheckDependencies) {
+  constructor(deps: DataFingerprintCheckDependencies) {
     this.#deps = deps;
   }
 
@@ -43,7 +43,7 @@ export class FingerprintCheck {
    * Schedules a comparison of `own` with the other members' fingerprints. A newer fingerprint
    * supersedes a pending comparison.
    */
-  compare(own: Fingerprint, attempt = 0): void {
+  compare(own: DataFingerprint, attempt = 0): void {
     this.#timer?.cancel();
     const afterMs = askAfterMs[attempt];
     if (afterMs === undefined) return;
@@ -54,7 +54,7 @@ export class FingerprintCheck {
     this.#timer?.cancel();
   }
 
-  async #ask(own: Fingerprint, attempt: number): Promise<void> {
+  async #ask(own: DataFingerprint, attempt: number): Promise<void> {
     const { logger, members, onWrong, report, self } = this.#deps;
     const holders = members().filter(({ role }) => role !== 'spare');
     const others = holders.filter(({ id }) => id !== self);

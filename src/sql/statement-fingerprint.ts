@@ -1,5 +1,5 @@
 /** Identifies the statements that differ only in their values, and contains none of those. */
-export interface Fingerprint {
+export interface StatementFingerprint {
   /** A hash of `sql` that ignores case and spacing. */
   readonly id: number;
   readonly sql: string;
@@ -10,18 +10,23 @@ export interface Fingerprint {
 }
 
 /** The fingerprint of the statements that no statistics count. */
-export const uncounted: Fingerprint = { id: -1, sql: '', canExplain: false, changesRows: false };
+export const uncounted: StatementFingerprint = {
+  id: -1,
+  sql: '',
+  canExplain: false,
+  changesRows: false,
+};
 
 /**
  * Normalizes a statement that has compiled.
  * @param names the `nameHash` of each table and column that SQLite resolved while compiling it. Any
  * other double-quoted token in an expression may be a string
  */
-export type Fingerprinter = (
+export type StatementFingerprinter = (
   sql: Uint8Array,
   readOnly: boolean,
   names?: readonly number[],
-) => Fingerprint;
+) => StatementFingerprint;
 
 /** Folds the case of an ASCII letter, as SQLite does for keywords and names. */
 export function folded(byte: number): number {

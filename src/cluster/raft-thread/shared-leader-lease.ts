@@ -15,7 +15,7 @@ const leaseBytes = 32;
  * server may have lost leadership and regained it in a later term without the main thread knowing
  * yet. The new lease must not be taken as proof that the main thread's state is current.
  */
-export class SharedLease {
+export class SharedLeaderLease {
   readonly memory: SharedArrayBuffer;
   readonly #until: Float64Array;
   readonly #untilWallMs: Float64Array;

@@ -19,7 +19,7 @@ export function notePromise(
   if (sentAt === undefined) return;
   const ownMs = (options.quick ?? options).promiseMs;
   const promiseMs = round > 0 ? Math.min(standing?.promiseMs ?? 0, ownMs) : 0;
-  const until = after(sentAt, promiseMs - (options.leaseMarginMs * promiseMs) / ownMs);
+  const until = after(sentAt, promiseMs - (options.leaderLeaseMarginMs * promiseMs) / ownMs);
   if (until > progress.promisedUntil) progress.promisedUntil = until;
 }
 
@@ -31,8 +31,8 @@ export function notePromise(
  * transfer or while a TimeoutNow message may still be in flight, because the target of a transfer
  * can be elected immediately.
  */
-export function renewLease(core: Core, leader: Leader): void {
-  leader.leaseUntil = mayLease(core, leader) ? leaseUntil(core, leader) : never;
+export function renewLeaderLease(core: Core, leader: Leader): void {
+  leader.leaderLeaseUntil = mayLease(core, leader) ? leaderLeaseUntil(core, leader) : never;
 }
 
 function mayLease(core: Core, leader: Leader): boolean {
@@ -40,7 +40,7 @@ function mayLease(core: Core, leader: Leader): boolean {
   return leader.inFlightTimeoutNow === undefined;
 }
 
-function leaseUntil(core: Core, leader: Leader): Instant {
+function leaderLeaseUntil(core: Core, leader: Leader): Instant {
   const ends = { own: forever, missing: never };
   const reached = reachedByVoters(core, leader, ({ promisedUntil }) => promisedUntil, ends);
   return (reached - core.suspendedMs) as Instant;

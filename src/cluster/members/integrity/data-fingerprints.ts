@@ -1,10 +1,10 @@
 import { crc32 } from 'node:zlib';
 import type { Clock } from '../../../base/clock.ts';
 import { DqliteError } from '../../../base/errors.ts';
-import { type Fingerprint, fingerprintStep } from '../../../protocol/report.ts';
+import { type DataFingerprint, dataFingerprintStep } from '../../../protocol/report.ts';
 
 /** A database whose committed version can be pinned and read while writes continue. */
-export interface FingerprintSource {
+export interface DataFingerprintSource {
   readonly name: string;
   pinCommitted(): {
     readonly pageCount: number;
@@ -13,14 +13,14 @@ export interface FingerprintSource {
   };
 }
 
-export interface FingerprintDependencies {
+export interface DataFingerprintDependencies {
   /** The interval between fingerprints. 0 disables them. */
   readonly intervalMs: number;
   readonly clock: Pick<Clock, 'nextTurn'>;
   readonly wallClockMs: () => number;
   /** Returns all databases that were created through the log. */
-  readonly databases: () => Iterable<FingerprintSource>;
-  readonly onTaken: (fingerprint: Fingerprint) => void;
+  readonly databases: () => Iterable<DataFingerprintSource>;
+  readonly onTaken: (fingerprint: DataFingerprint) => void;
 }
 
 const pageBytes = 4096;
@@ -28,28 +28,28 @@ const pageBytes = 4096;
 const pagesATurn = 128;
 
 /**
- * Computes fingerprints (checksums) of the databases. Fingerprints are comparable only if they are
+ * Computes fingerprints (checksums) of the databases. DataFingerprints are comparable only if they are
  * computed at the same log index, so all servers use the same rule: once a new wall-clock interval
- * begins, such as a new hour, they pick the next index that is a multiple of `fingerprintStep`. If
+ * begins, such as a new hour, they pick the next index that is a multiple of `dataFingerprintStep`. If
  * clock skew makes two servers pick different indexes, their fingerprints cannot be compared until
  * the next interval.
  */
-export class Fingerprints {
+export class DataFingerprints {
   /** The latest fingerprint. */
-  last: Fingerprint | undefined;
-  readonly #deps: FingerprintDependencies;
+  last: DataFingerprint | undefined;
+  readonly #deps: DataFingerprintDependencies;
   readonly #buffer = Buffer.alloc(pagesATurn * pageBytes);
   #interval: number;
   #isTaking = false;
 
-  constructor(deps: FingerprintDependencies) {
+  constructor(deps: DataFingerprintDependencies) {
     this.#deps = deps;
     this.#interval = this.#present();
   }
 
   /** Must be called after each entry is applied. */
   applied(index: number): void {
-    if (index % fingerprintStep !== 0 || this.#deps.intervalMs === 0) return;
+    if (index % dataFingerprintStep !== 0 || this.#deps.intervalMs === 0) return;
     const interval = this.#present();
     if (interval === this.#interval || this.#isTaking) return;
     this.#interval = interval;

@@ -19,7 +19,7 @@ const consentMs = 5000;
  * member has just accepted a heartbeat or is down, so none of them is watching the object for signs
  * of life.
  */
-export class LeaseRest {
+export class WriterLeaseRest {
   readonly #clock: Clock;
   readonly #store: ObjectStore;
   #consent: { readonly members: readonly string[]; readonly askedAt: Instant } | undefined;

@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { ServerId } from '../../../src/base/ids.ts';
 import type { Logger } from '../../../src/base/logger.ts';
-import { FingerprintCheck } from '../../../src/cluster/members/integrity/fingerprint-check.ts';
+import { DataFingerprintCheck } from '../../../src/cluster/members/integrity/data-fingerprint-check.ts';
 import type { Report } from '../../../src/protocol/report.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
@@ -13,7 +13,7 @@ import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 async function compared(...others: readonly string[]): Promise<string[]> {
   const clock = new VirtualClock();
   const found: string[] = [];
-  const check = new FingerprintCheck({
+  const check = new DataFingerprintCheck({
     self: 1n,
     members: () =>
       ['a', ...others].map((sum, at) => ({

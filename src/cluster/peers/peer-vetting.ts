@@ -21,7 +21,7 @@ export interface Newcomer {
   readonly leftover: Buffer;
 }
 
-export interface AdmissionDependencies {
+export interface VettingDependencies {
   readonly self: Sender;
   /** The addresses of the servers that this server was configured to join. */
   readonly join: readonly string[];
@@ -58,8 +58,8 @@ const never = Number.NEGATIVE_INFINITY as Instant;
  *    replaced while this server was offline, so it asks the newcomer itself for its member list. A
  *    server that is waiting to be added does this immediately.
  */
-export class PeerAdmission {
-  readonly #deps: AdmissionDependencies;
+export class PeerVetting {
+  readonly #deps: VettingDependencies;
   /**
    * This server's latest Raft state, including the leader and the member list. Undefined until the
    * log is loaded.
@@ -79,7 +79,7 @@ export class PeerAdmission {
   /** When this server first found that none of the members it knows could name a leader. */
   #noLeaderSince: Instant | undefined;
 
-  constructor(deps: AdmissionDependencies) {
+  constructor(deps: VettingDependencies) {
     this.#deps = deps;
   }
 
@@ -285,7 +285,7 @@ export class PeerAdmission {
     return namesThis ? named : undefined;
   }
 
-  /** Returns the connections awaiting admission whose senders are not known to be members. */
+  /** Returns the connections still to be vetted whose senders are not known to be members. */
   #unknown(): Newcomer[] {
     return [...this.#waiting.values()].filter(({ sender }) => !this.#isKnown(sender));
   }

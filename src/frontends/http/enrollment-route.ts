@@ -1,8 +1,8 @@
 import { createPublicKey } from 'node:crypto';
 import type { Audit } from '../../observe/audit.ts';
 import {
-  type AdmissionRequest,
-  admissionPath,
+  type EnrollmentRequest,
+  enrollmentPath,
 } from '../../security/certificates/accept-invitation.ts';
 import { areValidHosts, serverName } from '../../security/certificates/holder.ts';
 import {
@@ -15,10 +15,10 @@ import { isEncrypted } from './origin.ts';
 import type { Route } from './route.ts';
 
 /** Issues certificates to new servers in exchange for the tokens from `dqlited cluster invite`. */
-export function admissionRoute(invitations: Invitations, audit: Audit): Route {
+export function enrollmentRoute(invitations: Invitations, audit: Audit): Route {
   return {
     method: 'POST',
-    path: admissionPath,
+    path: enrollmentPath,
     needs: 'nothing',
     async handle(exchange) {
       const { socket } = exchange.request;
@@ -42,7 +42,7 @@ export function admissionRoute(invitations: Invitations, audit: Audit): Route {
 /** @throws HttpError */
 function parseAcceptance(body: string): Acceptance {
   try {
-    const { hosts, id, publicKey, secret }: AdmissionRequest = JSON.parse(body);
+    const { hosts, id, publicKey, secret }: EnrollmentRequest = JSON.parse(body);
     const { asymmetricKeyDetails: key } = createPublicKey(publicKey);
     if (key?.namedCurve === 'prime256v1' && areValidHosts(hosts)) {
       const [idBytes, secretBytes] = [
