@@ -82,6 +82,7 @@ export class RequestLoop {
       doing: statement !== undefined ? 'statement' : isOpen ? 'transaction' : otherwise,
       forMs: statement?.forMs ?? (isOpen ? idleMs : undefined),
       waitsFor: statement?.waitsFor,
+      isRunning: statement !== undefined && this.session.task.isRunning,
       holdsWriteLock: open?.holdsLock === true,
       sql: statement?.sql,
     };

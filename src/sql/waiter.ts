@@ -9,6 +9,9 @@ export interface Waiter {
   fail(error: DqliteError): void;
 }
 
+/** The phases of a request that continue while it waits: on an SQL thread, or for a slow client. */
+export type WaitPhase = 'running' | 'sending';
+
 /** A wait in progress. */
 export interface Wait {
   /**
@@ -16,6 +19,7 @@ export interface Wait {
    * is not traced.
    */
   readonly awaited: string | undefined;
+  readonly phase?: WaitPhase | undefined;
   /** Cancels the wait without notifying the waiter. May be called at any time. */
   cancel(): void;
 }
@@ -26,9 +30,11 @@ export interface Wait {
  */
 export class PendingWait implements Wait {
   readonly awaited: string | undefined;
+  readonly phase: WaitPhase | undefined;
   #waiter: Waiter | undefined;
 
-  constructor(waiter: Waiter, awaited: string | undefined) {
+  constructor(waiter: Waiter, awaited: string | undefined, phase?: WaitPhase) {
+    this.phase = phase;
     this.#waiter = waiter;
     this.awaited = awaited;
   }

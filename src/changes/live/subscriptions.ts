@@ -79,6 +79,7 @@ export class Subscriptions {
       doing: 'subscription',
       forMs: Math.round(clock.now() - since),
       waitsFor: subscription.waitsForClient ? 'its client' : 'changes',
+      isRunning: false,
       holdsWriteLock: false,
       sql: subscription.sql?.slice(0, limits.maxLoggedSqlBytes),
     }));

@@ -43,6 +43,8 @@ export type SessionStatus = {
   readonly forMs: number | undefined;
   /** What the request in flight is waiting for. See `RunningStatement`. */
   readonly waitsFor: string | undefined;
+  /** True if a statement is executing, on any thread, as opposed to waiting. */
+  readonly isRunning: boolean;
   /** True if this client is blocking other writers to the database. */
   readonly holdsWriteLock: boolean;
   /** The beginning of the SQL text of the request in flight. See `RunningStatement`. */

@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
+import type { Wait, WaitPhase } from '../../sql/waiter.ts';
 import type { PhaseTimes } from '../ports/request-times.ts';
 import type { WaitTrace } from '../waiting/task.ts';
 
@@ -37,7 +38,7 @@ export class PhaseClock implements WaitTrace {
   readonly #clock: Clock;
   readonly #trace: WaitTrace | undefined;
   /** The kind of wait currently being timed, if any. */
-  #measures: 'none' | 'thread' | 'client' = 'none';
+  #measures: WaitPhase | undefined;
   #since = 0 as Instant;
   #sendingMs = 0;
   /** When the last timed wait of the current request ended. */
@@ -55,20 +56,19 @@ export class PhaseClock implements WaitTrace {
     this.#sendingMs = 0;
   }
 
-  waits(awaited: string | undefined): void {
-    this.#trace?.waits(awaited);
-    if (awaited === 'an SQL thread') this.#measures = 'thread';
-    else if (awaited === 'the client to read') this.#measures = 'client';
-    else return;
+  waits(wait: Wait): void {
+    this.#trace?.waits(wait);
+    if (wait.phase === undefined) return;
+    this.#measures = wait.phase;
     this.#since = this.#clock.now();
   }
 
   resumed(): void {
     this.#trace?.resumed();
-    if (this.#measures === 'none') return;
+    if (this.#measures === undefined) return;
     this.#resumedAt = this.#clock.now();
-    if (this.#measures === 'client') this.#sendingMs += this.#resumedAt - this.#since;
-    this.#measures = 'none';
+    if (this.#measures === 'sending') this.#sendingMs += this.#resumedAt - this.#since;
+    this.#measures = undefined;
   }
 
   /** Returns the phase times of the request that has just completed. */

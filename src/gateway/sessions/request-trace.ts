@@ -8,6 +8,7 @@ import type { Request } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Value } from '../../protocol/values.ts';
 import type { Engine, Statement } from '../../sql/engine.ts';
+import type { Wait } from '../../sql/waiter.ts';
 import type { Tally } from '../execution/context.ts';
 import { shortened } from '../statements/shortened.ts';
 import type { WaitTrace } from '../waiting/task.ts';
@@ -104,7 +105,7 @@ export class RequestTrace implements WaitTrace {
    * Traces the start of a wait. `awaited` is undefined for a wait of one event loop turn, which is
    * not traced.
    */
-  waits(awaited: string | undefined): void {
+  waits({ awaited }: Wait): void {
     this.#awaited = awaited;
     if (awaited === undefined) return;
     this.#waitsSince = this.#clock.now();

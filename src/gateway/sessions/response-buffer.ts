@@ -66,14 +66,20 @@ export class ResponseBuffer {
    */
   waitForCapacity(waiter: Waiter): Wait {
     if (!this.full) return waitForTurn(this.#clock, waiter);
-    const { maxStalledQueryMs } = this.#limits;
-    const awaited = 'the client to read';
-    this.#unread = new TimedWait(waiter, this.#clock, maxStalledQueryMs, 'queryStalled', awaited);
+    this.#unread = new SlowClientWait(waiter, this.#clock, this.#limits.maxStalledQueryMs);
     return this.#unread;
   }
 
   /** Called when the network has accepted all buffered data. */
   drained(): void {
     this.#unread?.resume();
+  }
+}
+
+class SlowClientWait extends TimedWait {
+  readonly phase = 'sending';
+
+  constructor(waiter: Waiter, clock: Clock, timeoutMs: number) {
+    super(waiter, clock, timeoutMs, 'queryStalled', 'the client to read');
   }
 }

@@ -11,10 +11,7 @@ export type Steps<Result = void> = Generator<Wait, Result, undefined>;
 
 /** Observes when a task starts waiting and when it resumes. */
 export interface WaitTrace {
-  /**
-   * Called when the task starts waiting. `awaited` describes what it is waiting for (see `Wait`).
-   */
-  waits(awaited: string | undefined): void;
+  waits(wait: Wait): void;
   resumed(): void;
 }
 
@@ -44,6 +41,11 @@ export class Task implements Waiter {
   /** What the request is waiting for. See `Wait`. */
   get awaited(): string | undefined {
     return this.#wait?.awaited;
+  }
+
+  /** False if the request waits for something other than its own execution. */
+  get isRunning(): boolean {
+    return this.awaited === undefined || this.#wait?.phase === 'running';
   }
 
   /**
@@ -140,7 +142,7 @@ export class Task implements Waiter {
       return;
     }
     this.#wait = result.value;
-    this.#trace?.waits(result.value.awaited);
+    this.#trace?.waits(result.value);
     if (this.#cancelled) this.cancel();
   }
 }

@@ -88,7 +88,7 @@ export class ThreadJob implements ThreadStatement {
   }
 
   wait(waiter: Waiter): Wait {
-    this.#wait = new PendingWait(waiter, 'an SQL thread');
+    this.#wait = new PendingWait(waiter, 'an SQL thread', 'running');
     return this.#wait;
   }
 

@@ -118,10 +118,9 @@ function Doing({ session: { doing, sql } }: { session: Session }) {
   return sql === undefined ? <>–</> : <code class="text">{sql}</code>;
 }
 
-function stateOf({ doing, holdsWriteLock, waitsFor }: Session): string {
+function stateOf({ doing, holdsWriteLock, isRunning, waitsFor }: Session): string {
   if (doing === 'nothing' || doing === 'relay') return '–';
   const awaited = doing === 'transaction' ? 'its client' : waitsFor;
-  const runs = awaited === undefined || awaited === 'an SQL thread';
-  const state = runs ? 'running' : `waiting for ${awaited}`;
+  const state = isRunning ? 'running' : `waiting for ${awaited}`;
   return holdsWriteLock ? `${state}; holds the write lock` : state;
 }
