@@ -260,7 +260,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(failures !== undefined && { failures: failuresOf(failures) }),
     ...(silent !== undefined && { silent: arrayOf(silent).map(textOf) }),
     ...(typeof lag === 'number' && { lag }),
-    fingerprint: fingerprint === undefined ? undefined : certificateFingerprint(fingerprint),
+    fingerprint: fingerprint === undefined ? undefined : readDataFingerprint(fingerprint),
     ...(writesArchive === true && { writesArchive }),
     ...(archiving !== undefined && { archiving: archivingOf(archiving) }),
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),
@@ -359,7 +359,7 @@ function textsOf(value: unknown): { readonly [name: string]: string } {
   return Object.fromEntries(entries.map(([name, text]) => [name, textOf(text)]));
 }
 
-function certificateFingerprint(value: unknown): DataFingerprint {
+function readDataFingerprint(value: unknown): DataFingerprint {
   const { index, sum } = objectOf(value);
   if (typeof index !== 'number') throw malformed('fingerprint');
   return { index, sum: textOf(sum) };

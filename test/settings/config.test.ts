@@ -210,7 +210,7 @@ t.test('only a server without --network-latency has the quick timing', async (t)
   const raftOf = (flags) => raftThreadOptions(loadConfig(flags, {}), identity, 'data').node.raft;
   const fixed = { electionTimeoutMs: 3000, promiseMs: 1000, heartbeatMs: 300 };
   const quick = { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 };
-  t.has(raftOf({}), { ...fixed, quick, leaseMarginMs: 30 });
-  t.has(raftOf({ networkLatency: '200' }), { ...fixed, leaseMarginMs: 100 });
+  t.has(raftOf({}), { ...fixed, quick, leaderLeaseMarginMs: 30 });
+  t.has(raftOf({ networkLatency: '200' }), { ...fixed, leaderLeaseMarginMs: 100 });
   t.equal(raftOf({ networkLatency: '200' }).quick, undefined);
 });

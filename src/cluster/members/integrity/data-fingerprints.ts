@@ -28,7 +28,7 @@ const pageBytes = 4096;
 const pagesATurn = 128;
 
 /**
- * Computes fingerprints (checksums) of the databases. DataFingerprints are comparable only if they are
+ * Computes fingerprints (checksums) of the databases. Fingerprints are comparable only if they are
  * computed at the same log index, so all servers use the same rule: once a new wall-clock interval
  * begins, such as a new hour, they pick the next index that is a multiple of `dataFingerprintStep`. If
  * clock skew makes two servers pick different indexes, their fingerprints cannot be compared until

@@ -90,7 +90,7 @@ export class LocalCluster {
       random: seededRandom(Number(id)),
       logger: nullLogger,
       onSettle() {},
-      onLease() {},
+      onLeaderLease() {},
       fatal: (error) => this.#failures.push(error),
       store: parts.store,
       machine: parts.machine,
