@@ -83,7 +83,7 @@ src/raft/leadership.ts:
     f1bd50c680: member?.address -> member.address
   - reason: Without other members there is nobody to send a heartbeat to, and the leader is its own quorum.
     c86f1a967f: false -> true
-src/raft/lease.ts:
+src/raft/leader-lease.ts:
   - reason: "Only the type checker needs it: an unknown start gives NaN, which extends no promise."
     53e115b9f1: sentAt === undefined -> false
   - reason: On a tie, the same value is assigned again.
