@@ -237,6 +237,7 @@ const sharedWithClient = {
     'signals',
     'sql-kinds',
     'sql-lexer',
+    'sql-names',
     'sql-pragmas',
     'sql-statements',
     'sqlite-code-names',

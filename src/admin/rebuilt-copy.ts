@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { Failure } from '../base/errors.ts';
-import { quotedName } from '../formats/sql-names.ts';
+import { quotedName } from '../base/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { ClientError } from '../wire/client-error.ts';

@@ -1,6 +1,7 @@
 import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { labelOf, replacedPragma } from '../base/missing-sql.ts';
 import { internalHint } from '../base/sql-hints.ts';
+import { quotedName } from '../base/sql-names.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
@@ -57,7 +58,7 @@ async function usableCollations(
 ): Promise<string[]> {
   const usable: string[] = [];
   for (const [, name = ''] of rows) {
-    const results = await list(`SELECT NULL = '' COLLATE "${name.replaceAll('"', '""')}"`);
+    const results = await list(`SELECT NULL = '' COLLATE ${quotedName(name)}`);
     if (results.length > 0) usable.push(labelOf('collation', name));
   }
   return usable;

@@ -1,9 +1,9 @@
 import { hasKeyword } from '../base/sql-kinds.ts';
+import { isOneOf, quotedName, quotedText } from '../base/sql-names.ts';
 import { statementSpans } from '../base/sql-statements.ts';
 import type { Value } from '../protocol/values.ts';
 import { RowDumper, selectionOf } from './sql-dump-rows.ts';
 import { type DamagedTable, dumpUpToDamage, salvageByRowid } from './sql-dump-salvage.ts';
-import { isOneOf, quotedName, quotedText } from './sql-names.ts';
 
 /** Reads a database within a single transaction, and receives the generated script. */
 export interface DumpSource {

@@ -1,5 +1,6 @@
+import { quotedName } from '../base/sql-names.ts';
 import type { CoreConnection } from '../sql/engines/core.ts';
-import { quotedName, runOwn, sqlError } from '../sql/own-sql.ts';
+import { runOwn, sqlError } from '../sql/own-sql.ts';
 import { rowidNameOf } from '../sql/table-rowid.ts';
 
 /** The staging table for the rows. It is temporary so that the copy does not grow the database. */

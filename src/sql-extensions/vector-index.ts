@@ -1,6 +1,7 @@
+import { quotedName } from '../base/sql-names.ts';
 import { type VectorIndexText, vectorIndexTextOf } from '../base/vector-index-text.ts';
 import type { CoreConnection } from '../sql/engines/core.ts';
-import { atomically, quotedName, runOwn, sqlError } from '../sql/own-sql.ts';
+import { atomically, runOwn, sqlError } from '../sql/own-sql.ts';
 
 /*
  * In libSQL, CREATE INDEX name ON table (libsql_vector_idx(column, 'option=value', …)) builds a

@@ -1,3 +1,4 @@
+import { quotedName } from '../base/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import type { ConnectionSettings } from './connection-settings.ts';
 import type { LoadedSchemas } from './engines/loaded-schemas.ts';
@@ -36,8 +37,8 @@ export class Attachments {
     this.#known = this.#known.filter(({ name }) => names.includes(name));
     for (const name of names.slice(this.#known.length)) {
       this.#known = [...this.#known, { name, isMemory: this.lastIsMemory }];
-      const schema = Buffer.from(name.replaceAll('"', '""')).toString('latin1');
-      for (const setting of defaults) this.#connection.holds(`PRAGMA "${schema}".${setting}`);
+      const schema = Buffer.from(quotedName(name)).toString('latin1');
+      for (const setting of defaults) this.#connection.holds(`PRAGMA ${schema}.${setting}`);
     }
   }
 }

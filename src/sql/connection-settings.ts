@@ -1,4 +1,5 @@
 import { pragmaOf } from '../base/sql-kinds.ts';
+import { quotedName, quotedText } from '../base/sql-names.ts';
 import { pragmaTraits } from '../base/sql-pragmas.ts';
 
 /** The PRAGMA statements that reproduce a connection's settings on a new connection. */
@@ -69,7 +70,7 @@ export class ConnectionSettings {
     }
     const argument = given.slice(0, maxLength);
     if (this.#byTarget.get(target)?.argument === argument) return;
-    const sql = `PRAGMA ${target}='${argument.replaceAll("'", "''")}'`;
+    const sql = `PRAGMA ${target}=${quotedText(argument)}`;
     this.#byTarget.set(target, { name, schema, argument, sql });
     this.#list();
   }
@@ -101,5 +102,5 @@ function neededSchema(name: string, schema: string | undefined): string | undefi
 }
 
 function targetOf(name: string, schema: string | undefined): string {
-  return schema === undefined ? name : `"${schema.replaceAll('"', '""')}".${name}`;
+  return schema === undefined ? name : `${quotedName(schema)}.${name}`;
 }

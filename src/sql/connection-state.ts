@@ -1,11 +1,12 @@
 import { DqliteError } from '../base/errors.ts';
+import { quotedName } from '../base/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { Database } from '../vfs/versions/database.ts';
 import { isOnlyCompiled, type Settings } from './connection-settings.ts';
 import type { ConnectionState, InSteps, Statement, TemporaryDatabase } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
-import { quotedName, runOwn } from './own-sql.ts';
+import { runOwn } from './own-sql.ts';
 import { isDeterministic } from './sqlite-failures.ts';
 
 /** The number of pages copied per step, which takes about a tenth of a millisecond. */

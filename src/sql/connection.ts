@@ -2,6 +2,7 @@ import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
 import { replacedPragma } from '../base/missing-sql.ts';
 import { endOfBeginConcurrent, firstKeyword, leadingTokens, pragmaOf } from '../base/sql-kinds.ts';
+import { quotedName } from '../base/sql-names.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
@@ -53,7 +54,7 @@ import type { ReplaySeed } from './engines/host.ts';
 import { LoadedSchemas } from './engines/loaded-schemas.ts';
 import { enforceForeignKeys, withoutForeignKeys } from './foreign-keys.ts';
 import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
-import { quotedName, runOwn, type SqlValue } from './own-sql.ts';
+import { runOwn, type SqlValue } from './own-sql.ts';
 import {
   applyQuotingRule,
   quotingPragma,

@@ -1,6 +1,7 @@
 import { DqliteError } from '../base/errors.ts';
+import { quotedName } from '../base/sql-names.ts';
 import type { CoreConnection } from './engines/core.ts';
-import { quotedName, runOwn } from './own-sql.ts';
+import { runOwn } from './own-sql.ts';
 import { failedForeignKey } from './sqlite-failures.ts';
 
 /** SQLITE_DBCONFIG_ENABLE_FKEY */

@@ -1,4 +1,5 @@
 import { DqliteError } from '../base/errors.ts';
+import { quotedName } from '../base/sql-names.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { type Statement, storageClass } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
@@ -83,11 +84,6 @@ export function isInSchema(connection: CoreConnection, name: string, type?: 'vie
     const query = `SELECT type FROM ${schema}.sqlite_master WHERE name = ?`;
     return runOwn(connection, query, name).some(([found]) => type === undefined || found === type);
   });
-}
-
-/** Quotes an identifier for use in SQL. */
-export function quotedName(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`;
 }
 
 /** Returns SQLITE_ERROR with a custom message. */

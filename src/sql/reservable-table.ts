@@ -1,6 +1,7 @@
 import { SqlLexer } from '../base/sql-lexer.ts';
+import { quotedName } from '../base/sql-names.ts';
 import type { ReservableTable } from './engine.ts';
-import { quotedName, type SqlValue } from './own-sql.ts';
+import type { SqlValue } from './own-sql.ts';
 import { rowidNameOf } from './table-rowid.ts';
 
 /** With a longer name, the table's row in `sqlite_sequence` might need an overflow page. */

@@ -1,5 +1,6 @@
+import { quotedName } from '../base/sql-names.ts';
 import type { CoreConnection } from './engines/core.ts';
-import { quotedName, runOwn } from './own-sql.ts';
+import { runOwn } from './own-sql.ts';
 import { isCorruption, isDeterministic } from './sqlite-failures.ts';
 
 /*

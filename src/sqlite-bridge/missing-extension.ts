@@ -1,6 +1,7 @@
 // Finds out why a process has read a placeholder instead of opening the database in the cluster.
 
 import { basename } from 'node:path';
+import { quotedText } from '../base/sql-names.ts';
 import { descendantWithOpenFile } from '../runtime/native/linux-system.ts';
 import type { EnvironmentOptions } from './environment.ts';
 
@@ -10,7 +11,7 @@ const keepPreload = 'LD_PRELOAD="$LD_PRELOAD:LIBRARY"';
 
 /** Returns the cause, and the line that fixes it. */
 export function whyExtensionIsMissing(path: string, options: Options): string {
-  const load = `before it opens the database, it must enable extensions on any connection and run SELECT load_extension('${options.extension.replaceAll("'", "''")}'), which is the path that \`dqlited run --print-extension\` prints`;
+  const load = `before it opens the database, it must enable extensions on any connection and run SELECT load_extension(${quotedText(options.extension)}), which is the path that \`dqlited run --print-extension\` prints`;
   const flag = options.preload ? !options.hooks && '--no-hooks' : '--no-preload';
   if (flag) return `${flag} has kept the extension out: remove that flag. Otherwise, ${load}`;
   const reader = descendantWithOpenFile(path);

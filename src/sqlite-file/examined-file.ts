@@ -3,7 +3,7 @@ import { existsSync, statSync } from 'node:fs';
 import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../base/errors.ts';
 import { labelOf } from '../base/missing-sql.ts';
-import { quotedName } from '../formats/sql-names.ts';
+import { quotedName } from '../base/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { looksLikeDump } from '../protocol/library-version.ts';
 import {

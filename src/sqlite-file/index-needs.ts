@@ -1,6 +1,6 @@
 import type { Database } from '@sqlite.org/sqlite-wasm';
 import { labelOf } from '../base/missing-sql.ts';
-import { quotedName } from '../formats/sql-names.ts';
+import { quotedName } from '../base/sql-names.ts';
 
 /** An index whose content depends on functions or collations. */
 export interface DependentIndex {

@@ -1,6 +1,6 @@
 import type { Database } from '@sqlite.org/sqlite-wasm';
+import { quotedName } from '../base/sql-names.ts';
 import { vectorIndexTextOf } from '../base/vector-index-text.ts';
-import { quotedName } from '../formats/sql-names.ts';
 
 /**
  * The table in which libSQL stores the options of its vector indexes. It exists only in files that

@@ -1,6 +1,6 @@
 import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
 import { flagFor, labelOf } from '../base/missing-sql.ts';
-import { quotedName } from '../formats/sql-names.ts';
+import { quotedName } from '../base/sql-names.ts';
 
 /** A feature that a schema needs and plain SQLite lacks. */
 export interface MissingFeature {

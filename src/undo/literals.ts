@@ -1,5 +1,5 @@
+import { quotedText } from '../base/sql-names.ts';
 import { RawText, type SqlValue } from '../changes/diff/change.ts';
-import { quotedText } from '../formats/sql-names.ts';
 
 /** The largest power of two that is an SQL integer. */
 const maxShift = 62;

@@ -1,6 +1,6 @@
+import { quotedName } from '../base/sql-names.ts';
 import { foldedName } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
-import { quotedName } from '../formats/sql-names.ts';
 import type { RowFile } from './row-file.ts';
 import { RowList } from './row-list.ts';
 import { type ForeignKey, hasParent } from './table-shape.ts';

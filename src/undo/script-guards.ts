@@ -1,4 +1,4 @@
-import { quotedName } from '../formats/sql-names.ts';
+import { quotedName } from '../base/sql-names.ts';
 import type { CheckedRows } from './parent-history.ts';
 import type { RowHistory } from './row-history.ts';
 import type { ForeignKey } from './table-shape.ts';

@@ -1,6 +1,6 @@
+import { quotedName, quotedText } from '../base/sql-names.ts';
 import { foldedName } from '../base/sql-tokens.ts';
 import { isSameValue, type SqlValue } from '../changes/diff/change.ts';
-import { quotedName, quotedText } from '../formats/sql-names.ts';
 import type { OldOrphans } from './old-orphans.ts';
 import { sameRowAlias } from './recording/reuse-note.ts';
 import { type NetChange, reasons } from './table-history.ts';

@@ -1,10 +1,10 @@
 import { Failure } from '../base/errors.ts';
+import { quotedName } from '../base/sql-names.ts';
 import { foldedName, itemsOf, tokensAfter, tokensOf } from '../base/sql-tokens.ts';
 import { declaredColumn, TableText } from '../base/table-text.ts';
 import type { SqlValue } from '../changes/diff/change.ts';
 import type { Pages } from '../changes/diff/pages.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
-import { quotedName } from '../formats/sql-names.ts';
 import { bytesOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';

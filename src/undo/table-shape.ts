@@ -1,8 +1,8 @@
+import { quotedName } from '../base/sql-names.ts';
 import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from '../base/sql-tokens.ts';
 import { mentions, TableText } from '../base/table-text.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
-import { quotedName } from '../formats/sql-names.ts';
 import { tableIn } from './version-diff.ts';
 
 /** The columns by which SQL locates and writes the rows of a table. */

@@ -1,6 +1,6 @@
+import { quotedName, quotedText } from '../base/sql-names.ts';
 import { foldedName, tokensOf } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
-import { quotedName, quotedText } from '../formats/sql-names.ts';
 import type { IndexPlan } from './full-text/index-plan.ts';
 import type { IndexStep } from './full-text/mirror.ts';
 import { literalOf } from './literals.ts';

@@ -1,6 +1,6 @@
+import { quotedName } from '../base/sql-names.ts';
 import { tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
-import { quotedName } from '../formats/sql-names.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { LeaderSql } from './undo-session.ts';
 

@@ -12,6 +12,7 @@ import {
   transactionControlOf,
 } from '../../../src/base/sql-kinds.ts';
 import { mayContain, type SqlText } from '../../../src/base/sql-lexer.ts';
+import { quotedText } from '../../../src/base/sql-names.ts';
 import { pragmaTraits } from '../../../src/base/sql-pragmas.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 
@@ -120,7 +121,7 @@ function settingOf(statement: SqlText): Effects['setting'] {
   const schema = dot === '.' ? first : 'MAIN';
   if (perDatabase || schema === 'MAIN') return { ...pragma, sql, schema };
   // The setting belongs to the whole connection, and the next one may lack this database.
-  const unqualified = `PRAGMA ${pragma.name}='${pragma.argument.replaceAll("'", "''")}'`;
+  const unqualified = `PRAGMA ${pragma.name}=${quotedText(pragma.argument)}`;
   return { ...pragma, sql: unqualified, schema: 'MAIN' };
 }
 

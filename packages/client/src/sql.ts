@@ -1,3 +1,4 @@
+import { quotedName } from '../../../src/base/sql-names.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Parameter } from './values.ts';
 
@@ -41,7 +42,7 @@ export function sql(texts: TemplateStringsArray, ...parts: readonly SqlPart[]): 
  * Quotes a table or column name. For example, `sql.id('notes', 'text')` produces "notes"."text".
  */
 sql.id = (...names: readonly string[]): Sql => {
-  return new Sql(names.map((name) => `"${name.replaceAll('"', '""')}"`).join('.'), []);
+  return new Sql(names.map(quotedName).join('.'), []);
 };
 
 /**

@@ -119,8 +119,3 @@ function bytesOf(base64: string): string {
     '',
   );
 }
-
-/** Quotes a name as an SQL identifier. */
-export function quoted(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`;
-}

@@ -1,4 +1,5 @@
 import { CompiledQuery, type Driver, type TransactionSettings } from 'kysely';
+import { quotedName } from '../../../src/base/sql-names.ts';
 import { control, DqliteConnection } from './connection.ts';
 import type { DqliteDatabase } from './database.ts';
 
@@ -38,15 +39,15 @@ export class DqliteDriver implements Driver {
   }
 
   async savepoint(connection: DqliteConnection, name: string): Promise<void> {
-    await connection.executeQuery(CompiledQuery.raw(`savepoint ${quoted(name)}`));
+    await connection.executeQuery(CompiledQuery.raw(`savepoint ${quotedName(name)}`));
   }
 
   async rollbackToSavepoint(connection: DqliteConnection, name: string): Promise<void> {
-    await connection.executeQuery(CompiledQuery.raw(`rollback to ${quoted(name)}`));
+    await connection.executeQuery(CompiledQuery.raw(`rollback to ${quotedName(name)}`));
   }
 
   async releaseSavepoint(connection: DqliteConnection, name: string): Promise<void> {
-    await connection.executeQuery(CompiledQuery.raw(`release ${quoted(name)}`));
+    await connection.executeQuery(CompiledQuery.raw(`release ${quotedName(name)}`));
   }
 
   async releaseConnection(connection: DqliteConnection): Promise<void> {
@@ -56,8 +57,4 @@ export class DqliteDriver implements Driver {
   async destroy(): Promise<void> {
     this.#database?.close();
   }
-}
-
-function quoted(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`;
 }

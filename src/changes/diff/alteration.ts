@@ -1,3 +1,4 @@
+import { quotedName } from '../../base/sql-names.ts';
 import { foldedName, type Token, tokensAfter } from '../../base/sql-tokens.ts';
 import {
   type ColumnText,
@@ -84,11 +85,13 @@ export function alterationOf(before: SchemaEntry, after: SchemaEntry): Alteratio
     const spelling = now.spellingOf(reference.token);
     references.push({ ...reference, oldSpelling: spelling, spelling });
   }
-  const [alterOld, alterNew] = [before, after].map(({ name }) => `ALTER TABLE ${quoted(name)}`);
+  const [alterOld, alterNew] = [before, after].map(({ name }) => `ALTER TABLE ${quotedName(name)}`);
   const statements = [
-    ...renamed.map((one) => `${alterOld} RENAME COLUMN ${quoted(one.oldName)} TO ${one.spelling}`),
-    ...droppedColumns.toReversed().map((name) => `${alterOld} DROP COLUMN ${quoted(name)}`),
-    ...(before.name === after.name ? [] : [`${alterOld} RENAME TO ${quoted(after.name)}`]),
+    ...renamed.map(
+      (one) => `${alterOld} RENAME COLUMN ${quotedName(one.oldName)} TO ${one.spelling}`,
+    ),
+    ...droppedColumns.toReversed().map((name) => `${alterOld} DROP COLUMN ${quotedName(name)}`),
+    ...(before.name === after.name ? [] : [`${alterOld} RENAME TO ${quotedName(after.name)}`]),
     ...added.map(({ start, end }) => `${alterNew} ADD COLUMN ${now.sql.slice(start, end)}`),
   ];
   // SQLite checks the existing rows when the added column has a CHECK constraint or is generated
@@ -110,10 +113,10 @@ export function newSpellingOf(token: Token, isColumn: boolean, names: Names): st
   const { after, before, renamedColumns } = names;
   const isNamed = (name: string): boolean => foldedName(name) === foldedName(token.text);
   if (!isColumn) {
-    return before.name !== after.name && isNamed(before.name) ? quoted(after.name) : undefined;
+    return before.name !== after.name && isNamed(before.name) ? quotedName(after.name) : undefined;
   }
   const rename = renamedColumns.find(({ oldName }) => isNamed(oldName));
-  return rename && (token.kind === 'word' ? rename.spelling : quoted(rename.name));
+  return rename && (token.kind === 'word' ? rename.spelling : quotedName(rename.name));
 }
 
 /**
@@ -146,7 +149,7 @@ function matchByPosition(old: TableText, now: TableText): ColumnMatch | undefine
       ({ kind, text }, index) =>
         kind === 'word' && text === name && old.tokens[index]?.text !== name,
     );
-    renamed.push({ oldName, name, spelling: isBare ? name : quoted(name) });
+    renamed.push({ oldName, name, spelling: isBare ? name : quotedName(name) });
   }
   return { renamed, dropped: [], added: now.columns.slice(old.columns.length) };
 }
@@ -226,8 +229,4 @@ function isPortableLiteral(tokens: readonly Token[], keepsSpelling: boolean): bo
 
 function has(tokens: readonly Token[], keyword: string): boolean {
   return tokens.some(({ word }) => word === keyword);
-}
-
-function quoted(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`;
 }

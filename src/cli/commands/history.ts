@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { escapedBreaks } from '../../base/json.ts';
 import { parseTime } from '../../base/quantities.ts';
+import { quotedText } from '../../base/sql-names.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import {
   isSameValue,
@@ -12,7 +13,6 @@ import { ChangeFinder } from '../../changes/diff/change-finder.ts';
 import { eventJson } from '../../changes/feed/change-json.ts';
 import { textOf } from '../../formats/cells.ts';
 import { enclosed, type Text, writeText } from '../../formats/long-text.ts';
-import { quotedText } from '../../formats/sql-names.ts';
 import { integer } from '../../settings/setting-kinds.ts';
 import type { Commit } from '../../undo/archived-commits.ts';
 import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts';

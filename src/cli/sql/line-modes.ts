@@ -2,12 +2,13 @@
  * The `sqlite3` output modes that `--format` doesn't offer. They print each row as soon as it
  * arrives.
  */
+
+import { quotedName } from '../../base/sql-names.ts';
 import { escapedLines } from '../../base/terminal-text.ts';
 import { isNull, textOf } from '../../formats/cells.ts';
 import { floatLiteral } from '../../formats/float-literal.ts';
 import { enclosed, encodedText, joined, type Text, writeText } from '../../formats/long-text.ts';
 import type { RowPrinter, RowTarget } from '../../formats/row-printers.ts';
-import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
 
 interface Query {

@@ -3,7 +3,7 @@
  * judge: each set of indexes is created on an empty copy of the schema, and rated by the plan that
  * results. The search climbs from one set to a better one by changing a single index.
  */
-import { quotedName } from '../../sql/own-sql.ts';
+import { quotedName } from '../../base/sql-names.ts';
 import type { Candidates } from './candidates.ts';
 import { costOf, type IndexUse, type KnownIndex, type PlanCost } from './plan-cost.ts';
 import { createIndexSql, type Index, type SchemaCopy, type Term } from './schema-copy.ts';

@@ -1,9 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
+import { quotedName } from '../../base/sql-names.ts';
 import { SqliteConnection } from '../../sql/connection.ts';
 import type { Engine } from '../../sql/engine.ts';
-import { ownRows, quotedName, runOwn, type SqlValue } from '../../sql/own-sql.ts';
+import { ownRows, runOwn, type SqlValue } from '../../sql/own-sql.ts';
 import { scratchDatabase } from '../../sql/schema-queries.ts';
 import type { PlanStep } from './explanation.ts';
 import type { Schema, SchemaObject } from './schema.ts';

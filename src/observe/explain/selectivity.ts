@@ -2,7 +2,7 @@
  * Measures how well columns narrow a search. The planner assumes that every index is selective
  * unless ANALYZE has told it otherwise, and calls it a search even if all rows match.
  */
-import { quotedName } from '../../sql/own-sql.ts';
+import { quotedName } from '../../base/sql-names.ts';
 import { rowidNameOf } from '../../sql/table-rowid.ts';
 import type { Table } from './schema-copy.ts';
 import { folded, type Token } from './tokens.ts';

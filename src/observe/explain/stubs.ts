@@ -1,7 +1,7 @@
+import { quotedName, quotedText } from '../../base/sql-names.ts';
 import { outOfMemory } from '../../sql/connection-errors.ts';
 import type { CoreConnection } from '../../sql/engines/core.ts';
 import { instantiate } from '../../sql/engines/small-modules.ts';
-import { quotedName } from '../../sql/own-sql.ts';
 import { folded, tokensOf } from './tokens.ts';
 
 /** Runs queries on the real database that return one row of numbers each, or none if they fail. */
@@ -71,7 +71,7 @@ export class Stubs {
     const [found = []] = this.#measure([
       isCollation
         ? `SELECT NULL = '' COLLATE ${quotedName(name)}`
-        : `SELECT narg, flags, type <> 's', type = 'w' FROM pragma_function_list WHERE name = '${name.replaceAll("'", "''")}' AND NOT builtin`,
+        : `SELECT narg, flags, type <> 's', type = 'w' FROM pragma_function_list WHERE name = ${quotedText(name)} AND NOT builtin`,
     ]);
     if (found.length === 0) return false;
     const { call = 0, compare = 0, finish = 0 } = core.build.install(instantiate('stubs', {}));

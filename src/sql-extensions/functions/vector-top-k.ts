@@ -1,6 +1,7 @@
+import { quotedName } from '../../base/sql-names.ts';
 import { schemaNamed } from '../../sql/emulated-pragmas.ts';
 import type { CoreConnection } from '../../sql/engines/core.ts';
-import { ownRows, quotedName, runOwn, type SqlValue, sqlError } from '../../sql/own-sql.ts';
+import { ownRows, runOwn, type SqlValue, sqlError } from '../../sql/own-sql.ts';
 import { rowidNameOf } from '../../sql/table-rowid.ts';
 import { type VectorIndex, vectorIndexOf } from '../vector-index.ts';
 import type { Call } from './call.ts';

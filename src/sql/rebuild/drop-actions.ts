@@ -1,8 +1,9 @@
 import { foldCase, isSameName } from '../../base/sql-kinds.ts';
+import { quotedName } from '../../base/sql-names.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import type { ForeignKey } from '../foreign-keys.ts';
 import { childRows, deleteActionOf, foreignKeys, withoutForeignKeys } from '../foreign-keys.ts';
-import { quotedName, runOwn } from '../own-sql.ts';
+import { runOwn } from '../own-sql.ts';
 import { reportActions } from './drop-report.ts';
 import type { PostponedActions } from './schema-log.ts';
 

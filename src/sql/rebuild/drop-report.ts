@@ -1,8 +1,9 @@
 import { isSameName } from '../../base/sql-kinds.ts';
+import { quotedName } from '../../base/sql-names.ts';
 import type { DropReport } from '../engine.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import { childRows, deleteActionOf, type ForeignKey, foreignKeys } from '../foreign-keys.ts';
-import { quotedName, runOwn } from '../own-sql.ts';
+import { runOwn } from '../own-sql.ts';
 
 /**
  * Calls `drop`, which runs the ON DELETE actions of a table, and counts the rows that they delete or

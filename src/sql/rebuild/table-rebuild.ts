@@ -1,11 +1,12 @@
 import { DqliteError } from '../../base/errors.ts';
 import { hasHint, keepChildRowsHint } from '../../base/sql-hints.ts';
 import { foldCase, isSameName } from '../../base/sql-kinds.ts';
+import { quotedName } from '../../base/sql-names.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { DropReport, Statement } from '../engine.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import { countOrphans, foreignKeyError, foreignKeys, withoutForeignKeys } from '../foreign-keys.ts';
-import { atomically, findTable, quotedName, runOwn } from '../own-sql.ts';
+import { atomically, findTable, runOwn } from '../own-sql.ts';
 import { isDeterministic, isForeignKeyError } from '../sqlite-failures.ts';
 import { applyActions, hasOrphans, orphansOf, postpone } from './drop-actions.ts';
 import { reportActions } from './drop-report.ts';

@@ -1,7 +1,7 @@
+import { quotedName } from '../../base/sql-names.ts';
 import { foldedName, tokensOf } from '../../base/sql-tokens.ts';
 import { mentions } from '../../base/table-text.ts';
 import type { SchemaEntry } from '../../changes/diff/schema.ts';
-import { quotedName } from '../../formats/sql-names.ts';
 import { fullTextOf } from '../table-shape.ts';
 import { tableIn } from '../version-diff.ts';
 import { type Copy, copiesOf } from './plain-triggers.ts';

@@ -1,8 +1,8 @@
 import { foldCase, leadingTokens } from '../../base/sql-kinds.ts';
+import { quotedName } from '../../base/sql-names.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { storageClass } from '../../sql/engine.ts';
 import type { CoreConnection, Stepper } from '../../sql/engines/core.ts';
-import { quotedName } from '../../sql/own-sql.ts';
 import { latin1At } from '../../vfs/files/linear-memory.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { ConnectionRecord } from './connection-record.ts';

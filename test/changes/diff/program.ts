@@ -1,4 +1,4 @@
-import { quotedName } from '../../../src/formats/sql-names.ts';
+import { quotedName } from '../../../src/base/sql-names.ts';
 
 const odd = quotedName('odd "name", (x)');
 

@@ -1,4 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
+import { quotedName } from '../../../../src/base/sql-names.ts';
 import { addressOf } from '../address.ts';
 import type { Status } from '../api.ts';
 import { Connect } from '../components/connect.tsx';
@@ -6,7 +7,7 @@ import { ImportDatabase, managedPath } from '../components/database-dialogs.tsx'
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { bytes, counted, number } from '../format.ts';
-import { quoted, runInternalSql, ScriptStopped, textOf } from '../sql.ts';
+import { runInternalSql, ScriptStopped, textOf } from '../sql.ts';
 
 interface DatabasePageProps {
   readonly database: string;
@@ -166,7 +167,7 @@ async function countOf(database: string, table: string, signal: AbortSignal): Pr
   try {
     const [result] = await runInternalSql(
       database,
-      [`SELECT count(*) FROM ${quoted(table)}`],
+      [`SELECT count(*) FROM ${quotedName(table)}`],
       signal,
     );
     return number(Number(result?.rows[0]?.map(textOf)));

@@ -1,13 +1,14 @@
 import type { SQLNamespace } from '@codemirror/lang-sql';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { firstKeyword } from '../../../../src/base/sql-kinds.ts';
+import { quotedName } from '../../../../src/base/sql-names.ts';
 import { statementSpans } from '../../../../src/base/sql-statements.ts';
 import { addressOf } from '../address.ts';
 import { Editor } from '../components/editor.tsx';
 import { Notice } from '../components/notice.tsx';
 import { ResultTable } from '../components/result-table.tsx';
 import { time } from '../format.ts';
-import { quoted, type Result, runInternalSql, runSql, ScriptStopped, textOf } from '../sql.ts';
+import { type Result, runInternalSql, runSql, ScriptStopped, textOf } from '../sql.ts';
 import type { PageProps } from './page-props.ts';
 
 interface Statement {
@@ -73,7 +74,7 @@ interface WorkbenchProps {
 
 function Workbench({ database, databases, table }: WorkbenchProps) {
   const kept = localStorage.getItem(textKey(database)) ?? '';
-  const [text, setText] = useState(table ? `SELECT * FROM ${quoted(table)} LIMIT 100` : kept);
+  const [text, setText] = useState(table ? `SELECT * FROM ${quotedName(table)} LIMIT 100` : kept);
   const [outcome, setOutcome] = useState<Outcome>();
   const running = useRef<AbortController | undefined>(undefined);
   const [isRunning, setRunning] = useState(false);

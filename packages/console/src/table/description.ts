@@ -1,5 +1,6 @@
+import { quotedName } from '../../../../src/base/sql-names.ts';
 import { RequestFailed } from '../api.ts';
-import { quoted, type Result, runInternalSql, textOf } from '../sql.ts';
+import { type Result, runInternalSql, textOf } from '../sql.ts';
 import { type Affinity, affinityOf } from './conversion.ts';
 
 export interface Column {
@@ -114,12 +115,12 @@ export async function describe(
  * string literal.
  */
 export function columnSql(name: string): string {
-  return `t.${quoted(name)}`;
+  return `t.${quotedName(name)}`;
 }
 
 /** Returns the table's quoted name with the alias `t`. */
 export function tableSql({ name }: Description): string {
-  return `${quoted(name)} AS t`;
+  return `${quotedName(name)} AS t`;
 }
 
 /** Returns why the table cannot be edited, or undefined if users with write access can edit it. */

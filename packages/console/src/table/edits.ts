@@ -1,4 +1,5 @@
-import { quoted, runSql, ScriptStopped, textOf } from '../sql.ts';
+import { quotedName } from '../../../../src/base/sql-names.ts';
+import { runSql, ScriptStopped, textOf } from '../sql.ts';
 import { columnSql, type Description, tableSql } from './description.ts';
 import {
   decoded,
@@ -63,17 +64,17 @@ export class RowEdits {
    */
   async insert(values: ReadonlyMap<string, Value>): Promise<AddedRow | undefined> {
     const { columns, identity, kind, name } = this.#table;
-    const names = [...values.keys()].map(quoted).join(', ');
+    const names = [...values.keys()].map(quotedName).join(', ');
     const list = joined([...values.values()].map(fragmentOf), ', ');
     const row = values.size === 0 ? ['DEFAULT VALUES'] : [`(${names}) VALUES (`, list, ')'];
     const keyNames = columns.filter(({ isKey }) => isKey).map((column) => column.name);
     // For a virtual table, RETURNING does not report the rowid that the table assigns, so use the
     // last inserted rowid instead.
     const usesLastRowid = kind === 'virtual' && this.#table.hasRowid;
-    const returned = [...identity, ...keyNames].map((column) => encodedSql(quoted(column)));
+    const returned = [...identity, ...keyNames].map((column) => encodedSql(quotedName(column)));
     const returning = usesLastRowid ? '' : `RETURNING ${returned.join(', ')}`;
     const [result] = await runSql(this.#database, [
-      joined([`INSERT INTO ${quoted(name)}`, ...row, returning]),
+      joined([`INSERT INTO ${quotedName(name)}`, ...row, returning]),
     ]);
     const rowid = result?.last_insert_rowid;
     const encoded = usesLastRowid && rowid ? [`integer:${rowid}`] : result?.rows[0]?.map(textOf);
@@ -93,7 +94,7 @@ export class RowEdits {
     values: ReadonlyMap<string, Value>,
   ): Promise<boolean> {
     const settings = [...values].map(([name, value]) =>
-      joined([quoted(name), '=', fragmentOf(value)]),
+      joined([quotedName(name), '=', fragmentOf(value)]),
     );
     const update = `UPDATE ${tableSql(this.#table)} SET`;
     return this.#write([update, joined(settings, ', '), 'WHERE', this.#isUnchanged(identity, old)]);

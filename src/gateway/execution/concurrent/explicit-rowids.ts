@@ -1,5 +1,5 @@
+import { quotedName } from '../../../base/sql-names.ts';
 import type { ReservableTable } from '../../../sql/engine.ts';
-import { quotedName } from '../../../sql/own-sql.ts';
 import { foldCase } from '../../../sql/reservable-table.ts';
 import { type Insert, Tokens } from './insert-syntax.ts';
 

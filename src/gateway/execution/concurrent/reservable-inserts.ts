@@ -1,6 +1,6 @@
+import { quotedName, quotedText } from '../../../base/sql-names.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import type { Connection, ReservableTable, Settings, Statement } from '../../../sql/engine.ts';
-import { quotedName } from '../../../sql/own-sql.ts';
 import { foldCase } from '../../../sql/reservable-table.ts';
 import { isDeterministic } from '../../../sql/sqlite-failures.ts';
 import { keyOf } from '../../../sql/statement-text.ts';
@@ -115,7 +115,7 @@ function queriesOf(
 ): Pick<ReservableInsert, 'largestIdSql' | 'usedIdsSql'> {
   const from = `FROM main.${quotedName(name)}`;
   const largest = `SELECT coalesce(max(${rowid}), 0) ${from}`;
-  const sequence = `SELECT coalesce(max(CAST(seq AS INTEGER)), 0) FROM main.sqlite_sequence WHERE name = '${name.replaceAll("'", "''")}'`;
+  const sequence = `SELECT coalesce(max(CAST(seq AS INTEGER)), 0) FROM main.sqlite_sequence WHERE name = ${quotedText(name)}`;
   const encoder = new TextEncoder();
   return {
     largestIdSql: encoder.encode(
