@@ -1,4 +1,4 @@
-import { foldedName } from './sql-tokens.ts';
+import { foldedName } from './sql-names.ts';
 
 /** The virtual table modules and function prefixes that only the engine `sqlite-full` has. */
 const ofFullEngine = /^(fts[34]\w*|geopoly\w*|vec0|vec_\w+|matchinfo|offsets|optimize)$/i;

@@ -236,7 +236,7 @@ export function isSameName(one: string, other: string): boolean {
   return one.length === other.length && foldCase(one) === foldCase(other);
 }
 
-/** Converts only ASCII letters to upper case, as SQLite does. */
+/** Like `foldedName`, but to upper case, so that the result also compares with keywords. */
 export function foldCase(name: string): string {
   if (/^[ -~]*$/.test(name)) return name.toUpperCase();
   return name.replace(/[a-z]+/g, (letters) => letters.toUpperCase());

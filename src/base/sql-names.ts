@@ -8,6 +8,16 @@ export function quotedText(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }
 
+/** Case-folds a name as SQLite does, which affects only ASCII letters. */
+export function foldedName(name: string): string {
+  return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+}
+
+/** Like `foldedName`, for one byte of UTF-8. */
+export function foldedByte(byte: number): number {
+  return byte >= 0x41 && byte <= 0x5a ? byte | 0x20 : byte;
+}
+
 /**
  * Returns an SQL condition that matches `column` against any of `names`, ignoring case. `%` in a
  * name is a wildcard. If `names` is empty, the condition is always true.

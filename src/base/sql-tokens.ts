@@ -59,8 +59,3 @@ export function tokensAfter(tokens: readonly Token[], keyword: string): readonly
   const at = tokens.findLastIndex(({ word }) => word === keyword);
   return at < 0 ? [] : tokens.slice(at + 1);
 }
-
-/** Case-folds a name as SQLite does, which affects only ASCII letters. */
-export function foldedName(name: string): string {
-  return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
-}

@@ -1,4 +1,5 @@
-import { foldedName, itemsOf, type Token, tokensOf } from './sql-tokens.ts';
+import { foldedName } from './sql-names.ts';
+import { itemsOf, type Token, tokensOf } from './sql-tokens.ts';
 
 // Parses a CREATE TABLE statement that SQLite has accepted. ALTER TABLE edits the stored statement
 // in place, and this file also mirrors how SQLite makes those edits.

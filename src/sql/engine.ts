@@ -320,7 +320,7 @@ export interface ReservableTable {
   readonly sequenceRootPage: number | undefined;
   /** The columns that an INSERT without a column list fills. */
   readonly columns: readonly string[];
-  /** All names that refer to the rowid, as `foldCase` returns them. */
+  /** All names that refer to the rowid, as `foldedName` returns them. */
   readonly rowidNames: readonly string[];
   /** One of `rowidNames`, quoted. */
   readonly rowid: string;

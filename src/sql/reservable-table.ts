@@ -1,16 +1,11 @@
 import { SqlLexer } from '../base/sql-lexer.ts';
-import { quotedName } from '../base/sql-names.ts';
+import { foldedName, quotedName } from '../base/sql-names.ts';
 import type { ReservableTable } from './engine.ts';
 import type { SqlValue } from './own-sql.ts';
 import { rowidNameOf } from './table-rowid.ts';
 
 /** With a longer name, the table's row in `sqlite_sequence` might need an overflow page. */
 const maxNameBytes = 1000;
-
-/** Converts a name to lower case as SQLite does when it compares names: ASCII letters only. */
-export function foldCase(name: string): string {
-  return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
-}
 
 /**
  * Looks up a table in the main database. Returns undefined unless it is an ordinary rowid table
@@ -21,7 +16,7 @@ export function reservableTable(
   rowsOf: (sql: string, ...values: string[]) => SqlValue[][],
   given: string,
 ): ReservableTable | undefined {
-  if (foldCase(given).startsWith('sqlite_') || Buffer.byteLength(given) > maxNameBytes) {
+  if (foldedName(given).startsWith('sqlite_') || Buffer.byteLength(given) > maxNameBytes) {
     return undefined;
   }
   const objects = (type: string, table: string): SqlValue[][] =>
@@ -45,7 +40,7 @@ export function reservableTable(
     isKey: key !== 0n,
     isGenerated: hidden !== 0n,
   }));
-  const names = columns.map((column) => foldCase(column.name));
+  const names = columns.map((column) => foldedName(column.name));
   // Names that are not valid UTF-8 cannot be told apart once they have been decoded.
   if ([name, ...names].some((one) => one.includes('\ufffd'))) return undefined;
   // Any primary key other than a rowid alias has an index.
@@ -62,7 +57,7 @@ export function reservableTable(
     rootPage: Number(rootPage),
     sequenceRootPage: sequenceRootPage === undefined ? undefined : Number(sequenceRootPage),
     columns: columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name),
-    rowidNames: [foldCase(rowid), ...builtIn],
+    rowidNames: [foldedName(rowid), ...builtIn],
     rowid: quotedName(rowid),
     resolvesConflicts: hasWord(String(definition), 'CONFLICT'),
   };

@@ -1,4 +1,4 @@
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName } from '../base/sql-names.ts';
 import { PageStore } from '../vfs/page-store.ts';
 import { Database } from '../vfs/versions/database.ts';
 import type { DefaultValue, KeyField } from './engine.ts';

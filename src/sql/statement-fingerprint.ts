@@ -1,3 +1,5 @@
+import { foldedByte } from '../base/sql-names.ts';
+
 /** Identifies the statements that differ only in their values, and contains none of those. */
 export interface StatementFingerprint {
   /** A hash of `sql` that ignores case and spacing. */
@@ -28,18 +30,13 @@ export type StatementFingerprinter = (
   names?: readonly number[],
 ) => StatementFingerprint;
 
-/** Folds the case of an ASCII letter, as SQLite does for keywords and names. */
-export function folded(byte: number): number {
-  return byte >= 0x41 && byte <= 0x5a ? byte | 0x20 : byte;
-}
-
 /** Returns a case-insensitive hash of a name. It ends at `end` or at a NUL. */
 export function nameHash(bytes: Uint8Array, start: number, end = bytes.length): number {
   let hash = 0x811c9dc5;
   for (let at = start; at < end && bytes[at] !== 0; at++) {
     const byte = bytes[at] as number;
     // A quote is doubled in SQL but not in the schema.
-    if (byte !== 0x22) hash = Math.imul(hash ^ folded(byte), 0x01000193);
+    if (byte !== 0x22) hash = Math.imul(hash ^ foldedByte(byte), 0x01000193);
   }
   return hash >> 1;
 }

@@ -1,4 +1,4 @@
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName } from '../base/sql-names.ts';
 import type { RowChange, SchemaChange } from '../changes/diff/change.ts';
 import { ChangeFinder, contentOf } from '../changes/diff/change-finder.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';

@@ -1,4 +1,4 @@
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName } from '../base/sql-names.ts';
 import { literalOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';

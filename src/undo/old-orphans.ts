@@ -1,5 +1,4 @@
-import { quotedName } from '../base/sql-names.ts';
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName, quotedName } from '../base/sql-names.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { RowFile } from './row-file.ts';
 import { RowList } from './row-list.ts';

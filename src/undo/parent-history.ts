@@ -1,4 +1,5 @@
-import { foldedName, tokensAfter } from '../base/sql-tokens.ts';
+import { foldedName } from '../base/sql-names.ts';
+import { tokensAfter } from '../base/sql-tokens.ts';
 import { TableText } from '../base/table-text.ts';
 import type { RowChange, SqlValue } from '../changes/diff/change.ts';
 import type { Pages } from '../changes/diff/pages.ts';

@@ -1,4 +1,5 @@
-import { foldedName, tokensOf } from '../base/sql-tokens.ts';
+import { foldedName } from '../base/sql-names.ts';
+import { tokensOf } from '../base/sql-tokens.ts';
 import { mentions } from '../base/table-text.ts';
 import { alterationOf } from '../changes/diff/alteration.ts';
 import { isSameValue, type RowChange } from '../changes/diff/change.ts';

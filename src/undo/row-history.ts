@@ -1,4 +1,4 @@
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName } from '../base/sql-names.ts';
 import type { RowChange } from '../changes/diff/change.ts';
 import { ChangeFinder } from '../changes/diff/change-finder.ts';
 import type { Pages } from '../changes/diff/pages.ts';

@@ -1,5 +1,4 @@
-import { quotedName, quotedText } from '../base/sql-names.ts';
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName, quotedName, quotedText } from '../base/sql-names.ts';
 import { isSameValue, type SqlValue } from '../changes/diff/change.ts';
 import type { OldOrphans } from './old-orphans.ts';
 import { sameRowAlias } from './recording/reuse-note.ts';

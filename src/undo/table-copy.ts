@@ -1,6 +1,6 @@
 import { Failure } from '../base/errors.ts';
-import { quotedName } from '../base/sql-names.ts';
-import { foldedName, itemsOf, tokensAfter, tokensOf } from '../base/sql-tokens.ts';
+import { foldedName, quotedName } from '../base/sql-names.ts';
+import { itemsOf, tokensAfter, tokensOf } from '../base/sql-tokens.ts';
 import { declaredColumn, TableText } from '../base/table-text.ts';
 import type { SqlValue } from '../changes/diff/change.ts';
 import type { Pages } from '../changes/diff/pages.ts';

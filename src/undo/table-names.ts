@@ -1,5 +1,5 @@
 import { UsageError } from '../base/errors.ts';
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName } from '../base/sql-names.ts';
 import { escaped } from '../base/terminal-text.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';

@@ -1,5 +1,5 @@
-import { quotedName } from '../base/sql-names.ts';
-import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from '../base/sql-tokens.ts';
+import { foldedName, quotedName } from '../base/sql-names.ts';
+import { itemsOf, type Token, tokensAfter, tokensOf } from '../base/sql-tokens.ts';
 import { mentions, TableText } from '../base/table-text.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';

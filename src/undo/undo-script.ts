@@ -1,5 +1,5 @@
-import { quotedName, quotedText } from '../base/sql-names.ts';
-import { foldedName, tokensOf } from '../base/sql-tokens.ts';
+import { foldedName, quotedName, quotedText } from '../base/sql-names.ts';
+import { tokensOf } from '../base/sql-tokens.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { IndexPlan } from './full-text/index-plan.ts';
 import type { IndexStep } from './full-text/mirror.ts';

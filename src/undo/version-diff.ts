@@ -1,4 +1,4 @@
-import { foldedName } from '../base/sql-tokens.ts';
+import { foldedName } from '../base/sql-names.ts';
 import { isSameValue, type RowChange, type SqlValue } from '../changes/diff/change.ts';
 import { DatabaseFile } from '../changes/diff/database-file.ts';
 import { PageParents } from '../changes/diff/page-parents.ts';

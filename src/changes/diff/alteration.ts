@@ -1,5 +1,5 @@
-import { quotedName } from '../../base/sql-names.ts';
-import { foldedName, type Token, tokensAfter } from '../../base/sql-tokens.ts';
+import { foldedName, quotedName } from '../../base/sql-names.ts';
+import { type Token, tokensAfter } from '../../base/sql-tokens.ts';
 import {
   type ColumnText,
   declaredColumn,

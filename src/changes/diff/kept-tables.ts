@@ -1,4 +1,4 @@
-import { foldedName } from '../../base/sql-tokens.ts';
+import { foldedName } from '../../base/sql-names.ts';
 import { type Alteration, alterationOf, newSpellingOf } from './alteration.ts';
 import type { Wait } from './pages.ts';
 import type { SchemaEntry } from './schema.ts';

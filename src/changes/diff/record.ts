@@ -1,4 +1,5 @@
 import { RecordReader, serialType } from '../../base/btree-format.ts';
+import { foldedByte } from '../../base/sql-names.ts';
 import { type SqlValue, textValue } from './change.ts';
 import { DamagedDatabaseError } from './pages.ts';
 
@@ -72,7 +73,7 @@ function compareFields(left: Fields, right: Fields, collation: string): number {
   for (let at = 0; at < Math.min(leftBytes, rightBytes); at++) {
     const a = left.bytes[left.start + at] ?? 0;
     const b = right.bytes[right.start + at] ?? 0;
-    const difference = folds ? folded(a) - folded(b) : a - b;
+    const difference = folds ? foldedByte(a) - foldedByte(b) : a - b;
     if (difference !== 0) return difference;
     // NOCASE stops comparing at a NUL byte.
     if (folds && a === 0) break;
@@ -84,8 +85,4 @@ function lengthOf({ bytes, start, end }: Fields, trims: boolean): number {
   let last = end;
   while (trims && last > start && bytes[last - 1] === 0x20) last--;
   return last - start;
-}
-
-function folded(byte: number): number {
-  return byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
 }

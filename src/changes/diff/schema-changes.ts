@@ -1,4 +1,5 @@
-import { foldedName, tokensOf } from '../../base/sql-tokens.ts';
+import { foldedName } from '../../base/sql-names.ts';
+import { tokensOf } from '../../base/sql-tokens.ts';
 import { mentions } from '../../base/table-text.ts';
 import type { SchemaChange, Scope } from './change.ts';
 import { type Evidence, type KeptTable, keptTables } from './kept-tables.ts';

@@ -1,4 +1,4 @@
-import { foldedName } from '../../base/sql-tokens.ts';
+import { foldedName } from '../../base/sql-names.ts';
 import type { SchemaChange, Scope, SqlValue } from './change.ts';
 import { Cursor } from './cursor.ts';
 import type { DatabaseFile } from './database-file.ts';

@@ -1,4 +1,5 @@
-import { foldedName, tokensAfter, tokensOf } from '../../base/sql-tokens.ts';
+import { foldedName } from '../../base/sql-names.ts';
+import { tokensAfter, tokensOf } from '../../base/sql-tokens.ts';
 import { mentions } from '../../base/table-text.ts';
 
 const ftsSuffixes = ['content', 'docsize', 'segdir', 'segments', 'stat'];

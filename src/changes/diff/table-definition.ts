@@ -1,4 +1,5 @@
-import { foldedName, itemsOf, type Token, tokensAfter } from '../../base/sql-tokens.ts';
+import { foldedName } from '../../base/sql-names.ts';
+import { itemsOf, type Token, tokensAfter } from '../../base/sql-tokens.ts';
 import { type DeclaredColumn, declaredColumn, TableText } from '../../base/table-text.ts';
 import { type Affinity, affinityOf } from './affinity.ts';
 import { type SqlValue, textValue } from './change.ts';

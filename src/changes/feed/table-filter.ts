@@ -1,4 +1,4 @@
-import { foldedName } from '../../base/sql-tokens.ts';
+import { foldedName } from '../../base/sql-names.ts';
 import { stepWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { Scope } from '../diff/change.ts';

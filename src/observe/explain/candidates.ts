@@ -2,8 +2,9 @@
  * Guesses from SQL text what an index might consist of. Names are not resolved, so most guesses are
  * wrong. That is harmless, because SQLite's planner judges each of them.
  */
+import { foldedName } from '../../base/sql-names.ts';
 import type { Table, Term } from './schema-copy.ts';
-import { folded, type Token } from './tokens.ts';
+import type { Token } from './tokens.ts';
 
 /** The building blocks for the indexes of one table. */
 export interface Candidates {
@@ -100,7 +101,7 @@ class TermReader {
 
   constructor({ columns }: Table, tokens: readonly Token[], spell: (name: string) => string) {
     this.tokens = tokens;
-    this.#columns = new Map(columns.map((name) => [folded(name), name]));
+    this.#columns = new Map(columns.map((name) => [foldedName(name), name]));
     this.#spell = spell;
     for (const { name } of tokens) this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1);
   }

@@ -1,5 +1,6 @@
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import { mainKeyword, skipExplain } from '../../base/sql-kinds.ts';
+import { foldedName } from '../../base/sql-names.ts';
 import { isSingle } from '../../base/sql-statements.ts';
 import type { Engine } from '../../sql/engine.ts';
 import { type Advice, advise } from './advisor.ts';
@@ -10,7 +11,7 @@ import { objectsFor, type Schema, type SchemaObject } from './schema.ts';
 import { createIndexSql, type Index, SchemaCopy } from './schema-copy.ts';
 import { probeOf, selectivityOf } from './selectivity.ts';
 import type { Measure } from './stubs.ts';
-import { folded, isLiteral, type Token, tokensOf } from './tokens.ts';
+import { isLiteral, type Token, tokensOf } from './tokens.ts';
 
 /**
  * The statements that have no query plan. They are not even compiled, because a PRAGMA takes effect
@@ -104,17 +105,17 @@ function planOf(copy: SchemaCopy, sql: string, bodies: readonly SchemaObject[]):
     const definitions = bodies.map((body) => body.sql);
     if (copy.stubs.addFor(error.message, definitions)) return planOf(copy, sql, bodies);
     const table = /^no such table: (?:main\.)?(.*)$/s.exec(error.message)?.[1];
-    const cause = table === undefined ? undefined : copy.failures.get(folded(table));
+    const cause = table === undefined ? undefined : copy.failures.get(foldedName(table));
     throw cause === undefined ? error : new Failure(`${table} cannot be used: ${cause}`);
   }
 }
 
 /** Names the indexes, and runs in the copy exactly the statements that the user will see. */
 function create(copy: SchemaCopy, indexes: readonly Index[], { objects }: Schema): Suggestion[] {
-  const taken = new Set(objects.map(({ name }) => folded(name)));
+  const taken = new Set(objects.map(({ name }) => foldedName(name)));
   return indexes.flatMap((index) => {
     const words = [index.table, ...index.terms.map(({ text }) => text)].join(' ');
-    const base = ['idx', ...(folded(words).match(/[\p{L}\p{N}]+/gu) ?? [])].join('_');
+    const base = ['idx', ...(foldedName(words).match(/[\p{L}\p{N}]+/gu) ?? [])].join('_');
     const stem = [...base].slice(0, maxNameLength).join('');
     let name = stem;
     for (let i = 2; taken.has(name); i++) name = `${stem}_${i}`;
@@ -166,7 +167,7 @@ function weaknessNotes({ before }: Advice, { statistics }: Schema): string[] {
 /** Names the indexes that could not be copied. */
 function missingIndexNotes(copy: SchemaCopy, objects: readonly SchemaObject[]): string[] {
   return objects.flatMap(({ name, type }) => {
-    const failure = type === 'index' ? copy.failures.get(folded(name)) : undefined;
+    const failure = type === 'index' ? copy.failures.get(foldedName(name)) : undefined;
     return failure === undefined ? [] : `The plan lacks the index ${name}: ${failure}.`;
   });
 }
@@ -187,7 +188,7 @@ function notesOn(tokens: readonly Token[], objects: readonly SchemaObject[]): st
   }
   const names = new Set(tokens.map(({ name }) => name));
   for (const { name, sql, table, type } of objects) {
-    if (type !== 'index' || !names.has(folded(table))) continue;
+    if (type !== 'index' || !names.has(foldedName(table))) continue;
     if (tokensOf(sql).some(isLiteral)) {
       notes.push(`The index ${name} applies only to certain values. ${advice}`);
     }

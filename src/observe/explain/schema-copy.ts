@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { quotedName } from '../../base/sql-names.ts';
+import { foldedName, quotedName } from '../../base/sql-names.ts';
 import { SqliteConnection } from '../../sql/connection.ts';
 import type { Engine } from '../../sql/engine.ts';
 import { ownRows, runOwn, type SqlValue } from '../../sql/own-sql.ts';
@@ -9,7 +9,6 @@ import { scratchDatabase } from '../../sql/schema-queries.ts';
 import type { PlanStep } from './explanation.ts';
 import type { Schema, SchemaObject } from './schema.ts';
 import { type Measure, Stubs } from './stubs.ts';
-import { folded } from './tokens.ts';
 
 /** One column or expression of an index. */
 export interface Term {
@@ -78,7 +77,7 @@ export class SchemaCopy {
       let failure = this.attempt(sql);
       while (failure !== undefined && this.stubs.addFor(failure, [sql]))
         failure = this.attempt(sql);
-      if (failure !== undefined) this.failures.set(folded(name), failure);
+      if (failure !== undefined) this.failures.set(foldedName(name), failure);
     }
     connection.allowsQuotedStrings = allowsQuotedStrings;
     if (statistics.length === 0) return;

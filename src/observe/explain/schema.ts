@@ -1,6 +1,7 @@
 import { internalHint } from '../../base/sql-hints.ts';
+import { foldedName } from '../../base/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
-import { folded, type Token, tokensOf } from './tokens.ts';
+import { type Token, tokensOf } from './tokens.ts';
 
 /** A row of `sqlite_schema`. */
 export interface SchemaObject {
@@ -69,7 +70,7 @@ export function objectsFor(
   const byName = new Map<string, SchemaObject[]>();
   for (const object of usable) {
     const parents = writes && object.type === 'table' ? parentsOf(object) : [];
-    for (const name of [folded(object.name), folded(object.table), ...parents]) {
+    for (const name of [foldedName(object.name), foldedName(object.table), ...parents]) {
       const list = byName.get(name) ?? [];
       list.push(object);
       byName.set(name, list);
@@ -86,7 +87,7 @@ export function objectsFor(
         if (writes || tokens[at - 1]?.word !== 'REFERENCES') names.add(token.name);
       }
       // Only its virtual table marks a shadow table as one, which must not be given an index.
-      if (object.type === 'table') names.add(folded(object.name).replace(/_[^_]*$/, ''));
+      if (object.type === 'table') names.add(foldedName(object.name).replace(/_[^_]*$/, ''));
     }
   }
   return usable.filter((object) => found.has(object));

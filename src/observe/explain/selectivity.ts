@@ -2,10 +2,10 @@
  * Measures how well columns narrow a search. The planner assumes that every index is selective
  * unless ANALYZE has told it otherwise, and calls it a search even if all rows match.
  */
-import { quotedName } from '../../base/sql-names.ts';
+import { foldedName, quotedName } from '../../base/sql-names.ts';
 import { rowidNameOf } from '../../sql/table-rowid.ts';
 import type { Table } from './schema-copy.ts';
-import { folded, type Token } from './tokens.ts';
+import type { Token } from './tokens.ts';
 
 /** By table and column, the share of the rows that a search for the most common value matches. */
 export type Selectivity = ReadonlyMap<string, ReadonlyMap<string, number>>;
@@ -26,7 +26,7 @@ const maxColumns = 32;
 export function probeOf(table: Table, tokens: readonly Token[]): Probe | undefined {
   const words = (name: string): (string | undefined)[][] =>
     tokens.flatMap((token, at) =>
-      token.name === folded(name) ? [[-1, 1, 2].map((by) => tokens[at + by]?.word)] : [],
+      token.name === foldedName(name) ? [[-1, 1, 2].map((by) => tokens[at + by]?.word)] : [],
     );
   const compared = table.columns
     .flatMap((name) => {

@@ -1,8 +1,8 @@
-import { quotedName, quotedText } from '../../base/sql-names.ts';
+import { foldedName, quotedName, quotedText } from '../../base/sql-names.ts';
 import { outOfMemory } from '../../sql/connection-errors.ts';
 import type { CoreConnection } from '../../sql/engines/core.ts';
 import { instantiate } from '../../sql/engines/small-modules.ts';
-import { folded, tokensOf } from './tokens.ts';
+import { tokensOf } from './tokens.ts';
 
 /** Runs queries on the real database that return one row of numbers each, or none if they fail. */
 export type Measure = (queries: readonly string[]) => readonly (readonly number[])[];
@@ -45,7 +45,7 @@ export class Stubs {
   addFor(message: string, definitions: readonly string[]): boolean {
     const { called, collation } =
       missingName.map((one) => one.exec(message)).find(Boolean)?.groups ?? {};
-    const name = folded(collation ?? called ?? '');
+    const name = foldedName(collation ?? called ?? '');
     const label = collation === undefined ? `${name}()` : name;
     const { core, pointer } = this.#connection;
     const { extensions: api, memory } = core.build;

@@ -1,4 +1,5 @@
 import { SqlLexer, type TokenKind } from '../../base/sql-lexer.ts';
+import { foldedName } from '../../base/sql-names.ts';
 
 /** A token other than whitespace or a comment. */
 export interface Token {
@@ -19,16 +20,17 @@ export function tokensOf(sql: string): Token[] {
     const text = lexer.text();
     const isName = kind === 'word' || kind === 'name' || kind === 'string';
     const word = kind === 'symbol' ? text : lexer.keyword();
-    tokens.push({ kind, text, start, word, name: isName ? folded(lexer.unquoted()) : undefined });
+    tokens.push({
+      kind,
+      text,
+      start,
+      word,
+      name: isName ? foldedName(lexer.unquoted()) : undefined,
+    });
   }
   return tokens;
 }
 
 export function isLiteral({ kind, word }: Token): boolean {
   return kind === 'string' || kind === 'number' || word === 'TRUE' || word === 'FALSE';
-}
-
-/** Converts only ASCII letters to lower case, so that names compare as they do in SQLite. */
-export function folded(name: string): string {
-  return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
 }

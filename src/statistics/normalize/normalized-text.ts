@@ -1,4 +1,4 @@
-import { folded } from '../../sql/statement-fingerprint.ts';
+import { foldedByte } from '../../base/sql-names.ts';
 
 /** Longer statements are cut, and count as one if they differ only after this point. */
 const maxNormalizedBytes = 16 * 1024;
@@ -54,9 +54,9 @@ export class NormalizedText {
     let high = 0x2545f491;
     let previous = space;
     for (let at = 0; at < end; at++) {
-      const byte = folded(bytes[at] as number);
+      const byte = foldedByte(bytes[at] as number);
       if (byte === space) {
-        const next = at + 1 < end ? folded(bytes[at + 1] as number) : space;
+        const next = at + 1 < end ? foldedByte(bytes[at + 1] as number) : space;
         if (!isInWord(previous) || !isInWord(next)) continue;
       }
       previous = byte;

@@ -3,7 +3,8 @@
  * the index is a `Mirror` whose definitions are those from before the range, and that it equals the
  * table both then and now. Any other index that the undo concerns is a `Doubt`.
  */
-import { foldedName, type Token, tokensOf } from '../../base/sql-tokens.ts';
+import { foldedName } from '../../base/sql-names.ts';
+import { type Token, tokensOf } from '../../base/sql-tokens.ts';
 import { mentions, TableText } from '../../base/table-text.ts';
 import type { SchemaEntry } from '../../changes/diff/schema.ts';
 import type { Doubt } from '../refusal.ts';

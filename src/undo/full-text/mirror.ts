@@ -1,5 +1,5 @@
-import { quotedName } from '../../base/sql-names.ts';
-import { foldedName, tokensOf } from '../../base/sql-tokens.ts';
+import { foldedName, quotedName } from '../../base/sql-names.ts';
+import { tokensOf } from '../../base/sql-tokens.ts';
 import { mentions } from '../../base/table-text.ts';
 import type { SchemaEntry } from '../../changes/diff/schema.ts';
 import { fullTextOf } from '../table-shape.ts';

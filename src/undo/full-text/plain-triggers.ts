@@ -1,4 +1,5 @@
-import { foldedName, itemsOf, type Token, tokensAfter, tokensOf } from '../../base/sql-tokens.ts';
+import { foldedName } from '../../base/sql-names.ts';
+import { itemsOf, type Token, tokensAfter, tokensOf } from '../../base/sql-tokens.ts';
 import { mentions } from '../../base/table-text.ts';
 import type { SchemaEntry } from '../../changes/diff/schema.ts';
 

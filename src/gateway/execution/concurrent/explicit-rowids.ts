@@ -1,6 +1,5 @@
-import { quotedName } from '../../../base/sql-names.ts';
+import { foldedName, quotedName } from '../../../base/sql-names.ts';
 import type { ReservableTable } from '../../../sql/engine.ts';
-import { foldCase } from '../../../sql/reservable-table.ts';
 import { type Insert, Tokens } from './insert-syntax.ts';
 
 /** An INSERT that has been rewritten to take the rowid of each row as an extra parameter. */
@@ -37,7 +36,7 @@ export function withExplicitRowids(
   const rowCount = isDefault ? 1 : rows.length;
   if (!isPlain || parameterCount + rowCount > maxParameters) return undefined;
   const idOf = (row: number): string => `?${parameterCount + 1 + row}`;
-  const isRowid = (column: string): boolean => table.rowidNames.includes(foldCase(column));
+  const isRowid = (column: string): boolean => table.rowidNames.includes(foldedName(column));
   const filled = columns ?? table.columns;
   const position = filled.findIndex(isRowid);
   if (position !== filled.findLastIndex(isRowid)) return undefined;

@@ -1,7 +1,6 @@
-import { quotedName, quotedText } from '../../../base/sql-names.ts';
+import { foldedName, quotedName, quotedText } from '../../../base/sql-names.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import type { Connection, ReservableTable, Settings, Statement } from '../../../sql/engine.ts';
-import { foldCase } from '../../../sql/reservable-table.ts';
 import { isDeterministic } from '../../../sql/sqlite-failures.ts';
 import { keyOf } from '../../../sql/statement-text.ts';
 import type { KeptStatements } from '../../../sql/thread/replay.ts';
@@ -70,8 +69,8 @@ export class ReservableInserts {
 
   #rewrite(sql: Uint8Array, parameterCount: number): ReservableInsert | undefined {
     const insert = insertOf(sql);
-    if (insert === undefined || foldCase(insert.schema ?? 'main') !== 'main') return undefined;
-    const name = foldCase(insert.table);
+    if (insert === undefined || foldedName(insert.schema ?? 'main') !== 'main') return undefined;
+    const name = foldedName(insert.table);
     if (!this.#tables.has(name)) this.#tables.set(name, this.#connection.reservableTable(name));
     const table = this.#tables.get(name);
     const explicit = table && withExplicitRowids(sql, parameterCount, insert, table);
@@ -86,13 +85,13 @@ export class ReservableInserts {
    */
   #isSafe({ sql }: ExplicitInsert, table: ReservableTable): boolean {
     const connection = this.#connection;
-    const name = foldCase(table.name);
+    const name = foldedName(table.name);
     let sources = 0;
     const watcher = (written: string, column: string | undefined): void => {
       // SQLite reports a hidden rowid as ROWID, whichever name the statement uses.
       const setsRowid =
-        column === undefined || column === 'ROWID' || table.rowidNames.includes(foldCase(column));
-      if (setsRowid && foldCase(written) === name) sources++;
+        column === undefined || column === 'ROWID' || table.rowidNames.includes(foldedName(column));
+      if (setsRowid && foldedName(written) === name) sources++;
     };
     try {
       const statement = connection.watchWrites(watcher, () =>
