@@ -241,6 +241,7 @@ const sharedWithClient = {
     'sql-pragmas',
     'sql-statements',
     'sqlite-code-names',
+    'text-cache',
     'text-file',
   ],
   protocol: [

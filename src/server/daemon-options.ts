@@ -13,6 +13,7 @@ import type { ClientAccess } from '../security/access/client-access.ts';
 import type { ServerTls } from '../security/tls/server-tls.ts';
 import {
   type Config,
+  clientPacingBytes,
   electionTimeoutMs,
   hasQuickFailover,
   memoryBudget,
@@ -218,6 +219,10 @@ export function sessionLimits(config: Config): SessionLimits {
     budgetMs: config.sqlThreads === 0 ? threadlessBudgetMs : defaultSessionLimits.budgetMs,
     maxMessageBytes: config.maxMessageSize,
     maxClientMemoryBytes: config.maxClientMemory,
+    statementCacheBytes: Math.min(
+      defaultSessionLimits.statementCacheBytes,
+      (clientPacingBytes(config) ?? Number.POSITIVE_INFINITY) / 4,
+    ),
     maxSessions: config.maxConnections,
     busyTimeoutMs: config.busyTimeout,
     idleTransactionTimeoutMs: config.idleTransactionTimeout,

@@ -50,12 +50,6 @@ const status = {
   memoryUsed: 99,
 } as const;
 
-/**
- * A statement caches its SQL text if it is no longer than this, because an explicit transaction
- * records the text every time the statement runs.
- */
-const maxKeptSqlBytes = 1000;
-
 /** Wraps a prepared statement, a `sqlite3_stmt *`. */
 export class SqliteStatement implements Statement {
   readonly readOnly: boolean;
@@ -184,10 +178,8 @@ export class SqliteStatement implements Statement {
   }
 
   get sql(): Uint8Array {
-    if (this.#sql !== undefined) return this.#sql;
-    const sql = this.#sqlInPlace().slice();
-    if (sql.length <= maxKeptSqlBytes) this.#sql = sql;
-    return sql;
+    this.#sql ??= this.#sqlInPlace().slice();
+    return this.#sql;
   }
 
   get changesRows(): boolean {

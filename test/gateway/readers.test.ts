@@ -43,7 +43,7 @@ t.test('everything except plain reads runs on the connection of its session', as
     'PRAGMA user_version',
     'EXPLAIN QUERY PLAN SELECT 1',
     'WITH x(i) AS (VALUES (8)) INSERT INTO t SELECT i, i FROM x RETURNING a',
-    `SELECT 1 -- ${'long '.repeat(200)}`,
+    `SELECT 1 -- ${'long '.repeat(7000)}`,
   ];
   for (const text of texts) t.notMatch(await one.query(text), /failure/);
   t.notMatch(seen.ran.join(), /reader/);

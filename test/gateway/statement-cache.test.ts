@@ -44,7 +44,7 @@ t.test('an SQL text that runs several times is compiled once', async (t) => {
 });
 
 t.test('a statement that takes much memory is not cached, even if its text is short', async (t) => {
-  const { client, harness, compiled } = await prepared({ maxCachedStatementBytes: 20_000 });
+  const { client, harness, compiled } = await prepared({ statementCacheBytes: 160_000 });
   const columns = Array.from({ length: 100 }, (_, i) => `a + ${i} AS c${i}`).join();
   await client.exec(`CREATE VIEW large AS SELECT ${columns} FROM t`);
   compiled.length = 0;
@@ -104,13 +104,9 @@ t.test('a cached statement can run again after it has failed', async (t) => {
   t.equal(compiled.filter((sql) => sql === insert).length, 1);
 });
 
-t.test('pragmas, long texts and texts with several statements are not cached', async (t) => {
+t.test('pragmas and texts with several statements are not cached', async (t) => {
   const { client, harness, compiled } = await prepared();
-  const texts = [
-    'INSERT INTO t VALUES (1, 1); INSERT INTO t VALUES (2, 2)',
-    `SELECT 1 -- ${'long '.repeat(200)}`,
-    'PRAGMA user_version',
-  ];
+  const texts = ['INSERT INTO t VALUES (1, 1); INSERT INTO t VALUES (2, 2)', 'PRAGMA user_version'];
   for (const text of [...texts, ...texts]) await client.query(text);
   for (const text of [...texts, ...texts]) await client.exec(text);
   t.equal(compiled.filter((sql) => texts.includes(sql)).length, 4 * texts.length);
@@ -118,53 +114,71 @@ t.test('pragmas, long texts and texts with several statements are not cached', a
 });
 
 t.test(
-  'the number of cached statements is limited, for each session and for all together',
+  'long and numerous statements are cached, with or without a comment before them',
   async (t) => {
-    const compiled: string[] = [];
-    const limits = {
-      maxCachedStatementsPerSession: 2,
-      maxCachedStatements: 5,
-      maxReadConnectionsPerDatabase: 0,
-    };
-    const harness = new Harness({ limits, wrapEngine: counting(compiled) });
-    const { statementCaches } = harness.gateway.shared;
-    const clients = [await harness.open(), await harness.open(), await harness.open()];
-    for (const client of clients) {
-      for (const sql of ['SELECT 1', 'SELECT 2', 'SELECT 1', 'SELECT 3']) await client.query(sql);
+    const { client, compiled } = await prepared();
+    const texts = Array.from(
+      { length: 300 },
+      (_, i) => `/* ${'x'.repeat(i * 50)} */ SELECT ${i} FROM t`,
+    );
+    for (const opener of ['DELETE FROM t', 'BEGIN']) {
+      await client.exec(opener);
+      for (const text of [...texts, ...texts]) await client.query(text);
+      compiled.length = 0;
+      for (const text of texts) await client.query(text);
+      t.equal(compiled.length, 0, `after ${opener}`);
     }
-    t.equal(statementCaches.count, 5, 'the first session has lost a statement');
-    compiled.length = 0;
-    for (const sql of ['SELECT 3', 'SELECT 1']) await clients[1]?.query(sql);
-    t.same(compiled, []);
-    await clients[0]?.query('SELECT 1');
-    t.same(compiled, ['SELECT 1']);
-    for (const client of clients) client.session.close();
-    t.equal(statementCaches.count, 0);
   },
 );
 
-t.test('a statement stays in the cache while its query is under way', async (t) => {
-  const limits = {
-    maxCachedStatementsPerSession: 1,
-    maxCachedStatementsPerReadConnection: 1,
-    maxCachedStatements: 1,
-  };
-  const harness = new Harness({ limits });
+t.test('statements that never repeat take little memory', async (t) => {
+  const { client, harness } = await prepared();
+  for (let i = 0; i < 500; i++) await client.query(`SELECT a FROM t WHERE b = ${i}`);
+  t.ok(harness.gateway.shared.statementCaches.count < 64);
+});
+
+t.test('all sessions share one limit, and idle ones give way', async (t) => {
+  const limits = { statementCacheBytes: 40_000, maxReadConnectionsPerDatabase: 0 };
+  const { client: busy, harness, compiled } = await prepared(limits);
+  const { statementCaches } = harness.gateway.shared;
+  const clients: Client[] = [];
+  for (let i = 0; i < 40; i++) {
+    const client = await harness.open();
+    clients.push(client);
+    await client.query('SELECT 1');
+    await busy.query('SELECT 2');
+  }
+  t.ok(statementCaches.count > 8 && statementCaches.count < 30, `${statementCaches.count} cached`);
+  t.equal(compiled.filter((sql) => sql === 'SELECT 2').length, 1);
+  compiled.length = 0;
+  await clients.at(-1)?.query('SELECT 1');
+  t.same(compiled, []);
+  await clients[0]?.query('SELECT 1');
+  t.same(compiled, ['SELECT 1']);
+  for (const client of [busy, ...clients]) client.session.close();
+  t.equal(statementCaches.count, 0);
+});
+
+t.test('a query continues after its statement has been evicted', async (t) => {
+  const compiled: string[] = [];
+  const limits = { statementCacheBytes: 64_000, maxReadConnectionsPerDatabase: 0 };
+  const harness = new Harness({ limits, wrapEngine: counting(compiled) });
   const [reader, other] = [await harness.open(), await harness.open()];
   const many =
     'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM c LIMIT 50000) SELECT x FROM c';
   t.equal((await reader.query(many)).split(' ').length, 50_000);
+  reader.stalled = true;
   reader.send(request.querySql(many));
-  t.equal(await other.query('SELECT 1'), '1');
+  for (let i = 0; i < 50; i++) await other.query(`SELECT ${i}`);
+  reader.drain();
   const rows = (await reader.rows()).split(' ');
   t.equal(rows.length, 50_000);
-  t.equal(harness.gateway.shared.statementCaches.count, 1);
+  await reader.query(many);
+  t.equal(compiled.filter((sql) => sql === many).length, 1, 'it was cached again');
 });
 
-t.test('with limits of 0 no statement is cached', async (t) => {
-  const harness = new Harness({
-    limits: { maxCachedStatementsPerSession: 0, maxCachedStatementsPerReadConnection: 0 },
-  });
+t.test('with a limit of 0 no statement is cached', async (t) => {
+  const harness = new Harness({ limits: { statementCacheBytes: 0 } });
   const client = await harness.open();
   client.send(request.querySql('SELECT 1'), request.querySql('SELECT 1'));
   t.equal(show(await client.next()), 'rows 1 done');

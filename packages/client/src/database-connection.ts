@@ -20,8 +20,13 @@ import { notExecuted } from './retry.ts';
 const interruptGraceMs = 5000;
 /** The code with which servers reject an unsupported request. */
 const sqliteError = 1;
-/** The size of each connection's prepared statement cache. */
-const keptStatements = 64;
+/** The server's memory that the prepared statements of each connection may take. */
+const preparedBytes = 1024 * 1024;
+
+/** Estimates the server's memory for a prepared statement. */
+function bytesWhenPrepared(sql: string): number {
+  return 3000 + 4 * sql.length;
+}
 
 interface SentSql extends BoundSql {
   readonly isPrepared: boolean;
@@ -52,6 +57,7 @@ export class DatabaseConnection {
   readonly #hasDeclaredTypes: boolean;
   /** An LRU cache of prepared statement ids, keyed by SQL text. The most recently used is last. */
   readonly #statements = new Map<string, number>();
+  #statementBytes = 0;
   #busy = false;
   #isShared = false;
   #usedAt = performance.now();
@@ -219,19 +225,22 @@ export class DatabaseConnection {
   }
 
   /**
-   * Prepares and caches a statement, and returns its id. Evicts the least recently used statement
+   * Prepares and caches a statement, and returns its id. Evicts the least recently used statements
    * if the cache is full. An error here means that the statement was not executed.
    */
   async #compile(sql: string, limit: Limit): Promise<number> {
     try {
-      const [oldest] = this.#statements;
-      if (oldest !== undefined && this.#statements.size >= keptStatements) {
-        this.#statements.delete(oldest[0]);
-        await this.#single({ kind: 'finalize', database: 0, statement: oldest[1] }, 'empty');
+      for (const [oldest, statement] of this.#statements) {
+        if (this.#statementBytes + bytesWhenPrepared(sql) <= preparedBytes) break;
+        this.#statements.delete(oldest);
+        this.#statementBytes -= bytesWhenPrepared(oldest);
+        await this.#single({ kind: 'finalize', database: 0, statement }, 'empty');
       }
       const text = Buffer.from(sql);
       const request = { kind: 'prepare', schema: 0, database: 0n, sql: text } as const;
       const { statement } = await this.#single(request, 'statement', limit);
+      // Pipelined calls may have prepared the same SQL.
+      if (!this.#statements.has(sql)) this.#statementBytes += bytesWhenPrepared(sql);
       this.#statements.set(sql, statement);
       return statement;
     } catch (error) {

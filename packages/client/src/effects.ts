@@ -15,6 +15,7 @@ import { mayContain, type SqlText } from '../../../src/base/sql-lexer.ts';
 import { quotedText } from '../../../src/base/sql-names.ts';
 import { pragmaTraits } from '../../../src/base/sql-pragmas.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
+import { textCache } from '../../../src/base/text-cache.ts';
 
 /** The SQL functions whose results depend on earlier statements on the same connection. */
 const counters = ['LAST_INSERT_ROWID', 'CHANGES', 'TOTAL_CHANGES'] as const;
@@ -49,21 +50,18 @@ export interface Effects {
   readonly temporary: string | undefined;
 }
 
-/**
- * The limits of the cache of analyzed SQL strings: how many strings it holds, and the maximum
- * length of each. The cache pays off because programs tend to repeat the same few statements.
- */
-const keptTexts = 256;
-const maxKeptLength = 2000;
-const kept = new Map<string, readonly Effects[]>();
+/** The memory for analyzed SQL. The cache pays off because programs repeat their statements. */
+const cacheBytes = 4 * 1024 * 1024;
+/** The approximate memory of one statement's effects. */
+const effectsBytes = 200;
+const kept = textCache<readonly Effects[]>(cacheBytes, ({ length }) => length * effectsBytes);
 
 /** Returns the effects of each statement in `sql`. */
 export function effectsOfText(sql: string): readonly Effects[] {
   let effects = kept.get(sql);
   if (effects !== undefined) return effects;
   effects = statementsOf(sql).map(effectsOf);
-  if (kept.size >= keptTexts) kept.clear();
-  if (sql.length <= maxKeptLength) kept.set(sql, effects);
+  kept.set(sql, effects);
   return effects;
 }
 

@@ -1,3 +1,4 @@
+import { textCache } from '../../../src/base/text-cache.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { SqlError } from '../../../src/wire/client-error.ts';
 import { Alarm, type Deadline } from '../../../src/wire/deadline.ts';
@@ -17,8 +18,8 @@ const quickMs = 10;
 const slowMs = 100;
 /** The timeout for one attempt to open the connection. Queries use the pool until it is open. */
 const openMs = 5000;
-/** The maximum number of SQL strings to remember as fast enough for pipelining. */
-const keptTexts = 64;
+/** The memory for the SQL that is known to be fast enough for pipelining. */
+const quickTextsBytes = 256 * 1024;
 
 /**
  * Pipelines the queries of concurrent calls on one connection. Many queries then share a packet,
@@ -28,8 +29,8 @@ const keptTexts = 64;
  */
 export class SharedReads {
   readonly #openConnection: OpenConnection;
-  /** The SQL of the queries that were quick, oldest first. */
-  readonly #quick = new Set<string>();
+  /** The SQL of the queries that were quick. */
+  readonly #quick = textCache<true>(quickTextsBytes);
   readonly #alarm = new Alarm(() => this.#connection?.close());
   #connection: DatabaseConnection | undefined;
   #isOpening = false;
@@ -49,10 +50,7 @@ export class SharedReads {
    * Records the latency of a read-only query that ran through the pool and returned a single batch.
    */
   learn(sql: string, tookMs: number): void {
-    if (tookMs >= quickMs || this.#quick.has(sql)) return;
-    const [oldest = ''] = this.#quick;
-    if (this.#quick.size >= keptTexts) this.#quick.delete(oldest);
-    this.#quick.add(sql);
+    if (tookMs < quickMs) this.#quick.set(sql, true);
   }
 
   /** Returns true if the query is eligible for pipelining. */

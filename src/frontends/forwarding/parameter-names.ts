@@ -1,14 +1,15 @@
+import { textCache } from '../../base/text-cache.ts';
 import type { ClientSession } from './client-session.ts';
 
-/** Bounds on the number of cached statements and on the length of each. */
-const maxTexts = 1000;
-const maxTextLength = 2000;
+const cacheBytes = 2 * 1024 * 1024;
+/** The approximate memory of one cached name. */
+const nameBytes = 32;
 
 /**
  * Caches parameter names by SQL string. They depend only on the SQL, so SQLite has to be asked only
  * once.
  */
-const known = new Map<string, readonly string[]>();
+const known = textCache<readonly string[]>(cacheBytes, (names) => names.length * nameBytes);
 
 /**
  * Returns the names of a statement's parameters, including their prefix characters. An anonymous
@@ -22,9 +23,6 @@ export async function parameterNames(
   let names = known.get(sql);
   if (names === undefined) {
     names = (await session.inspect(sql)).parameters;
-    if (sql.length > maxTextLength) return names;
-    const [oldest] = known.keys();
-    if (known.size >= maxTexts && oldest !== undefined) known.delete(oldest);
     known.set(sql, names);
   }
   return names;

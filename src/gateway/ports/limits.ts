@@ -71,12 +71,10 @@ export interface SessionLimits {
   /** The maximum number of prepared statements per session. */
   readonly maxStatementsPerSession: number;
   /**
-   * The maximum number of ad hoc statements (sent without PREPARE) that a session caches for reuse.
-   * 0 disables the cache.
+   * The memory for caching ad hoc statements (sent without PREPARE), across all sessions and read
+   * connections. 0 disables the caches.
    */
-  readonly maxCachedStatementsPerSession: number;
-  /** The maximum number of cached statements across all sessions. */
-  readonly maxCachedStatements: number;
+  readonly statementCacheBytes: number;
   /**
    * The maximum number of shared read connections per database. With 0, each session reads on its
    * own SQL connection.
@@ -84,18 +82,6 @@ export interface SessionLimits {
   readonly maxReadConnectionsPerDatabase: number;
   /** The maximum number of read connections across all databases. */
   readonly maxReadConnections: number;
-  /** The size of each read connection's statement cache. */
-  readonly maxCachedStatementsPerReadConnection: number;
-  /**
-   * SQL text longer than this is not cached, and runs on the session's own connection rather than
-   * on a shared read connection.
-   */
-  readonly maxCachedTextBytes: number;
-  /**
-   * A compiled statement that uses more memory than this is not cached. Views can make even a short
-   * statement large.
-   */
-  readonly maxCachedStatementBytes: number;
   /**
    * The maximum size of the RETURNING rows of a write, which are buffered in memory until it
    * commits.
@@ -132,13 +118,9 @@ export const defaultSessionLimits: SessionLimits = {
   maxLoggedSqlBytes: 1000,
   maxStalledQueryMs: 60_000,
   maxStatementsPerSession: 10_000,
-  maxCachedStatementsPerSession: 16,
-  maxCachedStatements: 4096,
+  statementCacheBytes: 32 * 1024 * 1024,
   maxReadConnectionsPerDatabase: 4,
   maxReadConnections: 64,
-  maxCachedStatementsPerReadConnection: 256,
-  maxCachedTextBytes: 1000,
-  maxCachedStatementBytes: 128 * 1024,
   maxReturningBytes: 16 * 1024 * 1024,
   maxQueuedRequestBytes: 64 * 1024,
   outputHighWaterBytes: 256 * 1024,

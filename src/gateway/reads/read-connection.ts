@@ -1,7 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
-import type { StatementCache } from '../statements/statement-cache.ts';
+import type { StatementCache } from '../../sql/statement-cache.ts';
 
 /** The session that has borrowed a read connection. */
 export interface ReadUser {

@@ -1,18 +1,17 @@
 import { DqliteError } from '../../base/errors.ts';
+import { type TextCache, textCache } from '../../base/text-cache.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
+import { StatementCache, type StatementCaches } from '../../sql/statement-cache.ts';
 import { isBlankFrom } from '../../sql/statement-text.ts';
 import type { Database } from '../../vfs/versions/database.ts';
-import { StatementCache, type StatementCaches } from '../statements/statement-cache.ts';
 import { isPlainRead, mayBePlainRead, ReadConnection, type ReadUser } from './read-connection.ts';
 
-/** Limits on the number of read connections and on their caches. */
+/** Limits on the number of read connections. */
 export interface ReadConnectionLimits {
   /** The maximum number of read connections per database. 0 disables read connections. */
   readonly perDatabase: number;
   /** The maximum number of read connections across all databases. */
   readonly total: number;
-  /** The size of each read connection's statement cache. */
-  readonly statements: number;
 }
 
 /** Counts the read connections of all databases. */
@@ -38,11 +37,8 @@ export class ReadConnectionBudget {
  */
 const readsAfterLongRead = 100;
 
-/**
- * The maximum number of queries that the pool remembers as having to run on a session's own
- * connection. When the limit is reached, all of them are forgotten.
- */
-const maxOwnTexts = 256;
+/** The memory in which a pool remembers the queries that have to run on a session's own connection. */
+const ownTextsBytes = 256 * 1024;
 
 /**
  * The pool of read connections for one database. Sharing them gives every session a warm page cache
@@ -61,9 +57,9 @@ export class ReadConnections {
   #generation = 0;
   /**
    * Maps each query that must bypass the pool to the number of runs for which it still has to do
-   * so.
+   * so. Most databases have none.
    */
-  readonly #ownTexts = new Map<string, number>();
+  #ownTexts: TextCache<number> | undefined;
   /**
    * The database version in which the query planner's statistics change, or infinity if no change
    * is pending. Open connections would not pick up the new statistics, so they are replaced once
@@ -91,7 +87,7 @@ export class ReadConnections {
   renew(): void {
     this.#renewAt = Number.POSITIVE_INFINITY;
     this.#generation++;
-    this.#ownTexts.clear();
+    this.#ownTexts = undefined;
     const idle = this.#idle;
     this.#idle = [];
     for (const reader of idle) this.#close(reader);
@@ -120,7 +116,7 @@ export class ReadConnections {
    */
   take(user: ReadUser, text: string): ReadConnection | undefined {
     this.#renewIfDue();
-    if (this.#ownTexts.size > 0 && this.#needsOwnConnection(text)) return undefined;
+    if (this.#needsOwnConnection(text)) return undefined;
     const idle = this.#takeIdle(user);
     const cached = idle?.texts.take(text);
     if (idle !== undefined && cached !== undefined) {
@@ -210,15 +206,15 @@ export class ReadConnections {
   }
 
   #needsOwnConnection(text: string): boolean {
-    const times = this.#ownTexts.get(text);
+    const times = this.#ownTexts?.get(text);
     if (times === undefined) return false;
-    if (times === 1) this.#ownTexts.delete(text);
-    else this.#ownTexts.set(text, times - 1);
+    if (times === 1) this.#ownTexts?.delete(text);
+    else this.#ownTexts?.set(text, times - 1);
     return true;
   }
 
   #useOwnConnection(text: string, times: number): void {
-    if (this.#ownTexts.size >= maxOwnTexts) this.#ownTexts.clear();
+    this.#ownTexts ??= textCache(ownTextsBytes);
     this.#ownTexts.set(text, times);
   }
 
@@ -227,7 +223,6 @@ export class ReadConnections {
    * no memory for another connection.
    */
   #openConnection(user: ReadUser): ReadConnection | undefined {
-    const { limits, caches } = this.#budget;
     if (!this.#mayOpen()) return undefined;
     let connection: Connection;
     try {
@@ -237,7 +232,7 @@ export class ReadConnections {
       throw error;
     }
     connection.allowsQuotedStrings = user.connection.allowsQuotedStrings;
-    const texts = new StatementCache(caches, limits.statements);
+    const texts = new StatementCache(this.#budget.caches);
     const reader = new ReadConnection(connection, texts, this.#generation);
     this.#open.add(reader);
     this.#budget.open++;

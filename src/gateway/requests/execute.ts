@@ -3,9 +3,9 @@ import { isBlankFrom } from '../../base/sql-statements.ts';
 import { ParameterCursor } from '../../protocol/parameters.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Statement } from '../../sql/engine.ts';
+import { cacheKey } from '../../sql/statement-cache.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
-import { cacheKey } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 
 /** How long a multi-statement request runs before it yields to other sessions. */
@@ -32,7 +32,7 @@ export function* execSql(
   if (!session.ready) yield* session.untilReady();
   const open = session.database(database);
   const { texts } = open.statements;
-  const text = cacheKey(sql, session.shared.limits.maxCachedTextBytes);
+  const text = cacheKey(sql, session.shared.limits.maxTextBytesHere);
   const statement = text === undefined ? undefined : texts.take(text);
   const cursor = new ParameterCursor(parameters);
   if (statement === undefined) yield* runAll(session, open, sql, text, cursor);

@@ -1,11 +1,11 @@
 import { ParameterCursor } from '../../protocol/parameters.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Statement } from '../../sql/engine.ts';
+import { cacheKey } from '../../sql/statement-cache.ts';
 import type { StatementResult } from '../execution/attempt.ts';
 import type { BegunRead } from '../execution/executor.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
-import { cacheKey } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 
 /** The response for a statement that has no columns. */
@@ -118,6 +118,6 @@ function sharedTextOf(
   { statements }: OpenDatabase,
   request: Query,
 ): string | undefined {
-  if ('sql' in request) return cacheKey(request.sql, shared.limits.maxCachedTextBytes);
+  if ('sql' in request) return cacheKey(request.sql, shared.limits.maxTextBytesHere);
   return statements.prepared.sharedText(request.statement);
 }

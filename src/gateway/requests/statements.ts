@@ -1,9 +1,9 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
+import { cacheKey } from '../../sql/statement-cache.ts';
 import { isPlainRead, mayBePlainRead } from '../reads/read-connection.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Compiled } from '../sessions/session-statements.ts';
-import { cacheKey } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 
 /** Compiles a statement and stores it in the client's session. */
@@ -14,14 +14,14 @@ export function* prepare(session: Session, request: RequestOf<'prepare'>): Steps
   const compiled = yield* request.schema === 0
     ? open.statements.compileOnly(request.sql, 'describe')
     : open.statements.compileFirst(request.sql, 'describe');
-  const { parameterCount, memoryBytes } = compiled.statement;
+  const { parameterCount } = compiled.statement;
+  const sharedText = sharedTextOf(request.sql, compiled, session.shared.limits.maxTextBytesHere);
+  const memoryBytes = compiled.statement.memoryBytes + (sharedText?.length ?? 0);
   session.updateMemory();
   if (!session.memory.mayTake(memoryBytes)) {
     compiled.statement.finalize();
     throw DqliteError.of('clientMemoryFull');
   }
-  const { maxCachedTextBytes } = session.shared.limits;
-  const sharedText = sharedTextOf(request.sql, compiled, maxCachedTextBytes);
   const statement = open.statements.prepared.add(compiled.statement, memoryBytes, sharedText);
   session.updateMemory();
   // Wait if necessary, because the response may reveal a schema change that is not committed yet.

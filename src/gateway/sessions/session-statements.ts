@@ -2,11 +2,11 @@ import { DqliteError } from '../../base/errors.ts';
 import { isBlankFrom } from '../../base/sql-statements.ts';
 import type { Connection, Prepared, Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
+import type { StatementCaches } from '../../sql/statement-cache.ts';
+import { StatementCache } from '../../sql/statement-cache.ts';
 import type { Executor, Purpose } from '../execution/executor.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import { PreparedStatements } from '../statements/prepared-statements.ts';
-import type { StatementCaches } from '../statements/statement-cache.ts';
-import { StatementCache } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 
 /** The result of compiling SQL text that was not empty, so that `statement` is always set. */

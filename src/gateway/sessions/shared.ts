@@ -4,6 +4,7 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, DropReport } from '../../sql/engine.ts';
+import { StatementCaches } from '../../sql/statement-cache.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import type { AuditEvent, Identity, Login } from '../ports/access.ts';
 import type { CloneState, ClusterView } from '../ports/cluster-view.ts';
@@ -19,7 +20,6 @@ import { FollowerReads } from '../reads/follower-reads.ts';
 import { LeaderProof, type ReadProof } from '../reads/leader-proof.ts';
 import { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { MainThreadBudget } from '../statements/main-thread-budget.ts';
-import { StatementCaches } from '../statements/statement-cache.ts';
 import type { StatementObserver } from '../statements/statement-observer.ts';
 import { LeaderMonitor } from '../waiting/leader-monitor.ts';
 import { MemoryQueue } from '../waiting/memory-queue.ts';
@@ -165,18 +165,9 @@ export class Shared {
       limitMs: limits.leaderWaitMs,
     });
     this.budget = new MainThreadBudget(limits.budgetMs);
-    this.statementCaches = new StatementCaches({
-      perSession: limits.maxCachedStatementsPerSession,
-      total: limits.maxCachedStatements,
-      maxTextBytes: limits.maxCachedTextBytes,
-      maxStatementBytes: limits.maxCachedStatementBytes,
-    });
+    this.statementCaches = new StatementCaches(limits.statementCacheBytes);
     this.readConnectionBudget = new ReadConnectionBudget(
-      {
-        perDatabase: limits.maxReadConnectionsPerDatabase,
-        total: limits.maxReadConnections,
-        statements: limits.maxCachedStatementsPerReadConnection,
-      },
+      { perDatabase: limits.maxReadConnectionsPerDatabase, total: limits.maxReadConnections },
       this.statementCaches,
     );
   }

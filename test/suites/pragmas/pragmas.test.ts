@@ -24,7 +24,9 @@ const [short, long, moved] = ['none', 'long', 'all'].map((moving) => harnessWith
 
 /** The alternatives to a new statement on the main thread, where reads share a connection. */
 const paths = Object.entries({
-  'on its own connection, uncached': { harness: harnessWith('none', { maxCachedTextBytes: 0 }) },
+  'on its own connection, uncached': {
+    harness: harnessWith('none', { statementCacheBytes: 0, maxReadConnectionsPerDatabase: 0 }),
+  },
   'prepared once': { harness: short, prepares: true },
   'replayed before a long statement': { harness: long },
   'in concurrent transactions': {

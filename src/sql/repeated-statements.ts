@@ -1,7 +1,7 @@
-import type { Statement } from '../../sql/engine.ts';
-import { keyOf } from '../../sql/statement-text.ts';
-import type { KeptStatements } from '../../sql/thread/replay.ts';
+import type { Statement } from './engine.ts';
 import { StatementCache, type StatementCaches } from './statement-cache.ts';
+import { keyOf } from './statement-text.ts';
+import type { KeptStatements } from './thread/replay.ts';
 
 /**
  * Caches the statements that a session uses to replay its concurrent transactions, since compiling
@@ -10,16 +10,13 @@ import { StatementCache, type StatementCaches } from './statement-cache.ts';
  */
 export class RepeatedStatements implements KeptStatements {
   readonly #cache: StatementCache;
-  readonly #maxTextBytes: number;
 
   constructor(caches: StatementCaches) {
     this.#cache = new StatementCache(caches);
-    this.#maxTextBytes = caches.limits.maxTextBytes;
   }
 
   take(sql: Uint8Array): Statement | undefined {
-    const text = this.#keyOf(sql);
-    return text === undefined ? undefined : this.#cache.take(text);
+    return this.#cache.take(keyOf(sql));
   }
 
   giveBack(statement: Statement): void {
@@ -27,15 +24,11 @@ export class RepeatedStatements implements KeptStatements {
     // throws, whereas `clearBindings` would call into the failed engine.
     statement.reset();
     if (statement.parameterCount > 0) statement.clearBindings();
-    this.#cache.giveBack(this.#keyOf(statement.sql), statement);
+    this.#cache.giveBack(keyOf(statement.sql), statement);
   }
 
   /** Drops the cached statements. They are freed when the SQL connection closes. */
   close(): void {
     this.#cache.close();
-  }
-
-  #keyOf(sql: Uint8Array): string | undefined {
-    return sql.length > this.#maxTextBytes ? undefined : keyOf(sql);
   }
 }
