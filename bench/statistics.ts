@@ -5,7 +5,7 @@
  * Usage: node --import=tsx bench/statistics.ts [--starts N] [--rounds N] [--reads N]
  */
 
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -13,6 +13,7 @@ import { startDaemon } from '../test/support/daemon.ts';
 import { SqlConnection } from '../test/support/sql-connection.ts';
 import { ask } from '../test/support/web-client.ts';
 import { request } from '../test/support/wire.ts';
+import { preciseCpuTimeUs } from './machine/processes.ts';
 
 const { values } = parseArgs({
   options: {
@@ -41,23 +42,18 @@ async function startServer(hasStatistics: boolean) {
     INSERT INTO t SELECT value, hex(randomblob(50)) FROM generate_series(1, ${rowCount})`);
   for (const connection of connections) await connection.call(request.prepare(pointRead));
   const { processId } = JSON.parse((await ask(`http://${server.address}/api/status`)).body);
-  const tasks = `/proc/${processId}/task`;
-  const cpuNs = (): number =>
-    readdirSync(tasks)
-      .map((task) => Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, 'utf8'), 10))
-      .reduce((sum, ns) => sum + ns);
   return {
     /** Returns the server's CPU time per read, in microseconds. */
     async measure(make: (id: number) => Buffer): Promise<number> {
       const reads = Number(values.reads);
-      const before = cpuNs();
+      const before = preciseCpuTimeUs(processId);
       let sent = 0;
       await Promise.all(
         connections.map(async (connection) => {
           while (sent < reads) await connection.call(make(((sent++ * 7919) % rowCount) + 1));
         }),
       );
-      return (cpuNs() - before) / 1000 / reads;
+      return (preciseCpuTimeUs(processId) - before) / reads;
     },
     async stop(): Promise<void> {
       for (const connection of connections) connection.close();

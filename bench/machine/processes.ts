@@ -1,11 +1,19 @@
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 
 const tickUs = 1_000_000 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
 /** Returns the total CPU time of all threads of a process. */
 export function cpuTimeUs(processId: number): number {
   return usOf(fieldsOf(`/proc/${processId}/stat`));
+}
+
+/** Like `cpuTimeUs`, but finer than a clock tick. It leaves out the threads that have exited. */
+export function preciseCpuTimeUs(processId: number): number {
+  const tasks = `/proc/${processId}/task`;
+  return readdirSync(tasks)
+    .map((task) => Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, 'utf8'), 10) / 1000)
+    .reduce((sum, us) => sum + us);
 }
 
 /**

@@ -34,18 +34,21 @@ const asOwner = isRoot ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--
  * @throws Error if PostgreSQL is not installed
  */
 export function postgres(): Contestant {
+  const { version } = installation();
+  buildGo(load, ['-modfile=postgres.mod', '-tags', 'postgres', '.']);
+  return { name: `PostgreSQL ${version}`, load, start: startPostgres };
+}
+
+function installation(): { version: number; programs: string } {
   const version = Math.max(...(existsSync(versions) ? readdirSync(versions) : []).map(Number));
   const programs = join(versions, String(version), 'bin');
   if (!existsSync(join(programs, 'initdb'))) throw new Error('run: apt install postgresql');
-  buildGo(load, ['-modfile=postgres.mod', '-tags', 'postgres', '.']);
-  return {
-    name: `PostgreSQL ${version}`,
-    load,
-    start: (surroundings) => startCluster(programs, surroundings),
-  };
+  return { version, programs };
 }
 
-async function startCluster(programs: string, surroundings: Surroundings): Promise<RunningCluster> {
+/** Starts the primary and its standbys. */
+export async function startPostgres(surroundings: Surroundings): Promise<RunningCluster> {
+  const { programs } = installation();
   const members = await threeMembers(surroundings);
   const run = (program: string, ...args: string[]): string =>
     execFileSync('env', [...asOwner, join(programs, program), ...args], {
