@@ -2,6 +2,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { restartNeeded } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Random } from '../base/random.ts';
+import { sleep } from '../base/sleep.ts';
 import { SuspensionMeter } from '../base/suspensions.ts';
 import type { CommittedRange } from './committed-log.ts';
 import type {
@@ -487,7 +488,7 @@ export class Driver implements TransportEvents {
    * retrying in a loop that never yields.
    */
   async #replaceLostSnapshot({ index }: SnapshotMeta): Promise<void> {
-    await new Promise<void>((resolve) => this.#deps.clock.after(reopenDelayMs, resolve));
+    await sleep(this.#deps.clock, reopenDelayMs);
     if (this.#raft?.snapshot?.index === index) this.filesDamaged();
   }
 

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { type ConnectOptions, connect, type Database } from '../../packages/client/src/index.ts';
 import type { ServerSettings } from '../embedded/index.ts';
 import { ClusterDirectory } from './cluster-directory.ts';
@@ -83,7 +84,7 @@ export class TestCluster {
     for (const end = performance.now() + electionTimeoutMs; performance.now() < end; ) {
       const leader = this.servers.find((server) => server.isLeader && this.#hasMajority(server));
       if (leader !== undefined) return leader;
-      await new Promise((resolve) => setTimeout(resolve, pollMs));
+      await pause(pollMs);
     }
     throw new Error(
       'there is no leader: more than half of the servers must be running and able to reach each other',

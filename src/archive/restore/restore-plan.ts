@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { Archive } from '../format/archive.ts';
 import { type ClockEpoch, clockEpochsOf } from '../format/clock-jumps.ts';
 import { type Holder, holderOf } from '../format/holder.ts';
@@ -143,7 +144,7 @@ export async function planRestore(
     if (beforeMs <= extent.completeMs || !mayGrow) {
       return { ...plan, epoch: await chooseEpoch(plan, beforeMs) };
     }
-    await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
+    await sleep(clock, retryMs);
   }
 }
 

@@ -3,11 +3,6 @@ import type { Clock, Timer } from '../../base/clock.ts';
 /** The minimum delay after a failure. */
 const retryMs = 1000;
 
-/** Resolves after `delayMs`. */
-export function sleep(clock: Clock, delayMs: number): Promise<void> {
-  return new Promise((resolve) => void clock.after(delayMs, resolve));
-}
-
 /** Runs a task periodically until `stop` is called. Runs never overlap. */
 export class PeriodicTask {
   readonly #clock: Clock;

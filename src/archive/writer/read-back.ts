@@ -1,9 +1,9 @@
 import type { Index } from '../../base/ids.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { Chain } from '../format/chain.ts';
 import type { LogName, MarkName, SnapshotName } from '../format/names.ts';
 import { Damage, isEncrypted, Unreadable } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
-import { sleep } from './periodic-task.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 
 /** A smaller object counts as this size, so that the rate limit also bounds the request rate. */

@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Index, Instant } from '../../base/ids.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { Snapshot } from '../../raft/types.ts';
 import type { Archive } from '../format/archive.ts';
 import type { Chain } from '../format/chain.ts';
@@ -8,7 +9,6 @@ import { MissingObject } from '../format/packing.ts';
 import { findAnchor } from './continuity.ts';
 import type { PackedPiece } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
-import { sleep } from './periodic-task.ts';
 import type { TimelinePlan } from './timeline-planner.ts';
 
 export interface SnapshotUploadDependencies {

@@ -1,7 +1,9 @@
 import type { Command } from 'commander';
 import { Failure } from '../../base/errors.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { Load } from '../../observe/load.ts';
 import type { Status } from '../../observe/status.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { ctrlC, readKeys } from '../keys.ts';
 import { print, type Terminal } from '../output/terminal.ts';
@@ -55,7 +57,7 @@ async function watch(terminal: Terminal, options: RunningServerOptions): Promise
   terminal.out.write(enterScreen);
   try {
     while (!stopped.signal.aborted) {
-      await pause(intervalMs, stopped.signal);
+      await sleep(nodeClock, intervalMs, stopped.signal);
       const lines = await poller.take().catch(failureLines);
       const { columns = 100, rows = 40 } = terminal.out as { columns?: number; rows?: number };
       const shown = lines.slice(0, rows - 1).map((line) => line.slice(0, columns));
@@ -71,7 +73,7 @@ async function watch(terminal: Terminal, options: RunningServerOptions): Promise
 async function printOnce(terminal: Terminal, options: RunningServerOptions): Promise<void> {
   const poller = new Poller(terminal, options);
   await poller.take();
-  await pause(intervalMs, undefined);
+  await sleep(nodeClock, intervalMs);
   await print(terminal, `${(await poller.take()).join('\n')}\n`);
 }
 
@@ -114,14 +116,4 @@ class Poller {
 function failureLines(error: unknown): string[] {
   if (!(error instanceof Failure || error instanceof ClientError)) throw error;
   return [error.message];
-}
-
-function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms);
-    signal?.addEventListener('abort', () => {
-      clearTimeout(timer);
-      resolve();
-    });
-  });
 }

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
 import type { Sighting } from '../../wire/queries/listed-servers.ts';
@@ -86,7 +87,7 @@ export class Formation {
       signal.throwIfAborted();
       const way = await this.#round();
       if (way !== undefined) return way;
-      await new Promise<void>((resolve) => void this.#deps.clock.after(pauseMs, resolve));
+      await sleep(this.#deps.clock, pauseMs);
     }
   }
 

@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
+import { sleep } from '../../base/sleep.ts';
 import { type MoveRules, moveRefusal } from '../../protocol/milestones.ts';
 import type { Report } from '../../protocol/report.ts';
 import type { Sender, Transition } from '../../raft/events.ts';
@@ -180,7 +181,7 @@ export class MovedMembers {
     this.#searching = true;
     const { clock, limits, listed, self } = this.#deps;
     while (this.#isLost()) {
-      await new Promise<void>((resolve) => void clock.after(limits.searchIntervalMs, resolve));
+      await sleep(clock, limits.searchIntervalMs);
       if (!this.#isLost()) break;
       const others = (await listed()).filter((address) => address !== self.address);
       await Promise.all(others.map((address) => this.#probeAddress(address)));

@@ -2,6 +2,7 @@ import type { Readable } from 'node:stream';
 import { isLocal } from '../../base/address.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Instant, ServerId } from '../../base/ids.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { Sender, Transition } from '../../raft/events.ts';
 import type { Configuration } from '../../raft/types.ts';
 import { type Introduction, mayBeAt } from './introduction.ts';
@@ -185,7 +186,7 @@ export class PeerVetting {
   async #untilNextRound(): Promise<void> {
     const { clock, limits } = this.#deps;
     const waitMs = this.#askedAt + limits.askIntervalMs - clock.now();
-    if (waitMs > 0) await new Promise<void>((resolve) => void clock.after(waitMs, resolve));
+    if (waitMs > 0) await sleep(clock, waitMs);
     this.#askedAt = clock.now();
   }
 

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import { IdleSessions, type SessionTarget } from './idle-sessions.ts';
 import type { Links } from './links.ts';
@@ -74,7 +75,7 @@ export class LeaderSessions {
         reason = message === errorTable.notLeader.message ? 'no leader was found in time' : message;
       }
       if (performance.now() > deadline) throw DqliteError.of('notLeader', reason);
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await pause(pauseMs);
     }
   }
 }

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
+import { sleep } from '../../base/sleep.ts';
 import { Upload, UploadQueue, uploadBytes } from './upload-queue.ts';
 
 /** How long a client may sit on memory that others are waiting for. */
@@ -120,7 +121,7 @@ export class ClientMemory {
   /** Resolves once `delaysRead` returns false. */
   async untilReadsMayStart(): Promise<void> {
     while (this.delaysRead()) {
-      await new Promise<void>((resolve) => this.#clock.after(unsentPollMs, resolve));
+      await sleep(this.#clock, unsentPollMs);
     }
   }
 

@@ -1,4 +1,5 @@
 import { createHmac, randomBytes } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { PasswordHash } from './password-hash.ts';
 
 /**
@@ -101,10 +102,6 @@ class DigestCache {
     const [oldest] = this.#digests;
     if (this.#digests.size > maxRemembered && oldest !== undefined) this.#digests.delete(oldest);
   }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 function withResolvers<T>() {

@@ -1,5 +1,7 @@
+import { setMaxListeners } from 'node:events';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { DiskSpace } from '../../raft/ports.ts';
 import { DiskFullError } from '../errors.ts';
 
@@ -15,15 +17,15 @@ export class Space implements DiskSpace {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #listeners: (() => void)[] = [];
-  /** One callback for each retry delay in progress. Calling it ends that delay immediately. */
-  readonly #pauses = new Set<() => void>();
+  readonly #givenUp = new AbortController();
   /** The number of `retryWhileFull` calls that are waiting for space. */
   #waiting = 0;
-  #givenUp = false;
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;
+    // Every waiting operation listens to the signal.
+    setMaxListeners(0, this.#givenUp.signal);
   }
 
   get lacking(): boolean {
@@ -35,8 +37,7 @@ export class Space implements DiskSpace {
   }
 
   giveUp(): void {
-    this.#givenUp = true;
-    for (const end of this.#pauses) end();
+    this.#givenUp.abort();
   }
 
   /**
@@ -44,14 +45,15 @@ export class Space implements DiskSpace {
    * or after `giveUp`. A failed attempt must not leave anything behind.
    */
   async retryWhileFull<T>(work: () => Promise<T>): Promise<T> {
+    const { signal } = this.#givenUp;
     try {
       return await work();
     } catch (error) {
-      if (this.#givenUp || !(error instanceof DiskFullError)) throw error;
+      if (signal.aborted || !(error instanceof DiskFullError)) throw error;
       this.#enter(error);
     }
     for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, lastPauseMs)) {
-      await this.#pause(pauseMs);
+      await sleep(this.#clock, pauseMs, signal);
       try {
         const result = await work();
         this.#leave();
@@ -59,7 +61,7 @@ export class Space implements DiskSpace {
       } catch (error) {
         // Rethrow if the server is shutting down or the disk has failed. The process is about to
         // exit in both cases, so there is no need to clear the `lacking` flag first.
-        if (this.#givenUp || !(error instanceof DiskFullError)) throw error;
+        if (signal.aborted || !(error instanceof DiskFullError)) throw error;
       }
     }
   }
@@ -81,18 +83,5 @@ export class Space implements DiskSpace {
 
   #notify(): void {
     for (const listener of this.#listeners) listener();
-  }
-
-  #pause(pauseMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const end = (): void => {
-        this.#pauses.delete(end);
-        timer.cancel();
-        resolve();
-      };
-      const timer = this.#clock.after(pauseMs, end);
-      this.#pauses.add(end);
-      if (this.#givenUp) end();
-    });
   }
 }

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** With three groups of voters, the two that are not saving their state still form a quorum. */
 export const groupCount = 3;
@@ -47,7 +48,7 @@ export class MemberTurns {
       const sinceTurnMs = (clock.wallMs() + position * turnMs) % roundMs;
       if (sinceTurnMs < turnMs) return;
       const delayMs = Math.min(roundMs - sinceTurnMs, pollMs);
-      await new Promise<void>((resolve) => clock.after(delayMs, resolve));
+      await sleep(clock, delayMs);
     }
   }
 }

@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { nextTurn } from '../../base/next-turn.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { Entry } from '../../raft/types.ts';
 import { weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 import { entryHeaderBytes } from '../log/segment.ts';
@@ -85,7 +86,7 @@ export class SnapshotPace {
         if (restMs < minPauseMs) {
           await nextTurn(clock);
         } else {
-          await new Promise<void>((next) => clock.after(Math.min(restMs, maxPauseMs), next));
+          await sleep(clock, Math.min(restMs, maxPauseMs));
           restMs = 0;
         }
       }

@@ -1,6 +1,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { removalNotice } from '../../../base/removal-notice.ts';
+import { sleep } from '../../../base/sleep.ts';
 import type { Report } from '../../../protocol/report.ts';
 import type { Sender, Transition } from '../../../raft/events.ts';
 import type { Member } from '../../../wire/queries/cluster.ts';
@@ -12,7 +13,6 @@ import {
   isLeftOut,
   type Lookout,
   leaderlessMs,
-  pause,
 } from './clone-guard.ts';
 
 export interface AddressCorrectionDependencies {
@@ -51,7 +51,7 @@ export async function keepAddressCurrent(
     leader !== undefined && addressIn(configuration.servers, identity) === identity.address;
   let lastWarning: string | undefined;
   for (;;) {
-    await pause(clock, leaderlessMs, signal);
+    await sleep(clock, leaderlessMs, signal);
     if (signal.aborted) return;
     const { next, warning }: Outcome = isInPlace(raft.consensus.latest)
       ? { next: 'rest' }

@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { hostOf } from '../../../base/address.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
+import { sleep } from '../../../base/sleep.ts';
 import type { CloneState } from '../../../gateway/ports/cluster-view.ts';
 import type { Report } from '../../../protocol/report.ts';
 import type { Transition } from '../../../raft/events.ts';
@@ -114,7 +115,7 @@ export class CloneGuard {
   /** Resolves once this server may take part, which a clone never may. Rejects on abort. */
   async untilCleared(signal: AbortSignal): Promise<void> {
     for (let pauseMs = 0; this.because !== undefined && !signal.aborted; pauseMs = unsureMs) {
-      await pause(this.#deps.clock, this.#verdict.kind === 'unsure' ? pauseMs : undefined, signal);
+      await sleep(this.#deps.clock, this.#verdict.kind === 'unsure' ? pauseMs : Infinity, signal);
       if (!signal.aborted) await this.#adopt(await this.#check(askTimeoutMs, signal));
     }
     signal.throwIfAborted();
@@ -136,7 +137,7 @@ export class CloneGuard {
         throw new StartFailure(this.advice);
       }
       await raftState.until((transition) => isLeftOut(transition, identity.id));
-      await pause(this.#deps.clock, leaderlessMs, signal);
+      await sleep(this.#deps.clock, leaderlessMs, signal);
       isDue = isLeftOut(raft.consensus.latest, identity.id);
     }
   }
@@ -216,18 +217,4 @@ export function isLeftOut({ configuration, leader }: Transition, self: bigint): 
     leader === undefined &&
     configuration.servers.some(({ id, role }) => id === self && role !== 'spare')
   );
-}
-
-/** Resolves after `ms`, if that is given, or on abort. */
-export function pause(clock: Clock, ms: number | undefined, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      timer?.cancel();
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = ms === undefined ? undefined : clock.after(ms, end);
-    if (signal.aborted) end();
-    else signal.addEventListener('abort', end);
-  });
 }

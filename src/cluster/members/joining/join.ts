@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { DqliteError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { removalNotice } from '../../../base/removal-notice.ts';
@@ -82,7 +83,7 @@ async function moveAsLeader(deps: JoinDependencies, signal: AbortSignal): Promis
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    await pause(pauseMs);
   }
 }
 
@@ -110,6 +111,6 @@ async function askLeader(
       }
       lastWarning = error.message;
     }
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    await pause(pauseMs);
   }
 }
