@@ -229,6 +229,7 @@ t.test('the core knows undo only as a recorder of writes', (t) => {
 const sharedWithClient = {
   base: [
     'address',
+    'backoff',
     'error-table',
     'errors',
     'failed-transaction',

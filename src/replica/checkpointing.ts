@@ -1,3 +1,4 @@
+import { backoffMs } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
@@ -54,7 +55,7 @@ export const readAheadAfterMs = 1000;
  */
 export const maxWaitMs = 30_000;
 /** The delay before a failed checkpoint is retried, which doubles with each failure. */
-const retryDelayMs = { first: 500, max: 8000 };
+const backoff = { firstMs: 500, maxMs: 8000 };
 /**
  * After a checkpoint, the new on-disk locations of pages are recorded in chunks of this many per
  * event loop turn. One chunk takes a few tenths of a millisecond.
@@ -76,7 +77,7 @@ export class Checkpointing {
   readonly #onCapacity: () => void;
   #timeout: Timer | undefined;
   #retry: Timer | undefined;
-  #retryDelayMs = retryDelayMs.first;
+  #retries = 0;
 
   /** @param onCapacity called whenever writers may no longer have to wait for a checkpoint */
   constructor(deps: CheckpointingDependencies, freed: FreedPages, onCapacity: () => void) {
@@ -165,7 +166,7 @@ export class Checkpointing {
       },
       placed: (changes) => {
         isPlaced = true;
-        this.#retryDelayMs = retryDelayMs.first;
+        this.#retries = 0;
         // A snapshot from the leader has since replaced all databases, so these page locations
         // refer to an obsolete file.
         if (restores !== this.#restores) return changes.release();
@@ -184,8 +185,7 @@ export class Checkpointing {
     this.#unblockWriters(store.changedPages);
     const { dirtyPages, maxFrames } = store.memory;
     if (retryCheckpoint === undefined || dirtyPages <= maxFrames * fullShare.open) return;
-    this.#retry = clock.after(this.#retryDelayMs, retryCheckpoint);
-    this.#retryDelayMs = Math.min(2 * this.#retryDelayMs, retryDelayMs.max);
+    this.#retry = clock.after(backoffMs(backoff, this.#retries++), retryCheckpoint);
   }
 
   #followLater(versions: readonly VersionOf[], changes: NewLocations): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
+import { backoffMs } from '../base/backoff.ts';
 import { needsRestart } from '../base/errors.ts';
 import type { Status } from '../observe/status.ts';
 import { Daemon } from './daemon.ts';
@@ -10,10 +11,6 @@ import { isDamage } from './repair-files.ts';
 const stopAfterDamageMs = 60_000;
 /** Damage that recurs points to a failing disk, so the pause between restarts doubles up to `maxMs`. */
 const repairPause = { firstMs: 1000, maxMs: 10 * 60_000 };
-
-function doubled(pauseMs: number): number {
-  return Math.min(repairPause.maxMs, Math.max(repairPause.firstMs, 2 * pauseMs));
-}
 
 /**
  * Wraps a `Daemon`, and restarts it when it has a problem that only startup can solve. If its history
@@ -34,7 +31,7 @@ export class RestartingDaemon {
   /** Set from when damage is reported until the daemon that reported it has stopped. */
   #repairTimer: NodeJS.Timeout | undefined;
   #repairedAt = Number.NEGATIVE_INFINITY;
-  #pauseMs = 0;
+  #pauses = 0;
 
   /** See `Daemon.start`. */
   static async start(deps: DaemonDependencies): Promise<RestartingDaemon> {
@@ -98,10 +95,10 @@ export class RestartingDaemon {
         return await this.#start(true);
       } catch (error) {
         if (!isDamage(error)) throw error;
-        this.#pauseMs = doubled(this.#pauseMs);
-        const fields = { err: error, afterMs: this.#pauseMs };
+        const afterMs = backoffMs(repairPause, this.#pauses++);
+        const fields = { err: error, afterMs };
         this.#deps.logger.error(fields, 'the server cannot repair its files, and will try again');
-        await pause(this.#pauseMs, undefined, { signal }).catch(() => {});
+        await pause(afterMs, undefined, { signal }).catch(() => {});
       }
     }
   }
@@ -113,10 +110,11 @@ export class RestartingDaemon {
     }
     if (this.#stopping.signal.aborted || this.#repairTimer !== undefined) return;
     const recurs = performance.now() - this.#repairedAt < repairPause.maxMs;
-    this.#pauseMs = recurs ? doubled(this.#pauseMs) : 0;
-    const fields = { err: error, afterMs: this.#pauseMs };
+    if (!recurs) this.#pauses = 0;
+    const afterMs = recurs ? backoffMs(repairPause, this.#pauses++) : 0;
+    const fields = { err: error, afterMs };
     this.#deps.logger.error(fields, 'the server is restarting to repair its files');
-    this.#repairTimer = setTimeout(() => this.#renew(error), this.#pauseMs);
+    this.#repairTimer = setTimeout(() => this.#renew(error), afterMs);
   }
 
   /** @param damage the reason for the restart, if that is a damaged file */

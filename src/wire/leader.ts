@@ -1,3 +1,4 @@
+import { backoffMs } from '../base/backoff.ts';
 import { anySignal } from '../base/signals.ts';
 import type { Route } from '../protocol/relay.ts';
 import { ClientError, NoLeaderError } from './client-error.ts';
@@ -11,15 +12,10 @@ import { refusalOf } from './socket.ts';
 export { ServerList } from './server-list.ts';
 
 /**
- * The initial backoff between rounds of leader discovery. It doubles each round, up to
- * `maxPauseMs`.
- */
-const firstPauseMs = 20;
-/**
- * The maximum backoff between rounds of leader discovery. It is short compared with a failover,
+ * The backoff between rounds of leader discovery. Its maximum is short compared with a failover,
  * which takes at least 300 ms, so the client still finds the new leader promptly.
  */
-const maxPauseMs = 250;
+const backoff = { firstMs: 20, maxMs: 250 };
 /**
  * The timeout for one round of leader discovery. A server that does not respond in time is queried
  * again in the next round.
@@ -107,8 +103,7 @@ export async function connectToLeader(
 ): Promise<Connection> {
   const startedAt = performance.now();
   const relayProblems = new Map<string, string>();
-  let pauseMs = firstPauseMs;
-  for (;;) {
+  for (let retries = 0; ; retries++) {
     const responses: LeaderReplies = new Map();
     const round = { servers, suspect, responses, relayProblems };
     const leader = await askAll(round, signal);
@@ -128,11 +123,10 @@ export async function connectToLeader(
       throw noLeader(round, undefined);
     }
     try {
-      await pause(pauseMs, signal);
+      await pause(backoffMs(backoff, retries), signal);
     } catch (error) {
       throw noLeader(round, error);
     }
-    pauseMs = Math.min(2 * pauseMs, maxPauseMs);
   }
 }
 

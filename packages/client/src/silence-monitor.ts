@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../src/base/backoff.ts';
 import { connectToLeader, type ServerList } from '../../../src/wire/leader.ts';
 import type { ConnectionPool } from './connection-pool.ts';
 
@@ -8,10 +9,10 @@ import type { ConnectionPool } from './connection-pool.ts';
  */
 const silenceMs = 500;
 /**
- * The maximum interval between checks for an unresponsive leader. If a check finds that the leader
- * has not changed, the waiting calls are merely slow, so the interval grows, up to this limit.
+ * The interval between checks for an unresponsive leader. If a check finds that the leader
+ * has not changed, the waiting calls are merely slow, so the interval grows.
  */
-const maxPauseMs = 30_000;
+const backoff = { firstMs: silenceMs, maxMs: 30_000 };
 /** The timeout for asking the cluster who the leader is. */
 const queryTimeoutMs = 5000;
 
@@ -30,7 +31,7 @@ export class SilenceMonitor {
   readonly #pool: ConnectionPool;
   readonly #ask: () => Promise<unknown>;
   #timer: NodeJS.Timeout | undefined;
-  #pauseMs = silenceMs;
+  #silentChecks = 0;
   #isStopped = false;
 
   /** Watches connections to the leader, and closes them if another server has become leader. */
@@ -61,12 +62,12 @@ export class SilenceMonitor {
    */
   #begin(): void {
     if (this.#isStopped) return;
-    this.#timer ??= setTimeout(() => void this.#check(), this.#pauseMs);
+    this.#timer ??= setTimeout(() => void this.#check(), backoffMs(backoff, this.#silentChecks));
   }
 
   async #check(): Promise<void> {
     const isSilent = this.#pool.silentMs >= silenceMs;
-    this.#pauseMs = isSilent ? Math.min(2 * this.#pauseMs, maxPauseMs) : silenceMs;
+    this.#silentChecks = isSilent ? this.#silentChecks + 1 : 0;
     if (isSilent) await this.#ask();
     this.#timer = undefined;
     if (this.#pool.isBusy) this.#begin();

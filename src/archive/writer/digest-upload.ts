@@ -1,14 +1,14 @@
+import { backoffMs } from '../../base/backoff.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Index, Instant } from '../../base/ids.ts';
 import type { ServerDigests } from '../format/page-digests.ts';
 import type { Timeline } from '../format/timeline.ts';
 
 /**
- * The initial interval between digest uploads. It doubles up to `maxPauseMs`, so that a new
- * archive gets its first digests quickly and a long-lived one does not accumulate too many.
+ * The interval between digest uploads. It doubles, so that a new archive gets its first digests
+ * quickly and a long-lived one does not accumulate too many.
  */
-const firstPauseMs = 2000;
-const maxPauseMs = 600_000;
+const backoff = { firstMs: 2000, maxMs: 600_000 };
 
 export interface DigestUploadDependencies {
   /**
@@ -29,13 +29,13 @@ export class DigestUpload {
   /** Digests that are held back until the archived log has reached their index. */
   #waiting: ServerDigests | undefined;
   #lastIndex = 0 as Index;
-  #pauseMs = firstPauseMs;
+  #uploads = 0;
   #notBefore: Instant;
 
   constructor(deps: DigestUploadDependencies, timeline: Timeline) {
     this.#deps = deps;
     this.#timeline = timeline;
-    this.#notBefore = (deps.clock.now() + firstPauseMs) as Instant;
+    this.#notBefore = (deps.clock.now() + backoff.firstMs) as Instant;
   }
 
   /** Makes digests due even without new writes, because the earlier ones will expire. */
@@ -57,7 +57,6 @@ export class DigestUpload {
     await this.#timeline.writeDigests(digests, wallClockMs());
     this.#waiting = undefined;
     this.#lastIndex = digests.index;
-    this.#pauseMs = Math.min(maxPauseMs, 2 * this.#pauseMs);
-    this.#notBefore = (clock.now() + this.#pauseMs) as Instant;
+    this.#notBefore = (clock.now() + backoffMs(backoff, ++this.#uploads)) as Instant;
   }
 }

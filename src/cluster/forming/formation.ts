@@ -1,3 +1,4 @@
+import { backoffMs } from '../../base/backoff.ts';
 import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Server } from '../../protocol/log.ts';
@@ -33,8 +34,7 @@ export type ClusterEntry = Extract<Step, { readonly kind: 'found' | 'join' }>;
  * The delay after the first round of queries. It doubles after each round, up to
  * `maxPauseMs`, so that servers that start together form their cluster quickly.
  */
-const firstPauseMs = 15;
-const maxPauseMs = 250;
+const backoff = { firstMs: 15, maxMs: 250 };
 
 /**
  * Gets an empty server into a cluster, either by joining the existing one or by bootstrapping a new
@@ -83,11 +83,11 @@ export class Formation {
    * joins.
    */
   async run(signal: AbortSignal): Promise<ClusterEntry> {
-    for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, maxPauseMs)) {
+    for (let round = 0; ; round++) {
       signal.throwIfAborted();
       const way = await this.#round();
       if (way !== undefined) return way;
-      await sleep(this.#deps.clock, pauseMs);
+      await sleep(this.#deps.clock, backoffMs(backoff, round));
     }
   }
 

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import { backoffMs } from '../../base/backoff.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Instant, ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -293,8 +294,10 @@ export class PeerLink {
     if (this.#failures < limits.retriesWithMessages) this.#queue.keepNewest();
     else this.#queue.clear();
     this.#queue.holding = true;
-    const longest = Math.min(limits.firstRetryMs * 2 ** this.#failures, limits.maxRetryMs);
-    this.#failures = Math.min(this.#failures + 1, 16);
+    const longest = backoffMs(
+      { firstMs: limits.firstRetryMs, maxMs: limits.maxRetryMs },
+      this.#failures++,
+    );
     const delayMs = random.int(Math.ceil(longest / 2), longest);
     this.#logger.debug(
       { address: this.#address, delayMs, reason: error.message },

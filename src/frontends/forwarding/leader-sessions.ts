@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { backoffMs } from '../../base/backoff.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import { IdleSessions, type SessionTarget } from './idle-sessions.ts';
 import type { Links } from './links.ts';
@@ -8,8 +9,8 @@ import { WireSession } from './wire-session.ts';
 /** How long clients wait for a leader. */
 export const leaderWaitMs = 15_000;
 
-/** The cap on the exponential backoff between attempts to reach the leader. */
-const maxPauseMs = 50;
+/** The backoff between attempts to reach the leader. */
+const backoff = { firstMs: 2, maxMs: 50 };
 
 /** A pool of sessions on the leader, which may be this server or another one. */
 export class LeaderSessions {
@@ -62,7 +63,7 @@ export class LeaderSessions {
 
   async #open({ database, identity }: SessionTarget): Promise<WireSession> {
     const deadline = performance.now() + leaderWaitMs;
-    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, maxPauseMs)) {
+    for (let retries = 0; ; retries++) {
       let reason = '';
       try {
         const { credentials } = this.#links;
@@ -75,7 +76,7 @@ export class LeaderSessions {
         reason = message === errorTable.notLeader.message ? 'no leader was found in time' : message;
       }
       if (performance.now() > deadline) throw DqliteError.of('notLeader', reason);
-      await pause(pauseMs);
+      await pause(backoffMs(backoff, retries));
     }
   }
 }

@@ -1,13 +1,13 @@
 import { setMaxListeners } from 'node:events';
+import { backoffMs } from '../../base/backoff.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { DiskSpace } from '../../raft/ports.ts';
 import { DiskFullError } from '../errors.ts';
 
-/** The retry delay on a full device, which doubles from the first value up to the last. */
-const firstPauseMs = 100;
-const lastPauseMs = 2000;
+/** The retry delay on a full device. */
+const backoff = { firstMs: 100, maxMs: 2000 };
 
 /**
  * Retries operations that hit a full device until they succeed. In the meantime, `lacking` is true
@@ -52,8 +52,8 @@ export class Space implements DiskSpace {
       if (signal.aborted || !(error instanceof DiskFullError)) throw error;
       this.#enter(error);
     }
-    for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, lastPauseMs)) {
-      await sleep(this.#clock, pauseMs, signal);
+    for (let retries = 0; ; retries++) {
+      await sleep(this.#clock, backoffMs(backoff, retries), signal);
       try {
         const result = await work();
         this.#leave();

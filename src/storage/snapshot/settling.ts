@@ -1,3 +1,4 @@
+import { backoffMs } from '../../base/backoff.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Entry } from '../../raft/types.ts';
 import { type Footprint, isOversized, minSettledBytes, wouldShrink } from './snapshot-policy.ts';
@@ -6,7 +7,7 @@ import { type Footprint, isOversized, minSettledBytes, wouldShrink } from './sna
  * The pause before a directory is measured. Each round removes the files that the previous one made
  * obsolete. Files that outlast `quickRounds` are retained for a reader, so the pause then doubles.
  */
-const pause = { minMs: 5000, maxMs: 3_600_000, quickRounds: 4 };
+const pause = { firstMs: 5000, maxMs: 3_600_000, quickRounds: 4 };
 /** A server is busy if its log grows by this fraction of the data during one pause. */
 const busyShare = 1 / 32;
 
@@ -57,14 +58,11 @@ export class Settling {
     if (!this.isActive && this.#deps.dataBytes() < minSettledBytes) return;
     const doublings = Math.max(0, this.#rounds - pause.quickRounds);
     this.#recentBytes = 0;
-    this.#timer = this.#deps.clock.after(
-      Math.min(pause.maxMs, pause.minMs * 2 ** doublings),
-      () => {
-        this.#timer = undefined;
-        // The store reports a disk failure by itself.
-        this.#settle().catch(() => {});
-      },
-    );
+    this.#timer = this.#deps.clock.after(backoffMs(pause, doublings), () => {
+      this.#timer = undefined;
+      // The store reports a disk failure by itself.
+      this.#settle().catch(() => {});
+    });
   }
 
   stop(): void {
