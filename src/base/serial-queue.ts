@@ -7,4 +7,9 @@ export class SerialQueue {
     this.#last = result.catch(() => {});
     return result;
   }
+
+  /** Resolves once the jobs that are queued now have ended, even if they fail. */
+  async idle(): Promise<void> {
+    await this.#last;
+  }
 }

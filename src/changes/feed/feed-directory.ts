@@ -1,5 +1,6 @@
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { inSlices, stepWork, type Work } from '../../runtime/slices/time-slice.ts';
 import { changesDirectoryName } from '../../storage/directory/file-names.ts';
 import { createDirectory } from '../../storage/disk/create-directory.ts';
@@ -36,7 +37,7 @@ export class FeedDirectory implements SegmentDirectory {
   readonly #queues: Promise<void>[] = [];
   #lastFile = 0;
   #hasFeeds = false;
-  #saved: Promise<void> = Promise.resolve();
+  readonly #saves = new SerialQueue();
 
   /** @param directory the data directory */
   constructor(directory: string, onFailure: SegmentDirectory['onFailure']) {
@@ -105,10 +106,9 @@ export class FeedDirectory implements SegmentDirectory {
    * but reports errors to `onFailure`.
    */
   save(feeds: () => readonly OpenFeed[]): Promise<void> {
-    this.#saved = this.#saved
-      .then(() => this.#saveNow(feeds()))
+    return this.#saves
+      .run(() => this.#saveNow(feeds()))
       .catch((error: unknown) => this.onFailure(join(this.#path, indexName), error));
-    return this.#saved;
   }
 
   async #saveNow(feeds: readonly OpenFeed[]): Promise<void> {

@@ -1,6 +1,7 @@
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import {
   isOutdated,
   type Memory,
@@ -44,7 +45,7 @@ export class MilestoneTracker {
   #lineage: readonly Start[];
   /** The members whose milestone names the start of the process that is connected now. */
   readonly #current = new Set<ServerId>();
-  #writing: Promise<unknown> = Promise.resolve();
+  readonly #writes = new SerialQueue();
 
   /**
    * Reads the record, and adds this start to it.
@@ -136,7 +137,7 @@ export class MilestoneTracker {
   /** Saves the latest milestones. */
   async close(): Promise<void> {
     this.#observe();
-    await (this.#current.size > 0 ? this.#save() : this.#writing);
+    await (this.#current.size > 0 ? this.#save() : this.#writes.idle());
   }
 
   /** A start without an index makes no claim about the past, so it begins a new lineage. */
@@ -184,11 +185,9 @@ export class MilestoneTracker {
       this.#record = withLineage(this.#record);
       return true;
     };
-    const written = this.#writing.then(write).catch((error: unknown) => {
+    return this.#writes.run(write).catch((error: unknown) => {
       logger.warn({ err: error }, 'cannot write the milestones to the data directory');
       return false;
     });
-    this.#writing = written;
-    return written;
   }
 }

@@ -1,5 +1,6 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import type { PasswordHash } from './password-hash.ts';
 
 /**
@@ -46,7 +47,7 @@ export class PasswordChecks {
   readonly #busy = new Set<string>();
   /** The caches hold HMACs of passwords, which are useless without this per-process key. */
   readonly #key = randomBytes(32);
-  #last: Promise<void> = Promise.resolve();
+  readonly #queue = new SerialQueue();
 
   constructor(compare: ComparePassword) {
     this.#compare = compare;
@@ -65,7 +66,7 @@ export class PasswordChecks {
     this.#busy.add(source);
     const { promise, resolve } = withResolvers<PasswordVerdict>();
     this.#pending.set(digest, promise);
-    this.#last = this.#last.then(async () => {
+    void this.#queue.run(async () => {
       const startedAt = performance.now();
       const verdict = await this.#compare(attempt.password, stored).then(
         (isRight) => (isRight ? 'right' : 'wrong'),

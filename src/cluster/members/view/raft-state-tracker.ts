@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Listeners } from '../../../base/listeners.ts';
 import type { Logger } from '../../../base/logger.ts';
+import { SerialQueue } from '../../../base/serial-queue.ts';
 import type { Transition } from '../../../raft/events.ts';
 import type { Identity } from '../../../storage/directory/app-files.ts';
 import type { DataDirectory } from '../../../storage/directory/directory.ts';
@@ -18,7 +19,7 @@ export class RaftStateTracker {
   readonly changes = new Listeners();
   #transition: Transition | undefined;
   #waiting: { until: (transition: Transition) => boolean; resolve: () => void }[] = [];
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writes = new SerialQueue();
 
   constructor(identity: Identity, directory: DataDirectory, logger: Logger) {
     this.#identity = identity;
@@ -67,7 +68,7 @@ export class RaftStateTracker {
 
   /** Resolves once the current member list has been written to the data directory. */
   written(): Promise<void> {
-    return this.#writing;
+    return this.#writes.idle();
   }
 
   #log(transition: Transition, before: Transition | undefined, sameMembers: boolean): void {
@@ -103,9 +104,11 @@ export class RaftStateTracker {
     // After an address change, this server only counts as a member once the configuration has its
     // new address.
     const isMember = servers.some(({ id, address }) => id === self && address === own);
-    this.#writing = this.#writing
-      .then(() => this.#directory.writeCluster(servers))
-      .then(() => (isMember ? this.#directory.markJoining(false) : undefined))
+    this.#writes
+      .run(async () => {
+        await this.#directory.writeCluster(servers);
+        if (isMember) await this.#directory.markJoining(false);
+      })
       .catch((error: unknown) => {
         this.#logger.warn({ err: error }, 'cannot write the member list to the data directory');
       });

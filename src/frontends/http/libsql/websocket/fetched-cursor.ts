@@ -1,4 +1,5 @@
 import { PassThrough } from 'node:stream';
+import { SerialQueue } from '../../../../base/serial-queue.ts';
 import { enclosed, joined, type Text } from '../../../../formats/long-text.ts';
 import type { ClientSession } from '../../../forwarding/client-session.ts';
 import type { HeldMemory } from '../../held-memory.ts';
@@ -21,7 +22,7 @@ export class FetchedCursor {
   /** The incomplete start of the next entry. */
   #rest = '';
   #hasEnded = false;
-  #lastFetch: Promise<unknown> = Promise.resolve();
+  readonly #fetches = new SerialQueue();
 
   constructor(
     session: ClientSession,
@@ -47,14 +48,14 @@ export class FetchedCursor {
    * @param memory accounts for the response
    */
   fetch(maxCount: number, memory: HeldMemory): Promise<Text> {
-    const response = this.#lastFetch.then(() => this.#next(maxCount, memory));
-    this.#lastFetch = response.catch(() => this.abort());
+    const response = this.#fetches.run(() => this.#next(maxCount, memory));
+    response.catch(() => this.abort());
     return response;
   }
 
   /** Waits for pending fetches, and then lets the rest of the batch run, skipping its reads. */
   async close(): Promise<void> {
-    await this.#lastFetch;
+    await this.#fetches.idle();
     this.abort();
   }
 

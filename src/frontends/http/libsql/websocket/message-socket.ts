@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
+import { SerialQueue } from '../../../../base/serial-queue.ts';
 import { type Text, writeText } from '../../../../formats/long-text.ts';
 import type { ClientMemory } from '../../../../gateway/sessions/client-memory.ts';
 import { uploadBytes } from '../../../../gateway/sessions/upload-queue.ts';
@@ -78,7 +79,7 @@ export class MessageSocket implements Upgraded {
   #pending = 0;
   #reading: Promise<void> = Promise.resolve();
   /** Serializes sends, so that the frames of two responses are never interleaved. */
-  #sending: Promise<void> = Promise.resolve();
+  readonly #sends = new SerialQueue();
   #isOpen = true;
   #isFinishing = false;
 
@@ -138,9 +139,7 @@ export class MessageSocket implements Upgraded {
 
   /** Resolves when the text has been sent, or can no longer be sent. */
   send(text: Text): Promise<void> {
-    const sent = this.#sending.then(() => this.#sendFrames(text));
-    this.#sending = sent.catch(() => {});
-    return sent;
+    return this.#sends.run(() => this.#sendFrames(text));
   }
 
   close(code: number, reason: string): void {

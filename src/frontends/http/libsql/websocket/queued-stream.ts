@@ -1,3 +1,4 @@
+import { SerialQueue } from '../../../../base/serial-queue.ts';
 import { clientKey, hasNoAccess, type Identity } from '../../../../gateway/ports/access.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
 import { nameOfText } from '../../../../protocol/kinds.ts';
@@ -12,7 +13,7 @@ export class QueuedStream {
   #cursor: FetchedCursor | undefined;
   /** All cursors, including those that are still closing. */
   readonly #cursors = new Set<FetchedCursor>();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #requests = new SerialQueue();
   #queued = 0;
   #isClosing = false;
 
@@ -72,7 +73,7 @@ export class QueuedStream {
     const cursor = this.#cursor;
     this.#cursor = undefined;
     if (cursor === undefined) return;
-    const batch = this.#last;
+    const batch = this.#requests.idle();
     await cursor.close();
     await batch;
     this.#cursors.delete(cursor);
@@ -114,8 +115,12 @@ export class QueuedStream {
 
   #enqueue<T>(work: () => Promise<T> | T): Promise<T> {
     this.#queued++;
-    const result = this.#last.then(work).finally(() => this.#queued--);
-    this.#last = result.catch(() => {});
-    return result;
+    return this.#requests.run(async () => {
+      try {
+        return await work();
+      } finally {
+        this.#queued--;
+      }
+    });
   }
 }
