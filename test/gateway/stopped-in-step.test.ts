@@ -95,6 +95,37 @@ t.test('ordinary work on large values stays on the main thread', async (t) => {
   t.equal(seen.moves, 0);
 });
 
+for (const engine of ['sqlite-wasm', 'wa-sqlite']) {
+  t.test(`common functions move only at their true cost: ${engine}`, async (t) => {
+    const { a, seen } = await open({ limits: { budgetMs: 3 }, wrapEngine: loadEngine(engine) });
+    const elsewhere = await new Harness({ moving: 'none' }).open();
+    const check = async (call, bytes, moves) => {
+      const sql = `SELECT length(x), hex(substr(x, -20)) FROM (SELECT ${call} AS x) WHERE ?1 NOT NULL`;
+      const document = JSON.stringify({ text: 'a'.repeat(bytes) });
+      seen.moves = 0;
+      t.equal(await a.query(sql, document), await elsewhere.query(sql, document), call);
+      t.equal(seen.moves, moves, `${call} of ${bytes} bytes`);
+    };
+    for (const call of [
+      "json_set(?1, '$.n', 1, '$.copy', ?1)",
+      "jsonb_insert(?1, '$.n', 1)",
+      "json_replace(?1, '$.text', ?1)",
+      `json_patch(?1, '{"n":1}')`,
+      "json_object('a', ?1, 'b', ?1)",
+      'json_quote(?1)',
+      "concat_ws(',', ?1, ?1)",
+      'unhex(hex(?1))',
+    ])
+      await check(call, 50_000, 0);
+    // These results exceed the main thread's limit on values in the second case.
+    for (const call of ["printf('%s %s', ?1, ?1)", 'hex(?1)', 'quote(CAST(?1 AS BLOB))']) {
+      await check(call, 50_000, 0);
+      await check(call.replace('?1', '?1 || ?1'), 400_000, 1);
+    }
+    await check('json_patch(?1, ?1)', 50_000, 1);
+  });
+}
+
 t.test('an integrity check never reports a stop as damage', async (t) => {
   for (let minBudgetChecks = 1; minBudgetChecks < 30; minBudgetChecks += 4) {
     const { a } = await open({ limits: { minBudgetChecks } });

@@ -32,6 +32,8 @@ export interface FunctionLocation {
   readonly index: number;
   /** True for an auxiliary function of FTS5, which has a different C signature. */
   readonly isAuxiliary: boolean;
+  /** True if this is the step of an aggregate or window function. */
+  readonly isAggregate: boolean;
 }
 
 /** What the server has to know about a build's private structures. See private-layout.ts. */
@@ -69,7 +71,9 @@ export function findFunctions(
     const isAuxiliary = layout === auxiliaryLayout;
     const isFunction = listed.has(name) || /^sqlite_\w+$/.test(name);
     if (isFunction && table.get(index)?.length === (isAuxiliary ? 5 : 3)) {
-      locations.push({ name, index, isAuxiliary });
+      // `xFinalize` follows the step function.
+      const isAggregate = !isAuxiliary && words[start + layout.functionAt + 1] !== 0;
+      locations.push({ name, index, isAuxiliary, isAggregate });
     }
   };
   for (let start = 0; start < staticEnd / 4; start++) {

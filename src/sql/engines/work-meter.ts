@@ -26,19 +26,56 @@ const costs = {
 const stepsPerTick = 25;
 
 /**
- * The functions whose cost is known: at most one pass over the arguments for each byte outside the
- * largest one, as when `instr` searches a document for a word. Every other function is taken to be
- * quadratic in its input, so omitting one here is safe. It only moves to an SQL thread sooner.
+ * The worst case of a function, which is a number of passes over all its arguments: one for each
+ * byte of the arguments in `patterns`.
  */
-const knownFunctions: ReadonlySet<string> = new Set(
-  `abs avg count max min nullif round sum total typeof
-  first_value last_value nth_value
-  concat glob group_concat instr length like lower ltrim octet_length replace rtrim string_agg
-  substr substring trim unicode upper
-  -> ->> json json_array json_array_length json_extract json_group_array json_group_object
-  json_object json_remove json_type json_valid jsonb jsonb_array jsonb_extract jsonb_group_array
-  jsonb_group_object jsonb_object jsonb_remove`.split(/\s+/),
-);
+interface FunctionCost {
+  /**
+   * See metered-function.wat. `unknown` also limits the memory that the function may use, and
+   * `formats` is for a function that may overlook the limit on the length of its result.
+   */
+  readonly wrapper: 'known' | 'formats' | 'unknown';
+  /** A bit for each argument, starting with the lowest. The bits repeat after 32 arguments. */
+  readonly patterns: number;
+  /** True if the largest argument does not count, as when `instr` searches a document for a word. */
+  readonly exceptLargest?: boolean;
+}
+
+/**
+ * A function that is not listed below is taken to be quadratic in its input, so omitting one is
+ * safe. It only moves to an SQL thread sooner.
+ */
+const unknownCost: FunctionCost = { wrapper: 'unknown', patterns: ~0 };
+
+const functionCosts: ReadonlyMap<string, FunctionCost> = new Map([
+  ...costing(
+    { wrapper: 'known', patterns: 0 },
+    `abs char concat concat_ws first_value group_concat hex lag last_value lead length lower max min
+    nth_value nullif octet_length quote randomblob round string_agg subtype substr substring typeof
+    unicode unistr unistr_quote upper
+    json_array json_error_position json_group_array json_group_object json_object json_quote json_valid
+    jsonb_array jsonb_group_array jsonb_group_object jsonb_object`,
+  ),
+  ...costing({ wrapper: 'formats', patterns: 0 }, 'format printf'),
+  ...costing(
+    { wrapper: 'known', patterns: ~0, exceptLargest: true },
+    `glob instr like ltrim replace rtrim trim unhex
+    -> ->> json json_array_length json_extract json_remove json_type jsonb jsonb_extract jsonb_remove`,
+  ),
+  // Every second argument is a path or a patch. The values between the paths are only copied.
+  ...costing(
+    { wrapper: 'known', patterns: 0xaaaa_aaaa },
+    `json_array_insert json_insert json_patch json_replace json_set
+    jsonb_array_insert jsonb_insert jsonb_patch jsonb_replace jsonb_set`,
+  ),
+]);
+
+/** These aggregates do no more for a row than one VM step can, so they need no wrapper. */
+const plainAggregates: ReadonlySet<string> = new Set('avg count max min sum total'.split(' '));
+
+function costing(cost: FunctionCost, names: string): [string, FunctionCost][] {
+  return names.split(/\s+/).map((name) => [name, cost]);
+}
 
 /** The decisions that the meter asks for. `connection` is a `sqlite3 *`. */
 export interface WorkChecks {
@@ -117,13 +154,19 @@ export class WorkMeter {
 
   /** Puts the meter in front of SQLite's functions. */
   wrap(locations: readonly FunctionLocation[]): void {
-    const unknown = new Set(
-      locations.filter(({ name }) => !knownFunctions.has(name)).map(({ index }) => index),
-    );
-    for (const [index, { isAuxiliary }] of new Map(locations.map((one) => [one.index, one]))) {
-      const imports = { ...this.#exports, run: this.#table.get(index) };
+    const metered = locations.filter((one) => !(one.isAggregate && plainAggregates.has(one.name)));
+    const costAt = new Map<number, FunctionCost>();
+    for (const { index, name } of metered) {
+      // Functions that share an implementation must agree on its cost.
+      const cost = functionCosts.get(name) ?? unknownCost;
+      costAt.set(index, (costAt.get(index) ?? cost) === cost ? cost : unknownCost);
+    }
+    for (const [index, { isAuxiliary }] of new Map(metered.map((one) => [one.index, one]))) {
+      const { exceptLargest = false, patterns, wrapper } = costAt.get(index) ?? unknownCost;
+      const run = this.#table.get(index);
+      const imports = { ...this.#exports, run, patterns, exceptLargest: Number(exceptLargest) };
       const wrappers = instantiate(isAuxiliary ? 'meteredAuxiliary' : 'meteredFunction', imports);
-      this.#table.set(index, unknown.has(index) ? wrappers.unknown : wrappers.known);
+      this.#table.set(index, wrappers[wrapper]);
     }
   }
 }

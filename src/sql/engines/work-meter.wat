@@ -13,7 +13,7 @@
   (import "js" "allocationsPerCheck" (global $allocationsPerCheck i32))
   (import "js" "largeBytes" (global $largeBytes i32))
   (import "js" "largeGrowthBytes" (global $largeGrowthBytes i32))
-  (import "js" "unknownValueBytes" (global $unknownValueBytes f64))
+  (import "js" "unknownValueBytes" (global $unknownValueBytes i32))
   (import "js" "maxValueBytes" (global $maxValueBytes i32))
 
   (import "js" "progress" (func $progress (param $connection i32) (result i32)))
@@ -108,10 +108,12 @@
           (i32.const 0)
           (i32.and (local.get $flags) (i32.const {flags.MEM_Zero}))))))
 
-  ;; Charges for a call in advance. Returns 1 if it may run, and 0 after reporting an interrupt.
+  ;; Charges for a call in advance. Returns 1 if it may run, and 0 after reporting an interrupt. The
+  ;; last two parameters are those of a `FunctionCost`.
   (func (export "admits")
-    (param $context i32) (param $count i32) (param $values i32) (param $isKnown i32) (result i32)
-    (local $size f64) (local $total f64) (local $largest f64) (local $work f64)
+    (param $context i32) (param $count i32) (param $values i32) (param $patterns i32) (param $exceptLargest i32)
+    (result i32)
+    (local $size f64) (local $total f64) (local $largest f64) (local $passes f64) (local $work f64)
     (block $allSeen
       (loop $nextArgument
         (br_if $allSeen (i32.eqz (local.get $count)))
@@ -119,15 +121,15 @@
         (local.set $size
           (call $sizeOf (i32.load (i32.add (local.get $values) (i32.shl (local.get $count) (i32.const 2))))))
         (local.set $total (f64.add (local.get $total) (local.get $size)))
-        (local.set $largest (f64.max (local.get $largest) (local.get $size)))
+        (if (f64.gt (local.get $size) (local.get $largest))
+          (then (local.set $largest (local.get $size))))
+        (if (i32.and (i32.shr_u (local.get $patterns) (local.get $count)) (i32.const 1))
+          (then (local.set $passes (f64.add (local.get $passes) (local.get $size)))))
         (br $nextArgument)))
-    (local.set $work (f64.mul (f64.mul (local.get $total) (local.get $total)) (f64.const 0.5)))
-    (if (local.get $isKnown)
-      (then
-        (local.set $work
-          (f64.min
-            (local.get $work)
-            (f64.mul (local.get $total) (f64.sub (local.get $total) (local.get $largest)))))))
+    (if (local.get $exceptLargest)
+      (then (local.set $passes (f64.sub (local.get $passes) (local.get $largest)))))
+    (local.set $work
+      (f64.mul (local.get $total) (f64.min (local.get $passes) (f64.mul (local.get $total) (f64.const 0.5)))))
     (global.set $hasRefused (i32.const 0))
     (if (result i32)
       (call $spend (f64.add (local.get $work) (f64.mul (local.get $total) (global.get $workPerByte))))
@@ -138,23 +140,30 @@
   (func (export "makeCheckDue")
     (global.set $work (global.get $workPerCheck)))
 
-  ;; The allocator bounds an unknown function, so it gets the normal limit on the length of values
-  ;; (SQLITE_LIMIT_LENGTH, 0). Some versions of printf() silently return NULL at that limit. Returns
-  ;; the limit to restore.
-  (func (export "enterUnknown") (param $context i32) (result i32)
-    (global.set $unknownCalls (i32.add (global.get $unknownCalls) (i32.const 1)))
+  ;; Gives a function the normal limit on the length of values (SQLITE_LIMIT_LENGTH, 0), because some
+  ;; versions of printf() silently return NULL at that limit. The allocator bounds the function
+  ;; instead. Returns the limit to restore.
+  (func $liftLimit (export "liftLimit") (param $context i32) (result i32)
     (call $setLimit (call $connectionOf (local.get $context)) (i32.const 0) (global.get $maxValueBytes)))
 
-  (func (export "leaveUnknown") (param $context i32) (param $limit i32)
-    (global.set $unknownCalls (i32.sub (global.get $unknownCalls) (i32.const 1)))
+  ;; Restores the limit, and stops the statement if the result is longer than $resultBytes.
+  (func $restoreLimit (export "restoreLimit") (param $context i32) (param $limit i32) (param $resultBytes i32)
     (drop (call $setLimit (call $connectionOf (local.get $context)) (i32.const 0) (local.get $limit)))
     (call $leave (local.get $context))
-    ;; A zeroblob is a large result without allocating.
     (if
       (f64.gt
         (call $sizeOf (i32.load offset={offsets.sqlite3_context.pOut} (local.get $context)))
-        (global.get $unknownValueBytes))
+        (f64.convert_i32_u (local.get $resultBytes)))
       (then (drop (call $stopsCall (local.get $context) (i32.const 1))))))
+
+  (func (export "enterUnknown") (param $context i32) (result i32)
+    (global.set $unknownCalls (i32.add (global.get $unknownCalls) (i32.const 1)))
+    (call $liftLimit (local.get $context)))
+
+  (func (export "leaveUnknown") (param $context i32) (param $limit i32)
+    (global.set $unknownCalls (i32.sub (global.get $unknownCalls) (i32.const 1)))
+    ;; A zeroblob is a large result without allocating.
+    (call $restoreLimit (local.get $context) (local.get $limit) (global.get $unknownValueBytes)))
 
   ;; Never trust the result of a function that was refused memory.
   (func $leave (export "leave") (param $context i32)
