@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { declarations } from '../../scripts/build/types.mjs';
+import { licenses } from '../../scripts/build.mjs';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const here = join(root, 'packages/client');
@@ -27,7 +28,7 @@ const withoutTexts = {
 };
 
 async function buildModule(file, format) {
-  await build({
+  const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: ['packages/client/src/index.ts'],
     outfile: join(dist, file),
@@ -38,12 +39,18 @@ async function buildModule(file, format) {
     plugins: [withoutTexts],
     // Do not minify: Node.js prints the source line of an uncaught error, however long it is.
     minify: false,
+    metafile: true,
     logLevel: 'warning',
   });
+  return Object.keys(metafile.inputs);
 }
 
 rmSync(dist, { recursive: true, force: true });
-await Promise.all([buildModule('index.js', 'esm'), buildModule('index.cjs', 'cjs')]);
+const [inputs] = await Promise.all([
+  buildModule('index.js', 'esm'),
+  buildModule('index.cjs', 'cjs'),
+]);
 const { client } = declarations();
 for (const file of ['index.d.ts', 'index.d.cts']) writeFileSync(join(dist, file), client);
 copyFileSync(join(root, 'LICENSE'), join(dist, 'LICENSE'));
+writeFileSync(join(dist, 'LICENSES'), licenses(root, inputs));

@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { Logger } from '../base/logger.ts';
 
 /** The events of the audit trail, which are documented in `docs/reference/security.md`. */
@@ -33,7 +34,7 @@ export class Audit {
   readonly #logger: Logger;
   readonly #counts = new Map<AuditEventName, number>(auditEvents.map((name) => [name, 0]));
   /** When each client was last logged, keyed by name and address. */
-  readonly #seen = new Map<string, number>();
+  readonly #seen = new LRUCache<string, number>({ max: maxSeen });
   #secondBeganAt = 0;
   #lines = 0;
   #omitted = 0;
@@ -65,7 +66,6 @@ export class Audit {
       this.#count('connected');
       return;
     }
-    if (this.#seen.size >= maxSeen) this.#seen.clear();
     this.#seen.set(who, now);
     this.record('connected', client);
   }

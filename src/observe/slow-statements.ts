@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { SlowStatement } from '../gateway/ports/slow-statement.ts';
 
 /** The statistics of one SQL statement that has been slow at least once. */
@@ -21,15 +22,13 @@ const maxKept = 100;
  * Keeps a server's recent slow statements, so that operators can see them without reading the log.
  */
 export class SlowStatements {
-  /** In LRU order, with the most recently slow statement last. */
-  readonly #texts = new Map<string, SlowText>();
+  readonly #texts = new LRUCache<string, SlowText>({ max: maxKept });
 
   add(statement: SlowStatement): void {
     const { database, durationMs, sql } = statement;
     if (sql === undefined) return;
     const key = `${database}\n${sql}`;
     const before = this.#texts.get(key);
-    this.#texts.delete(key);
     this.#texts.set(key, {
       database,
       sql,
@@ -39,8 +38,6 @@ export class SlowStatements {
       lastAt: Date.now(),
       last: statement,
     });
-    const [oldest] = this.#texts.keys();
-    if (this.#texts.size > maxKept && oldest !== undefined) this.#texts.delete(oldest);
   }
 
   /** Returns the slow statements, by descending total time. */

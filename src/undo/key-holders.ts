@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 
@@ -19,7 +20,7 @@ export class KeyHolders {
   /** True once a row has taken a key that a row has had before. */
   hasReuse = false;
   readonly #handovers: RowMap;
-  readonly #cache = new Map<string, Tenure[]>();
+  readonly #cache = new LRUCache<string, Tenure[]>({ max: maxCachedKeys });
 
   constructor(file: RowFile) {
     this.#handovers = new RowMap(file);
@@ -53,7 +54,6 @@ export class KeyHolders {
       [number, to] = [previous, commit - 1];
       if (previous < 0 && leftBy !== null) tenures.push({ row: leftBy, from: 0, to });
     }
-    if (this.#cache.size >= maxCachedKeys) this.#cache.clear();
     this.#cache.set(key, tenures);
     return tenures;
   }

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { LRUCache } from 'lru-cache';
 import { hostOf } from '../base/address.ts';
 import type { Route } from '../protocol/relay.ts';
 import { ClientError } from './client-error.ts';
@@ -21,7 +22,7 @@ import { type Dial, dialSocket } from './socket.ts';
 /** How long a review waits for a server before it treats that server as down. */
 const reviewMs = 3000;
 /** The cluster that this process last found behind each list of given addresses. */
-const lastFound = new Map<string, ClusterIdentity>();
+const lastFound = new LRUCache<string, ClusterIdentity>({ max: maxNames });
 
 /**
  * Admits a connection only if its server proves that it belongs to the cluster, because any address
@@ -106,11 +107,8 @@ export class ClusterGuard implements Guard {
   }
 
   #know(cluster: ClusterIdentity): void {
-    const list = this.#given.join();
     this.#known = cluster;
-    lastFound.delete(list);
-    lastFound.set(list, cluster);
-    if (lastFound.size > maxNames) lastFound.delete([...lastFound.keys()][0] ?? '');
+    lastFound.set(this.#given.join(), cluster);
   }
 
   /** While DNS is down, a new client continues with the cluster that an earlier one has found. */

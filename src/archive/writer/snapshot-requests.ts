@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 import type { Maintenance } from './maintenance.ts';
@@ -20,7 +21,7 @@ interface Request {
  */
 export class SnapshotRequests {
   readonly #clock: Clock;
-  readonly #requests = new Map<string, Request>();
+  readonly #requests = new LRUCache<string, Request>({ max: maxRequests });
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -34,8 +35,6 @@ export class SnapshotRequests {
   /** Registers a request unless it is known, and returns true if it has been fulfilled. */
   poll(id: string): boolean {
     if (!this.#requests.has(id)) this.#requests.set(id, { receivedAt: this.#clock.now() });
-    const [oldest = ''] = this.#requests.keys();
-    if (this.#requests.size > maxRequests) this.#requests.delete(oldest);
     return this.#requests.get(id)?.isDone === true;
   }
 

@@ -1,10 +1,8 @@
+import { LRUCache } from 'lru-cache';
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 
-/**
- * The maximum number of peers whose last warning time is remembered. Beyond that number, all the
- * times are forgotten, which may let a few extra warnings through.
- */
+/** The maximum number of peers whose last warning time is remembered. */
 const maxRemembered = 1024;
 
 /**
@@ -13,7 +11,7 @@ const maxRemembered = 1024;
 export class WarningLimit {
   readonly #clock: Clock;
   readonly #intervalMs: number;
-  readonly #last = new Map<bigint, Instant>();
+  readonly #last = new LRUCache<bigint, Instant>({ max: maxRemembered });
 
   constructor(clock: Clock, intervalMs: number) {
     this.#clock = clock;
@@ -25,7 +23,6 @@ export class WarningLimit {
     const now = this.#clock.now();
     const last = this.#last.get(peer);
     if (last !== undefined && now - last < this.#intervalMs) return false;
-    if (this.#last.size >= maxRemembered) this.#last.clear();
     this.#last.set(peer, now);
     return true;
   }

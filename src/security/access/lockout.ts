@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import { hostOf, networkOf, networkOfHost } from '../../base/address.ts';
 import type { Clock } from '../../base/clock.ts';
 import { resolver } from '../../runtime/native/resolver.ts';
@@ -40,9 +41,9 @@ interface Tries {
 export class Lockout {
   #members: readonly string[] = [];
   readonly #deps: LockoutDependencies;
-  readonly #tries = new Recent<Tries>();
+  readonly #tries = new LRUCache<string, Tries>({ max: maxRemembered });
   /** The last time that a client authenticated, per network. */
-  readonly #known = new Recent<number>();
+  readonly #known = new LRUCache<string, number>({ max: maxRemembered });
 
   constructor(deps: LockoutDependencies) {
     this.#deps = deps;
@@ -99,29 +100,5 @@ export class Lockout {
       if (found.some((ip) => networkOfHost(ip) === network)) this.#know(network);
     };
     await Promise.all(this.#members.flatMap((address) => hostOf(address) ?? []).map(check));
-  }
-}
-
-/** A bounded map that evicts the least recently set key. */
-class Recent<V> {
-  readonly #values = new Map<string, V>();
-
-  get size(): number {
-    return this.#values.size;
-  }
-
-  get(key: string): V | undefined {
-    return this.#values.get(key);
-  }
-
-  delete(key: string): void {
-    this.#values.delete(key);
-  }
-
-  set(key: string, value: V): void {
-    this.#values.delete(key);
-    this.#values.set(key, value);
-    const [oldest] = this.#values.keys();
-    if (this.#values.size > maxRemembered && oldest !== undefined) this.#values.delete(oldest);
   }
 }

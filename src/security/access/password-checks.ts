@@ -1,5 +1,6 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
+import { LRUCache } from 'lru-cache';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { PasswordHash } from './password-hash.ts';
 
@@ -39,8 +40,8 @@ export type ComparePassword = (password: string, stored: PasswordHash) => Promis
  */
 export class PasswordChecks {
   readonly #compare: ComparePassword;
-  readonly #right = new DigestCache();
-  readonly #wrong = new DigestCache();
+  readonly #right = new LRUCache<string, true>({ max: maxRemembered });
+  readonly #wrong = new LRUCache<string, true>({ max: maxRemembered });
   /** The queued and running password checks, keyed by an HMAC of the login attempt. */
   readonly #pending = new Map<string, Promise<PasswordVerdict>>();
   /** The (client address, user name) pairs that have a password check pending. */
@@ -56,8 +57,8 @@ export class PasswordChecks {
   /** Checks a password against the user's hash. Never rejects. */
   async check(attempt: LoginAttempt, stored: PasswordHash): Promise<PasswordResult> {
     const digest = this.#digestOf(attempt, stored);
-    if (this.#right.has(digest)) return { verdict: 'right', isNew: false };
-    if (this.#wrong.has(digest)) return { verdict: 'wrong', isNew: false };
+    if (this.#right.get(digest)) return { verdict: 'right', isNew: false };
+    if (this.#wrong.get(digest)) return { verdict: 'wrong', isNew: false };
     const pending = this.#pending.get(digest);
     if (pending !== undefined) return { verdict: await pending, isNew: false };
     const source = `${attempt.client} ${attempt.user}`;
@@ -72,7 +73,8 @@ export class PasswordChecks {
         (isRight) => (isRight ? 'right' : 'wrong'),
         () => 'crowded' as const,
       );
-      if (verdict !== 'crowded') (verdict === 'right' ? this.#right : this.#wrong).add(digest);
+      if (verdict !== 'crowded')
+        (verdict === 'right' ? this.#right : this.#wrong).set(digest, true);
       this.#pending.delete(digest);
       this.#busy.delete(source);
       resolve(verdict);
@@ -85,23 +87,6 @@ export class PasswordChecks {
     return createHmac('sha256', this.#key)
       .update(JSON.stringify([user, password, text]))
       .digest('base64');
-  }
-}
-
-/** An LRU set of digests. */
-class DigestCache {
-  readonly #digests = new Set<string>();
-
-  has(digest: string): boolean {
-    if (!this.#digests.delete(digest)) return false;
-    this.#digests.add(digest);
-    return true;
-  }
-
-  add(digest: string): void {
-    this.#digests.add(digest);
-    const [oldest] = this.#digests;
-    if (this.#digests.size > maxRemembered && oldest !== undefined) this.#digests.delete(oldest);
   }
 }
 

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { JWSSignatureVerificationFailed } from 'jose/errors';
 import { compactVerify } from 'jose/jws/compact/verify';
 import { decodeJwt } from 'jose/jwt/decode';
+import { LRUCache } from 'lru-cache';
 import { DqliteError, UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
@@ -45,7 +46,7 @@ export class Tokens {
   readonly #watch: FileWatcher;
   /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
   readonly #reloads = new SerialQueue();
-  readonly #checked = new Map<string, Identity>();
+  readonly #checked = new LRUCache<string, Identity>({ max: maxRemembered });
   /** The keys that this server used to trust and that have since been removed. */
   readonly #removed = new Set<string>();
   /** The last valid set of keys read from each file. */
@@ -153,8 +154,6 @@ export class Tokens {
     const tokenId = createHash('sha256').update(token).digest('base64url').slice(0, 22);
     const identity = new TokenIdentity(grant, isValid, tokenId);
     this.#checked.set(token, identity);
-    const [oldest] = this.#checked.keys();
-    if (this.#checked.size > maxRemembered && oldest !== undefined) this.#checked.delete(oldest);
     return identity;
   }
 }

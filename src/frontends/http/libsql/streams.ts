@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import type { ServerId } from '../../../base/ids.ts';
 import { hasNoAccess, holderKey } from '../../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../../gateway/ports/limits.ts';
@@ -77,8 +78,8 @@ export class Streams {
    * that state. That happens if the baton was issued before the state was known, or had no room for
    * the stored SQL.
    */
-  readonly #resting = new Map<string, Resting>();
-  readonly #used = new Set<string>();
+  readonly #resting = new LRUCache<string, Resting>({ max: maxRemembered });
+  readonly #used = new LRUCache<string, true>({ max: maxRemembered });
   /**
    * The open streams, keyed by their `usedBaton`. A client that presents such a baton again has not
    * received the latest response, so it can never continue the stream.
@@ -144,7 +145,7 @@ export class Streams {
     this.#waiting.delete(id);
     this.#spare.delete(id);
     this.#resting.delete(id);
-    if (content !== undefined) forgetOldest(this.#used.add(id));
+    if (content !== undefined) this.#used.set(id, true);
     this.#byUsedBaton.delete(stream.usedBaton ?? '');
     this.#byUsedBaton.set(id, stream);
     stream.usedBaton = id;
@@ -241,7 +242,7 @@ export class Streams {
       const content =
         packContent(opening, { state, texts: stream.texts.all }) ??
         packContent(opening, { state, texts: [] });
-      if (content !== undefined) forgetOldest(this.#resting.set(id, { opening, content }));
+      if (content !== undefined) this.#resting.set(id, { opening, content });
     }
     this.close(stream);
   }
@@ -264,11 +265,6 @@ export class Streams {
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
-}
-
-function forgetOldest(remembered: Set<string> | Map<string, unknown>): void {
-  const [oldest = ''] = remembered.keys();
-  if (remembered.size > maxRemembered) remembered.delete(oldest);
 }
 
 /** Returns the error for a request whose stream no longer exists. */
