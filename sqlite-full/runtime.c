@@ -52,6 +52,16 @@ void dqlited_randomness(int length, void *target) {
   sqlite3_randomness(length, target);
 }
 
+static void (*onEntry)(const char *file);
+static const char *entered;
+
+// From now on, reports each change of the user's file whose code runs. See entries.h.
+void EXPORT(dqlited_watch_entries)(void (*callback)(const char *)) { onEntry = callback, entered = 0; }
+
+void dqlited_enter(const char *file) {
+  if (file != entered && onEntry) onEntry(entered = file);
+}
+
 int sqlite3_os_init(void) {
   // SQLite needs a VFS to initialize. The server replaces this one before it opens a database.
   static sqlite3_vfs placeholder = {.iVersion = 1, .szOsFile = 8, .mxPathname = 512, .zName = ""};

@@ -183,6 +183,8 @@ function compileExtension(source, index, given, scratch) {
   const flags = [
     ...given,
     '-Dsqlite3_randomness=dqlited_randomness',
+    ...['-include', join(home, 'entries.h'), '-finstrument-function-entry-bare'],
+    `-DDQLITED_FILE=${JSON.stringify(basename(source))}`,
     `-ffile-prefix-map=${dirname(source)}=.`,
     `-Dsqlite3_extension_init=${generic}`,
   ];

@@ -13,6 +13,8 @@ export interface LoadedSql {
   readonly trial: Trial;
   /** How long an SQL thread may take to load the code. */
   readonly loadTimeoutMs: number;
+  /** How long a timer may run, so that a statement that waits for its thread still has time. */
+  readonly timerMs: number;
 }
 
 /** The trial may take as long as a statement, but at least this long. */
@@ -39,8 +41,9 @@ export async function loadSql(config: Config): Promise<LoadedSql | undefined> {
   const startedAt = performance.now();
   const trial = await tryForeignCode(compiled, extensions, Math.max(timeoutMs, minTrialMs));
   const trialMs = performance.now() - startedAt;
-  const loadTimeoutMs = Math.max(Math.min(timeoutMs, minTrialMs) / 2, slowdown * trialMs);
-  return { engine: compiled, trial, loadTimeoutMs };
+  const timerMs = Math.min(timeoutMs, minTrialMs) / 2;
+  const loadTimeoutMs = Math.max(timerMs, slowdown * trialMs);
+  return { engine: compiled, trial, loadTimeoutMs, timerMs };
 }
 
 export function extensionStatuses({ trial: { modules } }: LoadedSql): ExtensionStatus[] {

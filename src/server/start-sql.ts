@@ -77,6 +77,7 @@ export function startSql(
         {
           engine: ofThreads,
           extensions: loaded?.trial,
+          timerMs: loaded?.timerMs,
           limits,
           pageLimits: store.limits,
           directory,

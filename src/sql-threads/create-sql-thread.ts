@@ -30,7 +30,7 @@ function workerStarter(): (workerData: SqlThreadData | TrialData) => Worker {
     new Worker(program, { name: 'sql', eval: !isSource, workerData, resourceLimits });
 }
 
-const newRunningModule = (): RunningModule => new Int32Array(new SharedArrayBuffer(4));
+const newRunningModule = (): RunningModule => new Int32Array(new SharedArrayBuffer(8));
 
 /**
  * Loads the foreign code on a thread of its own, and returns what it defines.
@@ -81,6 +81,7 @@ export function sqlThreadCreator(
     const running = newRunningModule();
     const runningModule = () => data.extensions?.modules[Atomics.load(running, 0) - 1];
     let isLoading = true;
+    let cFile: string | undefined;
     const start = (extensions: LoadedExtensions | undefined): Worker => {
       const others = new Set(system.threads());
       const started = startWorker({ ...data, extensions, limits, running, slice });
@@ -102,8 +103,10 @@ export function sqlThreadCreator(
           clearInterval(timer);
           events.ready();
         } else if (message.type === 'strayError') {
-          logger.warn({ error: message.text }, 'an extension has thrown outside a statement');
-        } else if (message.type === 'cannotRead') events.cannotRead(message.slot);
+          const { extension, text: error } = message;
+          logger.warn({ extension, error }, 'an extension has failed outside a statement');
+        } else if (message.type === 'entered') cFile = message.file;
+        else if (message.type === 'cannotRead') events.cannotRead(message.slot);
         else events.heard(message);
       });
       started.on('error', (error) => logger.error({ err: error }, 'an SQL thread failed'));
@@ -135,6 +138,7 @@ export function sqlThreadCreator(
         void worker.terminate();
       },
       runningExtension: () => runningModule()?.name,
+      lastCFile: () => (Atomics.load(running, 1) === 1 ? cFile : undefined),
     };
   };
 }

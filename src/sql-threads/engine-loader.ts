@@ -17,7 +17,7 @@ import { WasmEngine } from '../sql/engines/wasm-engine.ts';
 import { runOwn } from '../sql/own-sql.ts';
 import { scratchDatabase } from '../sql/schema-queries.ts';
 import { extensions } from '../sql-extensions/extensions.ts';
-import { withCExtensions } from '../sql-extensions/foreign/c-extensions.ts';
+import { type CEntries, withCExtensions } from '../sql-extensions/foreign/c-extensions.ts';
 import type { ForeignCode } from '../sql-extensions/foreign/foreign-names.ts';
 import { withStandIns } from '../sql-extensions/foreign/stand-ins.ts';
 import type { Definition } from '../sql-extensions/user/definitions.ts';
@@ -137,8 +137,11 @@ export function loadEngine(
 }
 
 /** The SQL of an SQL thread: ours, that of the build's C extensions, and the operator's JavaScript. */
-export function withForeignCode(definitions: readonly Definition[]): SqlExtensions {
-  return withDefinitions(withCExtensions(extensions), definitions);
+export function withForeignCode(
+  definitions: readonly Definition[],
+  entries?: CEntries,
+): SqlExtensions {
+  return withDefinitions(withCExtensions(extensions, undefined, entries), definitions);
 }
 
 /** The SQL of a main thread, which must run the default engine if its SQL threads run foreign code. */

@@ -12,6 +12,7 @@ import {
   type UserCode,
 } from '../sql-extensions/user/definitions.ts';
 import { messageOf } from '../sql-extensions/user/user-code.ts';
+import { type DataFiles, recordingReads, repeatingReads } from './data-files.ts';
 import { locatedFailure } from './failure-location.ts';
 import { type ModuleSources, recordSources, restoreSources } from './module-sources.ts';
 
@@ -39,11 +40,13 @@ export interface ExtensionModule {
 export interface LoadedExtensions {
   readonly modules: readonly ExtensionModule[];
   readonly sources: ModuleSources;
+  readonly dataFiles: DataFiles;
 }
 
 /**
  * A word of shared memory that holds the position of the module whose code a thread is running,
- * counted from 1, or 0. It tells the main thread which one has hung or ended the thread.
+ * counted from 1, or 0. It tells the main thread which one has hung or ended the thread. A second
+ * word is 1 if the current statement has run users' C code.
  */
 export type RunningModule = Int32Array;
 
@@ -61,10 +64,11 @@ export async function loadExtensions(
   // Every `require` of a thread has the same cache.
   const { cache } = createRequire(process.execPath);
   const ours = new Set(Object.keys(cache));
+  const dataFiles: Record<string, Uint8Array> = {};
   for (const file of files) {
     const { digest, path } = identify(file);
     running[0] = modules.length + 1;
-    const own = await run(path).catch((error: unknown) => {
+    const own = await recordingReads(dataFiles, () => run(path)).catch((error: unknown) => {
       throw new UsageError(`--extension ${file} cannot be loaded: ${locatedFailure(error, path)}`);
     });
     const directory = dirname(resolve(file));
@@ -75,20 +79,22 @@ export async function loadExtensions(
     definitions.push(...own);
   }
   running[0] = 0;
-  return { modules, definitions, sources: recorded?.() ?? { files: {}, imports: {} } };
+  return { modules, definitions, dataFiles, sources: recorded?.() ?? { files: {}, imports: {} } };
 }
 
 /**
  * Loads the extensions on an SQL thread. If one fails to load, the thread gets definitions that fail
  * each statement that calls them.
  * @param onFailure called with each such statement
+ * @param stopped the positions of the modules whose timer had to be stopped, which then fail too
  */
 export async function reloadExtensions(
   loaded: LoadedExtensions,
   running: RunningModule,
   onFailure: () => void,
+  stopped: ReadonlySet<number>,
 ): Promise<Definition[]> {
-  const { modules, sources } = loaded.modules.reduce(followLink, loaded);
+  const { dataFiles, modules, sources } = loaded.modules.reduce(followLink, loaded);
   const definitions: Definition[] = [];
   await restoreSources(sources);
   for (const [index, { failure, name, outline, path, required }] of modules.entries()) {
@@ -100,13 +106,17 @@ export async function reloadExtensions(
         if (digestOf(file) !== digest)
           throw new Error(`${file} has changed, so restart the server`);
       }
-      const own = await run(path);
+      const own = await repeatingReads(dataFiles, () => run(path));
       if (JSON.stringify(outlineOf(own)) !== JSON.stringify(outline)) {
         throw new Error('its definitions have changed');
       }
       const announced =
         (code: UserCode): UserCode =>
         (...values) => {
+          if (stopped.has(index + 1)) {
+            onFailure();
+            throw new Error(`a timer of the extension ${name} did not return`);
+          }
           running[0] = index + 1;
           try {
             return code(...values);
@@ -145,6 +155,12 @@ function followLink(
     JSON.parse(JSON.stringify(value).replaceAll(`${from}/`, () => `${to}/`));
   return {
     modules: moved(loaded.modules, gone, directory),
+    dataFiles: Object.fromEntries(
+      Object.entries(loaded.dataFiles).map(([file, bytes]) => [
+        moved(file, gone, directory),
+        bytes,
+      ]),
+    ),
     sources: moved(loaded.sources, pathToFileURL(gone).href, pathToFileURL(directory).href),
   };
 }

@@ -10,6 +10,8 @@ import { sqlThreadLimits } from '../sql/engines/limits.ts';
 import { Lanes } from '../sql/thread/lanes.ts';
 import type { FromSqlThread, ToSqlThread } from '../sql/thread/messages.ts';
 import { transferListOf } from '../sql/thread/running-statement.ts';
+import { CEntries } from '../sql-extensions/foreign/c-extensions.ts';
+import type { Definition } from '../sql-extensions/user/definitions.ts';
 import { messageOf } from '../sql-extensions/user/user-code.ts';
 import { crc } from '../storage/disk/crc.ts';
 import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
@@ -31,13 +33,15 @@ import {
 } from './extension-modules.ts';
 import { SliceGate } from './slice-gate.ts';
 import { statementPriority } from './statement-priority.ts';
-import { containStrayCode } from './stray-code.ts';
+import { attributeCallbacks, containStrayCode, limitTimers, withoutValues } from './stray-code.ts';
 
 /** The startup parameters of an SQL thread. */
 export interface SqlThreadData {
   readonly engine: CompiledEngine;
   /** Undefined if the server has no foreign code. */
   readonly extensions?: LoadedExtensions | undefined;
+  /** How long a timer of an extension may run. */
+  readonly timerMs?: number | undefined;
   readonly running: RunningModule;
   readonly limits: Partial<EngineLimits>;
   readonly pageLimits: PageStoreLimits;
@@ -64,7 +68,9 @@ export type Trial = LoadedExtensions & { readonly foreign: ReturnType<typeof des
 export type SqlWorkerMessage =
   | FromSqlThread
   | { readonly type: 'ready' }
-  | { readonly type: 'strayError'; readonly text: string }
+  | { readonly type: 'strayError'; readonly extension: string | undefined; readonly text: string }
+  /** Names the C file that the second word of `RunningModule` refers to from now on. */
+  | { readonly type: 'entered'; readonly file: string }
   | { readonly type: 'cannotRead'; readonly slot: number };
 
 /** The size of a statement's page cache, in pages. At 4 KiB per page, this is 8 MiB. */
@@ -72,20 +78,39 @@ const cachePages = 2048;
 
 /** The entry point of an SQL thread. */
 async function run(port: MessagePort, data: SqlThreadData): Promise<void> {
-  const { directory, engine, extensions, headroom, limits, pageLimits, running } = data;
+  const { directory, engine, extensions, headroom, limits, pageLimits, running, timerMs } = data;
   system.setThreadPriority(statementPriority);
   const post = (message: SqlWorkerMessage): void => port.postMessage(message);
-  const report = (error: unknown): void =>
-    post({ type: 'strayError', text: (error instanceof Error && error.stack) || messageOf(error) });
+  const runningName = () => extensions?.modules[(running[0] ?? 0) - 1]?.name;
+  const report = (text: string): void =>
+    post({ type: 'strayError', extension: runningName(), text });
   const asOwn =
     extensions === undefined
       ? (work: () => void) => work()
-      : containStrayCode(report, () => extensions.modules[(running[0] ?? 0) - 1]?.name);
+      : containStrayCode((error) => report(withoutValues(error)), runningName);
   let lacksModule = false;
   const onFailure = (): void => {
     lacksModule = true;
   };
-  const definitions = extensions ? await reloadExtensions(extensions, running, onFailure) : [];
+  let definitions: Definition[] = [];
+  if (extensions?.modules.length && timerMs !== undefined) {
+    const stopped = new Set<number>();
+    limitTimers(running, timerMs, (position) => {
+      stopped.add(position);
+      onFailure();
+      report(`a timer did not return within ${Math.round(timerMs)} ms`);
+    });
+    const onLoaded = attributeCallbacks(running);
+    definitions = await reloadExtensions(extensions, running, onFailure, stopped);
+    onLoaded();
+  }
+  let named: string | undefined;
+  const entries = new CEntries((file) => {
+    running[1] = file === undefined ? 0 : 1;
+    if (file === undefined || file === named) return;
+    named = file;
+    post({ type: 'entered', file });
+  });
   const slice = new SliceGate(data.slice);
   const turn = headroom && new LargeHeapTurn(headroom.turn);
   let requestBytes = 0;
@@ -97,7 +122,7 @@ async function run(port: MessagePort, data: SqlThreadData): Promise<void> {
   asOwn(() => {
     const lanes = new Lanes(
       {
-        engine: loadEngine(engine, all, openScratchFile, withForeignCode(definitions))(),
+        engine: loadEngine(engine, all, openScratchFile, withForeignCode(definitions, entries))(),
         hasForeignCode: extensions !== undefined,
         // Another thread may succeed in loading the module.
         isSpent: () => lacksModule,
@@ -114,7 +139,10 @@ async function run(port: MessagePort, data: SqlThreadData): Promise<void> {
       () => threadStore(pageLimits, crc),
     );
     port.on('message', (message: ToSqlThread) => {
-      if (message.type === 'run') requestBytes = message.job.sql.length + message.job.values.length;
+      if (message.type === 'run') {
+        requestBytes = message.job.sql.length + message.job.values.length;
+        entries.forget();
+      }
       asOwn(() => slice.work(() => lanes.handle(message)));
       turn?.end();
     });

@@ -98,6 +98,7 @@ export class SqliteConnection implements CoreConnection {
   shouldStop: StopCheck | undefined;
   deniesSelects = false;
   hasExtensionState = false;
+  hasReachedForeignCode = false;
   /** The first pragma that SQLite compiled for the current statement, if the server emulates it. */
   #emulated: EmulatedPragma | undefined;
   /** The value of `history.statisticsEpoch` when SQLite last loaded the schema. */
@@ -716,6 +717,7 @@ export class SqliteConnection implements CoreConnection {
     const { verdict } = this.core;
     // If this was a query within a step, the outer statement must fail too.
     if (this.core.checks.statement === 0) this.core.verdict = undefined;
+    if (needsThread(verdict)) this.hasReachedForeignCode = true;
     if (verdict !== undefined) return verdict;
     const code = this.core.build.api.sqlite3_extended_errcode(this.pointer);
     if (code === resultCode.notLeader) return DqliteError.of('notLeader');

@@ -300,6 +300,8 @@ export interface Connection {
   guardWrites(isLockedOut: () => boolean): void;
   /** Set once an SQL thread keeps a connection for the same session. See `SqlThreads.keepsSessions`. */
   hasExtensionState: boolean;
+  /** Set when a stand-in for foreign code stops a statement. The executor resets it. */
+  hasReachedForeignCode: boolean;
   /**
    * Resets the statements and blob handles that foreign code has left running after an error. With
    * `transaction`, also rolls back. Removes the progress handler.

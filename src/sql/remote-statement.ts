@@ -30,12 +30,15 @@ export function detailsOf(statement: Statement): StatementDetails {
 export class RemoteStatement implements Statement {
   readonly sql: Uint8Array;
   readonly details: StatementDetails;
+  /** True if compiling it needs foreign code. Otherwise it is merely large. */
+  readonly isForeign: boolean;
   readonly controls = false;
   readonly volatile = false;
   readonly confirms = false;
   readonly repeats = false;
 
-  constructor(sql: Uint8Array, details: StatementDetails) {
+  constructor(sql: Uint8Array, details: StatementDetails, isForeign = false) {
+    this.isForeign = isForeign;
     this.sql = sql;
     this.details = details;
   }

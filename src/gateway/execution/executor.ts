@@ -239,6 +239,8 @@ export class Executor {
     } catch (error) {
       this.#reportFailure(control, error);
       throw error;
+    } finally {
+      this.#context.connection.hasReachedForeignCode = false;
     }
     const { connection, database, transaction } = this.#context;
     transaction.succeeded(control);
@@ -313,11 +315,12 @@ export class Executor {
       const prepared = this.#compileHere(sql, offset, purpose);
       if (prepared !== undefined) return prepared;
     }
+    const isForeign = this.#context.connection.hasReachedForeignCode;
     const inspecting = this.#inspect(sql.subarray(offset));
     const { details, taken } = yield* this.#statement(undefined, inspecting);
     if (details === undefined) throw DqliteError.of('engineRestarted');
     const tail = offset + taken.sql;
-    return { statement: new RemoteStatement(sql.slice(offset, tail), details), tail };
+    return { statement: new RemoteStatement(sql.slice(offset, tail), details, isForeign), tail };
   }
 
   /**
@@ -377,6 +380,8 @@ export class Executor {
     const context = this.#context;
     const { kind } = context.transaction.state;
     const wantsRows = 'text' in call || call.wantsRows;
+    if ('statement' in call && call.statement instanceof RemoteStatement)
+      context.connection.hasReachedForeignCode ||= call.statement.isForeign;
     // PRAGMA optimize may look like a read, but an SQL thread keeps only the changes of a write.
     const analyzes =
       'statement' in call &&

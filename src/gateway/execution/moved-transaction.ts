@@ -86,6 +86,7 @@ export class MovedTransaction implements TransactionThread {
         ...longStatement(context, { sql, ...noParameters }, version, threadRunFor('details')),
         state,
         transaction: transaction.replay.texts,
+        isForeign: connection.hasReachedForeignCode,
       });
       this.#call = yield* startOnThread(context, job, (end) => this.#ran(end));
       this.#version = version;

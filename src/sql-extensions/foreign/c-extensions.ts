@@ -5,6 +5,30 @@ import { cStringLength } from '../../vfs/files/linear-memory.ts';
 import { pointerTo } from './callback-pointer.ts';
 import type { ForeignName } from './foreign-names.ts';
 
+/** Finds out whose C code a statement runs, among the files that users have compiled in. */
+export class CEntries {
+  readonly #onChange: (file: string | undefined) => void;
+  #watch = (): void => {};
+
+  constructor(onChange: (file: string | undefined) => void) {
+    this.#onChange = onChange;
+  }
+
+  watch(core: SqliteCore): void {
+    const { memory, watchEntries } = core.build;
+    const callback = pointerTo(core, 'finish', (file) =>
+      this.#onChange(textAt(memory.bytes, file)),
+    );
+    this.#watch = () => watchEntries?.(callback);
+    this.#watch();
+  }
+
+  forget(): void {
+    this.#watch();
+    this.#onChange(undefined);
+  }
+}
+
 /**
  * Returns `extensions` with those that are compiled into a build of `npm run sqlite`. They are added
  * last, so that their functions replace ours.
@@ -13,6 +37,7 @@ import type { ForeignName } from './foreign-names.ts';
 export function withCExtensions(
   extensions: SqlExtensions,
   report?: (names: ForeignName[], hasState: boolean) => void,
+  entries?: CEntries,
 ): SqlExtensions {
   return {
     ...extensions,
@@ -21,19 +46,19 @@ export function withCExtensions(
       const api = core.build.cExtensions;
       if (api === undefined) return added;
       api.dqlited_before_draw(pointerTo(core, 'finish', () => core.beforeDraw()));
+      entries?.watch(core);
       const definitions = ({ pointer }: CoreConnection): string[] =>
         report === undefined ? [] : takeText(core, api.dqlited_definitions(pointer)).split('\n');
       return {
         addTo(connection) {
           added?.addTo(connection);
           const before = new Set(definitions(connection));
-          let message = 0;
-          // An entry point finds the same database on every connection as in the check at startup.
+          // The session holds no write lock yet.
           connection.file.readOnly = true;
-          connection.file.whileEmpty(() => {
-            message = api.dqlited_add_extensions(connection.pointer);
-          });
+          const message = api.dqlited_add_extensions(connection.pointer);
           connection.file.readOnly = false;
+          // An entry point alone leaves no state that the next connection would not have.
+          entries?.forget();
           if (message !== 0) throw sqlError(takeText(core, message));
           const names = definitions(connection).flatMap((line) => {
             const one = nameOf(line);
@@ -60,8 +85,11 @@ function nameOf(line: string): ForeignName | undefined {
 
 /** Decodes and frees a string that SQLite has allocated. */
 function takeText({ build: { memory } }: SqliteCore, pointer: number): string {
-  const { bytes } = memory;
-  const text = Buffer.from(bytes.buffer, pointer, cStringLength(bytes, pointer)).toString();
+  const text = textAt(memory.bytes, pointer);
   memory.free(pointer);
   return text;
+}
+
+function textAt(bytes: Uint8Array, pointer: number): string {
+  return Buffer.from(bytes.buffer, pointer, cStringLength(bytes, pointer)).toString();
 }

@@ -158,6 +158,8 @@ export interface SqliteBuild {
   readonly staticEnd?: number;
   /** Absent in the same builds. */
   readonly cExtensions?: CExtensionApi;
+  /** `dqlited_watch_entries` in sqlite-full/runtime.c. */
+  readonly watchEntries?: ((callback: number) => void) | undefined;
   /** Absent if the build has no pre-update hook. */
   readonly preupdate?: PreupdateApi;
   /**

@@ -107,11 +107,12 @@ export function instantiateSqliteWasm(
 /** Returns what the builds of `npm run sqlite` say about themselves (see sqlite-full/). */
 function ownLayoutOf(
   exports: WebAssembly.Instance['exports'],
-): Pick<SqliteBuild, 'cExtensions' | 'staticEnd' | 'walkers'> {
+): Pick<SqliteBuild, 'cExtensions' | 'staticEnd' | 'walkers' | 'watchEntries'> {
   if (exports.dqlited_static_end === undefined) return {};
   const read = (name: string): number => (exports[`dqlited_${name}`] as () => number)();
   return {
     cExtensions: functionsOf(exports, cExtensionNames) as CExtensionApi,
+    watchEntries: exports.dqlited_watch_entries as SqliteBuild['watchEntries'],
     staticEnd: read('static_end'),
     walkers: {
       expandSelect: read('select_expander'),

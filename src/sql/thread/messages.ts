@@ -257,8 +257,7 @@ export interface Reason {
 }
 
 /** Builds the final message for a statement that failed without a reply from its thread. */
-export function failure(id: number, name: ErrorName, extension?: string): FromSqlThread {
-  const culprit = extension && `a call to the extension ${extension} did not return`;
+export function failure(id: number, name: ErrorName, culprit?: string): FromSqlThread {
   const { code, wire, message } = DqliteError.of(name, culprit);
   const nothing = { position: undefined, taken: 0, counts: undefined, open: false };
   const left = { hasVersion: false, writing: false, spent: false };

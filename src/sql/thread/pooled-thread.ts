@@ -15,6 +15,8 @@ export interface SqlThread {
   terminate(): void;
   /** Returns the name of the JavaScript extension that the thread is calling, if it is. */
   runningExtension?(): string | undefined;
+  /** Returns the user's C file that the latest statement called last, if it called any. */
+  lastCFile?(): string | undefined;
 }
 
 /** A connection that stays on a thread while the thread runs other jobs. See `Job.lane`. */
@@ -23,6 +25,10 @@ export interface Lane {
   readonly thread: PooledThread;
   /** The session or the job that the lane belongs to. */
   readonly owner: object;
+  /** True during a transaction that has not moved for foreign code. See `LongStatement.isForeign`. */
+  isPlain: boolean;
+  /** True once users' C code has run on the lane's connection. */
+  hasState: boolean;
   /** The open transaction, between its statements, and the spill file that it may have used. */
   parked?: { readonly job: ThreadJob; readonly spill: Spill | undefined } | undefined;
 }

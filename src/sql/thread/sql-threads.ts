@@ -19,6 +19,8 @@ export interface LongStatement
   readonly client: string;
   /** Identifies the session. See `SqlThreads.endSession`. */
   readonly session?: object;
+  /** True if a transaction moves because it has reached foreign code, and not for its length. */
+  readonly isForeign?: boolean;
   readonly database: Database;
   /**
    * The database version that the statement reads. For a write, the changed pages become the next

@@ -9,6 +9,7 @@ import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import { type Connection, type Counts, type Engine, isWrite, type Statement } from '../engine.ts';
+import { sqlError } from '../own-sql.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
 import { isFailedConstraint, needsLockError } from '../sqlite-failures.ts';
@@ -365,6 +366,14 @@ export class StatementRunner {
     running.statement.reset();
     const counts = connection.counts();
     const ended = connection.autocommit;
+    const keepsState = running.failure === undefined && !running.statement.controls;
+    if (keepsState && this.#deps.hasForeignCode && ended === (running.used === this.#transaction)) {
+      // Only the main thread may begin and end a session's transaction, because it holds the lock.
+      this.#stop = sqlError('an extension may not begin or end the transaction of its statement');
+      this.#end(running.job, running.used, running, true);
+      connection.expireStatistics();
+      throw this.#stop;
+    }
     // The statement has succeeded, so it is too late to stop it.
     if (this.#deps.hasForeignCode === true) connection.onProgress(() => false);
     const state = ended && connection.stateChanged ? finish(connection.readState()) : undefined;

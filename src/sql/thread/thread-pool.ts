@@ -37,7 +37,10 @@ export interface ThreadPoolDependencies {
   readonly createThread: CreateSqlThread;
   readonly clock: Clock;
   readonly store: PageStore;
-  /** The maximum number of threads. When all are busy, statements are queued. */
+  /**
+   * The maximum number of threads. When all are busy, statements are queued. With `lanes`, plain
+   * transactions may have as many again, so that they need not share one with foreign code.
+   */
   readonly maxThreads: number;
   /** The number of statements that may run at once (see `TimeSlices`). Unlimited by default. */
   readonly processors?: number;
@@ -114,6 +117,8 @@ export class ThreadPool implements SqlThreads {
   readonly #lanes = new Map<object, Lane>();
   /** The sessions that have ended while their last job was still running. */
   readonly #endedSessions = new WeakSet<object>();
+  /** The sessions that have yet to learn that their C extensions' state was lost with a thread. */
+  readonly #resetSessions = new WeakSet<object>();
   readonly #numbers = new WeakMap<Database, number>();
   /**
    * The retired threads that have yet to exit. They are terminated one at a time, starting with the
@@ -159,7 +164,11 @@ export class ThreadPool implements SqlThreads {
       rollBack: () => this.#rollBack(job),
     });
     job.isShort = this.#texts.wasShort(statement);
+    const lane = this.#laneOf(job);
+    // Nothing ties a session without state to its thread.
+    if (lane?.hasState === false && isPlain(job) && isIdle(lane)) this.#closeLane(lane);
     this.#queue.add(job);
+    this.#reportReset(job);
     this.#dispatch(job);
     return job;
   }
@@ -227,7 +236,7 @@ export class ThreadPool implements SqlThreads {
         const home = this.#laneOf(one)?.thread;
         const fits =
           home === undefined
-            ? (!isKept || one.isShort || one === arrived) && this.#takesNewcomer(candidate)
+            ? (!isKept || one.isShort || one === arrived) && this.#takesNewcomer(candidate, one)
             : home === candidate;
         return fits && !this.#isDelayed(one);
       });
@@ -238,8 +247,7 @@ export class ThreadPool implements SqlThreads {
     }
     isSpare ||= free.some(isVacant);
     const isWanted = !isSpare && (this.#threads.size > 0 || this.#queue.size > 0);
-    const mayStart = this.#starting === undefined && this.#threads.size < this.#deps.maxThreads;
-    if (!isWanted || !mayStart) return;
+    if (!isWanted || this.#starting !== undefined || !this.#hasRoom()) return;
     if (this.#hasMemory()) this.#start();
     else if (this.#queue.size > 0) this.#dispatchLater();
   }
@@ -248,9 +256,44 @@ export class ThreadPool implements SqlThreads {
     return this.#deps.hasMemory?.(this.#threads.size) ?? true;
   }
 
-  /** Lanes delay each other, so they share a thread only if there can be no further one. */
-  #takesNewcomer({ lanes }: PooledThread): boolean {
-    return lanes.size === 0 || this.#threads.size >= this.#deps.maxThreads || !this.#hasMemory();
+  #hasRoom(): boolean {
+    const { lanes, maxThreads } = this.#deps;
+    const { size } = this.#threads;
+    if (size < maxThreads) return true;
+    if (lanes === undefined || size >= 2 * maxThreads) return false;
+    return [...this.#queue].some(
+      (job) => this.#laneOf(job) === undefined && this.#threadsLike(job) < maxThreads,
+    );
+  }
+
+  /**
+   * Lanes delay each other, so they share a thread only if there can be no further one. Foreign code
+   * may end its thread, so plain transactions are kept apart from all else for as long as possible.
+   */
+  #takesNewcomer(thread: PooledThread, job: ThreadJob): boolean {
+    const { maxThreads } = this.#deps;
+    const { size } = this.#threads;
+    if (thread.lanes.size === 0) return size <= maxThreads || this.#threadsLike(job) < maxThreads;
+    const count = this.#threadsLike(job);
+    const isFull = count >= maxThreads || size >= 2 * maxThreads || !this.#hasMemory();
+    return isFull && (holdsPlain(thread) === isPlain(job) || count === 0);
+  }
+
+  /** Counts the threads that are in use for plain transactions, or for all else, as `job` is. */
+  #threadsLike(job: ThreadJob): number {
+    let count = 0;
+    for (const one of this.#threads)
+      if (!isVacant(one) && holdsPlain(one) === isPlain(job)) count++;
+    return count;
+  }
+
+  /** Fails a queued job if it is its session's first since the loss of its extensions' state. */
+  #reportReset(job: ThreadJob): void {
+    const { session } = job.first;
+    if (session === undefined || !this.#resetSessions.delete(session)) return;
+    this.#queue.delete(job);
+    job.release();
+    job.onMessage(failure(job.id, 'engineRestarted', 'its C extensions have lost their state'));
   }
 
   /** Returns the session or the job itself, if the job runs in a lane. */
@@ -269,7 +312,13 @@ export class ThreadPool implements SqlThreads {
   #assign(job: ThreadJob, thread: PooledThread): void {
     const owner = this.#ownerOf(job);
     if (owner !== undefined) {
-      const lane = this.#lanes.get(owner) ?? { number: ++this.#lastLane, thread, owner };
+      const lane = this.#lanes.get(owner) ?? {
+        number: ++this.#lastLane,
+        thread,
+        owner,
+        isPlain: isPlain(job),
+        hasState: false,
+      };
       this.#lanes.set(owner, lane);
       thread.lanes.add(lane);
       if (lane.parked !== undefined) {
@@ -314,7 +363,10 @@ export class ThreadPool implements SqlThreads {
 
   /** Called when a job in a lane has no transaction left. Closes the lane, unless it is a session's. */
   #leave(lane: Lane, job: ThreadJob): void {
-    if (lane.owner === job || this.#endedSessions.has(lane.owner)) this.#closeLane(lane);
+    const isUnused = lane.isPlain && !lane.hasState;
+    lane.isPlain = false;
+    if (isUnused || lane.owner === job || this.#endedSessions.has(lane.owner))
+      this.#closeLane(lane);
   }
 
   #mustWaitForMemory(): boolean {
@@ -379,7 +431,7 @@ export class ThreadPool implements SqlThreads {
   }
 
   #post(job: ThreadJob, next: LongStatement): void {
-    const { client, database, session, version, ...statement } = next;
+    const { client, database, isForeign: _, session, version, ...statement } = next;
     const thread = this.#threadOf(job);
     if (thread === undefined) return;
     thread.statement = next;
@@ -458,13 +510,18 @@ export class ThreadPool implements SqlThreads {
   #onMessage(thread: PooledThread, message: FromSqlThread): void {
     const { job } = thread;
     if (job?.id !== message.id) return;
-    const whole = this.#withSpill(thread, message);
+    const cFile = message.type === 'rows' ? undefined : thread.handle.lastCFile?.();
+    const hasTrapped = cFile && message.type === 'failed' && message.code === 'engineRestarted';
+    const whole = hasTrapped
+      ? failure(job.id, 'engineRestarted', culpritOn(thread))
+      : this.#withSpill(thread, message);
     if (message.type === 'done') thread.usedSlabs += message.written?.slabs.length ?? 0;
     if (message.type !== 'rows') {
       this.#slices.end(thread.slice);
       thread.spent = message.spent;
       this.#remember(thread, job);
       const lane = this.#laneOf(job);
+      if (lane !== undefined && cFile !== undefined) lane.hasState = true;
       if (!message.open) {
         if (lane !== undefined) this.#leave(lane, job);
         if (message.broken === true) this.#loseLanes(thread);
@@ -591,12 +648,12 @@ export class ThreadPool implements SqlThreads {
     this.#slices.end(thread.slice);
     this.#threads.delete(thread);
     thread.idle?.cancel();
-    const extension = thread.handle.runningExtension?.();
+    const culprit = culpritOn(thread);
     thread.handle.terminate();
     thread.job = undefined;
     this.#loseLanes(thread);
     job?.release();
-    job?.onMessage(failure(job.id, why, extension));
+    job?.onMessage(failure(job.id, why, culprit));
     this.#dispatch();
   }
 
@@ -607,11 +664,34 @@ export class ThreadPool implements SqlThreads {
     thread.lanes.clear();
     for (const lane of lanes) {
       this.#lanes.delete(lane.owner);
+      if (lane.hasState) this.#resetSessions.add(lane.owner);
       this.#unpark(lane);
     }
     for (const job of jobs) this.#queue.delete(job);
     for (const job of jobs) job.onMessage(failure(job.id, 'engineRestarted'));
+    for (const job of [...this.#queue]) this.#reportReset(job);
   }
+}
+
+function isPlain({ first }: ThreadJob): boolean {
+  return first.transaction !== undefined && first.isForeign !== true;
+}
+
+function holdsPlain({ lanes }: PooledThread): boolean {
+  for (const lane of lanes) if (lane.isPlain) return true;
+  return false;
+}
+
+/** Returns true if a session's lane has neither a transaction nor a running statement. */
+function isIdle({ owner, parked, thread }: Lane): boolean {
+  return parked === undefined && thread.job?.first.session !== owner;
+}
+
+/** Names the extension that has probably stalled or broken a thread. */
+function culpritOn({ handle }: PooledThread): string | undefined {
+  const [module, cFile] = [handle.runningExtension?.(), handle.lastCFile?.()];
+  if (module !== undefined) return `a call to the extension ${module} did not return`;
+  return cFile && `the statement's last call to a C extension was to ${cFile}`;
 }
 
 /** Returns true if no session would notice the end of a thread. */

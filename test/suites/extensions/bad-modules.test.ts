@@ -6,11 +6,10 @@ import { join } from 'node:path';
 import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
-import { sessionOn } from './sessions.ts';
+import { long, sessionOn } from './sessions.ts';
 
 t.setTimeout(300_000);
 const directory = await temporaryDirectory(t);
-const long = 'SELECT count(*) FROM generate_series(1, 2000000)';
 
 async function fileWith(name: string, content: string): Promise<string> {
   await writeFile(join(directory, name), content);
@@ -27,7 +26,8 @@ const unruly = await fileWith(
     sqlite.function('spin', () => { for (;;); });
     sqlite.collation('spinning', () => { for (;;); });
     sqlite.function('leave', () => process.exit(1));
-    sqlite.function('throw_later', () => void setImmediate(() => { hasThrown = true; throw new Error('late'); }));
+    sqlite.function('throw_later', () => void setImmediate(() => { hasThrown = true; throw new Error('a secret'); }));
+    sqlite.function('spin_later', () => void setImmediate(() => { for (;;); }));
     sqlite.function('has_thrown', () => BigInt(hasThrown));
   };`,
 );
@@ -49,9 +49,27 @@ for (const threads of ['2', '0']) {
     while ((await a.ask('SELECT has_thrown()')) === '0');
     await a.exec('COMMIT');
     t.equal(await b.ask('SELECT count(*) FROM t'), '2');
+    t.match(daemon.log(), /unruly\.mjs.*Error.*unruly\.mjs:\d+/, 'the log has the place');
+    t.notMatch(daemon.log(), 'a secret');
     t.strictSame(errorLines(daemon), []);
   });
 }
+
+t.test('a transaction without foreign code survives a stuck call and a stuck timer', async (t) => {
+  const flags = ['--extension', unruly, '--statement-timeout', '3s', '--sql-threads', '1'];
+  const daemon = await daemonFor(t, flags);
+  const [plain, other] = [await sessionOn(t, daemon), await sessionOn(t, daemon)];
+  await plain.exec(`BEGIN; CREATE TABLE t AS ${long}`);
+  await t.rejects(other.ask('SELECT spin()'), /unruly\.mjs did not return/);
+  await plain.ask('SELECT spin_later()');
+  t.equal(await plain.ask(long), '500000');
+  await t.rejects(
+    plain.ask('SELECT one(0)'),
+    /a timer of the extension unruly\.mjs did not return/,
+  );
+  await plain.exec('COMMIT');
+  t.equal(await other.ask('SELECT one(0), * FROM t'), '1,500000');
+});
 
 t.test('there may be many more open transactions than threads', async (t) => {
   const daemon = await daemonFor(t, ['--extension', unruly, '--sql-threads', '2']);
@@ -78,6 +96,7 @@ t.test('there may be many more open transactions than threads', async (t) => {
 
 const failures = {
   throws: ["throw new Error('no licence')", /no licence/],
+  'changes the directory': ["process.chdir('/')", /chdir\(\) is not supported in workers/],
   exits: ['process.exit(0)', /cannot call process\.exit/],
   waits: ['await new Promise(() => {})', /never settles/],
   loops: ['for (;;);', /has not loaded within/],
@@ -96,7 +115,7 @@ for (const [name, [code, reason]] of Object.entries(failures)) {
     const daemon = await daemonFor(t, [...flags, '--statement-timeout', '4s']);
     await writeFile(flag, '');
     const a = await sessionOn(t, daemon);
-    t.equal(await a.ask(long), '2000000');
+    t.equal(await a.ask(long), '500000');
     t.equal(await a.ask('SELECT one(0)'), '1');
     const { message } = await a.ask("SELECT upper('a')").catch((error) => error);
     t.match(message, `the extension ${name}.mjs cannot be loaded`);
@@ -117,7 +136,7 @@ t.test('threads run the modules of the start after the kubelet has replaced them
         const data = readFileSync(new URL('./data.txt', import.meta.url), 'utf8');
         export default (sqlite) => sqlite.function('seen', () => ['${version}', imported, data].join());`,
       'part.mjs': `export const imported = '${version}';`,
-      'data.txt': 'data',
+      'data.txt': version,
     };
     for (const [name, text] of Object.entries(files))
       await fileWith(`mount/${version}/${name}`, text);
@@ -131,7 +150,7 @@ t.test('threads run the modules of the start after the kubelet has replaced them
   const daemon = await daemonFor(t, ['--extension', join(mount, 'app.mjs')]);
   await update('second');
   await rm(join(mount, 'first'), { recursive: true });
-  t.equal(await (await sessionOn(t, daemon)).ask('SELECT seen()'), 'first,first,data');
+  t.equal(await (await sessionOn(t, daemon)).ask('SELECT seen()'), 'first,first,first');
 });
 
 for (const [entry, source] of [
@@ -155,3 +174,22 @@ for (const [entry, source] of [
     t.match(seen, /^first$|\.cjs has changed/);
   });
 }
+
+t.test('no thread reads a changed data file', async (t) => {
+  const data = JSON.stringify(await fileWith('words.txt', 'first'));
+  const reading = (name: string, expression: string) =>
+    fileWith(
+      `${name}.mjs`,
+      `import { createReadStream, promises } from 'node:fs';
+      const text = String(await ${expression});
+      export default (sqlite) => sqlite.function('${name}', () => text);`,
+    );
+  const daemon = await daemonFor(t, [
+    ...['--extension', await reading('whole', `promises.readFile(${data})`)],
+    ...['--extension', await reading('streamed', `createReadStream(${data}).toArray()`)],
+  ]);
+  await fileWith('words.txt', 'second');
+  const a = await sessionOn(t, daemon);
+  t.equal(await a.ask('SELECT whole()'), 'first');
+  t.match(await a.ask('SELECT streamed()').catch(String), /^first$|words\.txt has changed/);
+});

@@ -7,7 +7,7 @@ import { builtDqlited } from '../../support/built-program.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { ask } from '../../support/web-client.ts';
 import { build, needsCompiler } from './c-build.ts';
-import { endless, sessionOn } from './sessions.ts';
+import { endless, long, sessionOn } from './sessions.ts';
 
 t.setTimeout(needsCompiler.timeout);
 const directory = await temporaryDirectory(t);
@@ -91,8 +91,52 @@ t.test('a server with two threads', needsCompiler, async (t) => {
     }
     t.equal(await (await sessionOn(t, daemon)).ask('SELECT count(*) FROM written'), '3');
   });
+
+  await t.test("the entry point reads the session's database", async (t) => {
+    const open = () => sessionOn(t, daemon, 'configured');
+    await (await open()).exec('CREATE TABLE initial AS SELECT 17 AS n');
+    const a = await open();
+    await a.exec('INSERT INTO initial VALUES (kept() + 1)');
+    t.equal(await (await open()).ask('SELECT kept()'), '18');
+    t.equal(await a.ask('PRAGMA integrity_check'), 'ok');
+  });
+
+  await t.test("a function may not begin or end the session's transaction", async (t) => {
+    const a = await sessionOn(t, daemon);
+    const refusal = /an extension may not begin or end the transaction/;
+    await a.exec('CREATE TABLE controlled (n)');
+    await t.rejects(a.ask("SELECT careless('BEGIN')"), refusal);
+    await t.rejects(a.exec("INSERT INTO controlled VALUES (careless('BEGIN'))"), refusal);
+    await a.exec('BEGIN; INSERT INTO controlled VALUES (1)');
+    await t.rejects(a.ask("SELECT careless('COMMIT')"), refusal);
+    await a.exec('ROLLBACK');
+    await a.ask("SELECT careless('SAVEPOINT s'), careless('RELEASE s')");
+    t.equal(await a.ask('SELECT count(*) FROM controlled'), '0');
+  });
   t.strictSame(errorLines(daemon), []);
 });
+
+t.test(
+  'a call that hangs or traps is named, and no state is lost silently',
+  needsCompiler,
+  async (t) => {
+    const flags = ['--engine', engine, '--sql-threads', '1', '--statement-timeout', '2s'];
+    const daemon = await daemonFor(t, flags);
+    for (const how of [0, 1]) {
+      const [plain, stateful, failing] = await Promise.all(
+        [1, 2, 3].map(() => sessionOn(t, daemon)),
+      );
+      await stateful.ask('SELECT kept(5)');
+      await plain.ask(long);
+      await plain.exec(`BEGIN; CREATE TABLE t${how} AS ${long}`);
+      await t.rejects(failing.ask(`SELECT fail(${how})`), /C extension was to stateful\.c/);
+      await plain.exec('COMMIT');
+      await t.rejects(stateful.ask('SELECT kept()'), /C extensions have lost their state/);
+      t.equal(await stateful.ask('SELECT kept()'), '0');
+      t.equal(await plain.ask(`SELECT kept(), * FROM t${how}`), '0,500000');
+    }
+  },
+);
 
 t.test(
   'a statement that ignores its timeout fails, and commits nothing',

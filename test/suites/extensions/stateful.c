@@ -1,6 +1,6 @@
 // A loadable extension with the habits of real ones: it keeps state for its connection, draws random
 // bytes, runs queries, ignores their errors, and replaces what is already there.
-#include <string.h>
+#include <stdlib.h>
 
 #include "sqlite3ext.h"
 SQLITE_EXTENSION_INIT1
@@ -29,6 +29,17 @@ static void careless(sqlite3_context *call, int count, sqlite3_value **values) {
   sqlite3_result_int64(call, result);
 }
 
+// fail(0) never returns, and fail(1) traps.
+static void fail(sqlite3_context *call, int count, sqlite3_value **values) {
+  if (sqlite3_value_int(values[0])) __builtin_trap();
+  for (volatile int turns = 0;; turns++);
+}
+
+static int readNumber(void *number, int count, char **texts, char **names) {
+  *(sqlite3_int64 *)number = atoi(texts[0]);
+  return 0;
+}
+
 static void answer(sqlite3_context *call, int count, sqlite3_value **values) {
   sqlite3_result_int(call, 42);
 }
@@ -49,6 +60,8 @@ int sqlite3_extension_init(sqlite3 *db, char **error, const sqlite3_api_routines
 #endif
   sqlite3_int64 *number = sqlite3_malloc(sizeof *number);
   *number = 0;
+  sqlite3_exec(db, "SELECT n FROM initial", readNumber, number, 0);
+  sqlite3_create_function(db, "fail", 1, SQLITE_UTF8, 0, fail, 0, 0);
   sqlite3_create_function_v2(db, "kept", -1, SQLITE_UTF8, number, kept, 0, 0, sqlite3_free);
   sqlite3_create_function(db, "new_id", 0, SQLITE_UTF8, 0, newId, 0, 0);
   sqlite3_create_function(db, "careless", 1, SQLITE_UTF8, 0, careless, 0, 0);
