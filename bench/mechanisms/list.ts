@@ -38,10 +38,6 @@ export const mechanisms: Readonly<Record<string, Mechanism>> = {
   'tls-handles': { off: without('tls-handles'), loads: tlsReads },
   'openssl-hooks': { off: without('openssl-hooks'), loads: tlsReads },
   'socket-handover': { off: without('socket-handover'), loads: ['insert@1'] },
-  'http-parser': {
-    off: [{ file: 'src/frontends/http/http-server.ts', from: 'loadLlhttp();', to: 'undefined;' }],
-    loads: ['http:read@64'],
-  },
   'v8-flags': {
     off: [{ file: 'src/runtime/process/v8-flags.ts', from: 'setFlagsFromString(flag);', to: '' }],
     loads: ['idle:read@64'],

@@ -108,8 +108,7 @@ t.test(
     const swapped = { user: 'let me do', password: 'boss', tls: { ca: server.texts.ca } };
     await t.rejects(connect({ servers: [daemon.address], database: 'app', ...swapped }));
     t.notMatch(daemon.log(), nodeWarning, 'a long answer causes no warning');
-    // `Connection: close` keeps the request off the fast path, which creates no response object.
-    await curl('boss:let me do', '/app?warn', 'SELECT 1', '-H', 'Connection: close');
+    await curl('boss:let me do', '/app?warn', 'SELECT 1');
     await until(
       () => daemon.log().includes('MaxListenersExceededWarning'),
       () => daemon.log(),

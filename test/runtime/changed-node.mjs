@@ -41,10 +41,6 @@ const changes = {
     TLSSocket.prototype.getFinished = () => Buffer.alloc(32);
   },
   'socket-handover': () => removeBinding('pipe_wrap'),
-  'http-parser'() {
-    require('node:http');
-    require('node:_http_common').HTTPParser.kOnBody = 99;
-  },
   'http-upgrades'() {
     require('node:http');
     require('node:_http_common').HTTPParser.kOnExecute = 99;

@@ -20,7 +20,7 @@ export async function ask(
   { body, token, ...options }: RequestOptions & { body?: unknown; token?: string | undefined } = {},
 ): Promise<WebResponse> {
   const headers = {
-    // Like most clients. With `Connection: close`, a request would never take the fast path.
+    // Like most clients.
     connection: 'keep-alive',
     ...(token && { authorization: `Bearer ${token}` }),
     ...(options.headers as OutgoingHttpHeaders),

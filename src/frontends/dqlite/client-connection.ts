@@ -21,7 +21,6 @@ import type { RelayedSessions } from '../relay/relayed-sessions.ts';
 import type { BusyPoll } from './busy-poll.ts';
 import type { ClientOrigin } from './client-origin.ts';
 import { type ClientProtocol, detectProtocol } from './detect-protocol.ts';
-import type { AcceptedHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
 import type { GroupMember, ResponseBatcher } from './response-batcher.ts';
 
@@ -61,8 +60,6 @@ export interface ClientConnectionDependencies extends RelayDependencies {
    * undefined if it may.
    */
   readonly refusalOf: (origin: ClientOrigin) => DqliteError | undefined;
-  /** Starts serving HTTP. Returns undefined if `onOtherProtocol` must reject the client. */
-  readonly speaksHttp: (reading: Reading, origin: ClientOrigin) => AcceptedHttp | undefined;
   readonly onOtherProtocol: OtherProtocolHandler;
   readonly busyPoll: Pick<BusyPoll, 'asked' | 'responded'>;
   readonly responseBatcher: ResponseBatcher;
@@ -90,8 +87,6 @@ export class ClientConnection implements Accepted, GroupMember, Output {
    * If the client turned out to speak TLS or HTTP, the connection object that took over its socket.
    */
   #successor: Accepted | undefined;
-  /** Set if the client speaks HTTP. This object then only passes on the data that arrives. */
-  #http: AcceptedHttp | undefined;
   /** Set once the session has moved to the leader. The local one then only holds the identity. */
   #relay: Relay | undefined;
   #client: string;
@@ -123,7 +118,6 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     this.#client = origin.address;
     this.#busyPoll = busyPoll;
     this.#reading = startReading(accepted, (bytes) => {
-      if (this.#http !== undefined) return this.#http.receive(bytes);
       this.#receivedCount++;
       if (this.#relay !== undefined) return this.#relay.send(bytes);
       busyPoll.asked();
@@ -159,7 +153,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
    * connections first.
    */
   get stage(): Accepted['stage'] {
-    return (this.#http ?? this.#successor ?? this.#requests)?.stage ?? 'silent';
+    return (this.#successor ?? this.#requests)?.stage ?? 'silent';
   }
 
   get refusal(): Accepted['refusal'] {
@@ -211,7 +205,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   /** Stops reading requests. Requests that have already been read still get a response. */
   stopReading(): void {
     // The HTTP server drains its own connections.
-    if (this.#http !== undefined) return;
+    if (this.#successor !== undefined) return;
     this.#listening = false;
     this.#reading.pause();
   }
@@ -326,10 +320,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
       this.#requests.session.trace?.connected(this.client);
       return this.#requests;
     }
-    if (protocol === 'http') this.#http = this.#deps.speaksHttp(this.#reading, this.#origin);
-    if (this.#http !== undefined) this.#http.receive(first);
-    else
-      this.#successor = this.#deps.onOtherProtocol(this.#release(), protocol, this.#origin, first);
+    this.#successor = this.#deps.onOtherProtocol(this.#release(), protocol, this.#origin, first);
     return undefined;
   }
 

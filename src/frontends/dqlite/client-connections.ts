@@ -15,7 +15,7 @@ const credentialCheckMs = 1000;
 
 export type ClientConnectionsDependencies = Omit<
   ClientConnectionDependencies,
-  'responseBatcher' | 'refusalOf' | 'speaksHttp' | 'onOtherProtocol'
+  'responseBatcher' | 'refusalOf' | 'onOtherProtocol'
 > &
   Omit<OtherProtocolsDependencies, 'accept'>;
 
@@ -32,7 +32,6 @@ export class ClientConnections {
       ...deps,
       responseBatcher: new ResponseBatcher(nodeClock),
       refusalOf: (origin) => others.refusalOf(origin),
-      speaksHttp: (reading, origin) => others.serveHttp(reading, origin),
       onOtherProtocol: (...connection) => others.serve(...connection),
     };
     // If no users are configured, certificates are the only credentials, and `TlsAcceptor` already

@@ -4,8 +4,8 @@ import { releaseSocket, type StartReading } from '../../runtime/sockets/reading.
 import type { TlsClient } from '../../security/tls/tls-acceptor.ts';
 import type { ClientOrigin } from './client-origin.ts';
 import { detectProtocol } from './detect-protocol.ts';
-import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
+import type { ServeHttp } from './other-protocols.ts';
 
 /**
  * Performs the TLS handshake. Implemented by `TlsAcceptor`, which uses the cluster's certificate,
@@ -39,31 +39,17 @@ export function acceptHttp(
   deps: HttpPortDependencies,
 ): Accepted {
   const { acceptor, onHttp, replaced, startReading } = deps;
-  if (acceptor === undefined) return startHttp(accepted, origin, deps);
-  let http: AcceptedHttp | undefined;
+  if (acceptor === undefined) return onHttp(accepted, origin);
   const reading = startReading(accepted, (bytes) => {
-    if (http === undefined && detectProtocol(bytes) === 'tls') {
-      const socket = releaseSocket(reading);
-      socket.unshift(bytes);
-      replaced(startHttps(socket, origin, acceptor, deps), waiting);
-      return;
-    }
-    http ??= onHttp(reading, origin, replaced);
-    http.receive(bytes);
+    const socket = releaseSocket(reading);
+    socket.unshift(bytes);
+    const isTls = detectProtocol(bytes) === 'tls';
+    replaced(isTls ? startHttps(socket, origin, acceptor, deps) : onHttp(socket, origin), waiting);
   });
-  reading.socket.on('error', ignore);
-  const waiting = acceptedAs(reading.socket, origin, () => http);
+  // Clients often disconnect with a reset. A `close` event follows the error.
+  reading.socket.on('error', () => {});
+  const waiting: Accepted = { socket: reading.socket, stage: 'silent', refusal: origin.refusal };
   return waiting;
-}
-
-/** Clients often disconnect with a reset. A `close` event follows the error. */
-function ignore(): void {}
-
-function startHttp(socket: Socket, origin: ClientOrigin, deps: HttpPortDependencies): Accepted {
-  const reading = deps.startReading(socket, (bytes) => http.receive(bytes));
-  reading.socket.on('error', ignore);
-  const http = deps.onHttp(reading, origin, deps.replaced);
-  return http;
 }
 
 function startHttps(
@@ -76,7 +62,7 @@ function startHttps(
   acceptor.accept(
     socket,
     (secure, client) => {
-      deps.replaced(startHttp(secure, { ...origin, tls: client }, deps), handshaking);
+      deps.replaced(deps.onHttp(secure, { ...origin, tls: client }), handshaking);
     },
     ({ message }) => {
       const reason = `the TLS handshake failed: ${message}`;
@@ -84,19 +70,4 @@ function startHttps(
     },
   );
   return handshaking;
-}
-
-/** Returns the listener's entry for a connection whose protocol may not have started yet. */
-function acceptedAs(
-  socket: Socket,
-  { refusal }: ClientOrigin,
-  started: () => Accepted | undefined,
-): Accepted {
-  return {
-    socket,
-    refusal,
-    get stage() {
-      return started()?.stage ?? 'silent';
-    },
-  };
 }

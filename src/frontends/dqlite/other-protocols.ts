@@ -2,14 +2,15 @@ import type { Socket } from 'node:net';
 import { networkOf } from '../../base/address.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Audit } from '../../observe/audit.ts';
-import type { Reading } from '../../runtime/sockets/reading.ts';
 import { type HandshakeSlot, HandshakeSlots } from '../../security/tls/handshake-slots.ts';
 import { isFromServer, noCertificate } from '../../security/tls/peer-protocol.ts';
 import type { ServerTls } from '../../security/tls/server-tls.ts';
 import type { ClientOrigin } from './client-origin.ts';
 import type { ClientProtocol } from './detect-protocol.ts';
-import type { AcceptedHttp, ServeHttp } from './http-client.ts';
 import type { Accepted } from './listener.ts';
+
+/** Serves HTTP on a paused socket. Any bytes already read must have been put back with `unshift`. */
+export type ServeHttp = (socket: Socket, origin: ClientOrigin) => Accepted;
 
 export interface OtherProtocolsDependencies {
   /** Whether clients without a certificate can log in with a password or a token. */
@@ -76,31 +77,26 @@ export class OtherProtocols {
     origin: ClientOrigin,
     first: Buffer,
   ): Accepted | undefined {
-    if (protocol === 'http') {
-      this.#refuseHttp(socket, origin);
-      return undefined;
-    }
-    const connection = this.#startTls(socket, origin, first);
-    if (connection !== undefined) this.#deps.replaced(connection);
+    const connection =
+      protocol === 'http'
+        ? this.#startHttp(socket, origin, first)
+        : this.#startTls(socket, origin, first);
+    // A TLS connection keeps its socket, which the listener already tracks.
+    if (connection !== undefined && origin.tls === undefined) this.#deps.replaced(connection);
     return connection;
   }
 
-  /** Starts serving HTTP. Returns undefined if this connection may not use it. */
-  serveHttp(reading: Reading, origin: ClientOrigin): AcceptedHttp | undefined {
-    const { onHttp, replaced } = this.#deps;
-    return this.#lacksTls(origin) ? undefined : onHttp?.(reading, origin, replaced);
-  }
-
-  #lacksTls({ tls, transport }: ClientOrigin): boolean {
-    return this.#deps.tls?.required === true && tls === undefined && transport !== 'thread';
-  }
-
-  #refuseHttp(socket: Socket, origin: ClientOrigin): void {
-    if (this.#lacksTls(origin)) {
+  #startHttp(socket: Socket, origin: ClientOrigin, first: Buffer): Accepted | undefined {
+    const { onHttp, tls } = this.#deps;
+    if (tls?.required === true && origin.tls === undefined && origin.transport !== 'thread') {
       this.#refuse(socket, origin, 'it speaks HTTP without TLS', onlyHttps);
-    } else {
+    } else if (onHttp === undefined) {
       this.#refuse(socket, origin, 'it speaks HTTP, which --no-http disables on this port');
+    } else {
+      socket.unshift(first);
+      return onHttp(socket, origin);
     }
+    return undefined;
   }
 
   #startTls(socket: Socket, origin: ClientOrigin, first: Buffer): Accepted | undefined {

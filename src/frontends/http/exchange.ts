@@ -1,16 +1,19 @@
+import type { IncomingMessage } from 'node:http';
 import type { Writable } from 'node:stream';
 import { type Text, writeText } from '../../formats/long-text.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { inUtf8 } from './body/charset.ts';
 import { parseJson } from './body/json.ts';
-import type { HoldsLock } from './body/read-body.ts';
+import { bodyTooLarge, type HoldsLock, readBody } from './body/read-body.ts';
+import { abortConnection } from './closing-response.ts';
 import type { HeldMemory } from './held-memory.ts';
+import { aborted, HttpError } from './http-error.ts';
 import type { Sender } from './login.ts';
-import type { RequestHead } from './request-head.ts';
-import type { RoundTrip } from './round-trip.ts';
+import type { RequestMonitor } from './request-monitor.ts';
 import type { SafeResponse } from './safe-response.ts';
 import type { Spool } from './spool.ts';
+import { SpooledBody } from './spooled-body.ts';
 import { untilDrained } from './until-drained.ts';
 
 /** The path parameters of a request, keyed by their names in the route. */
@@ -23,8 +26,8 @@ const shortBody = { bytes: 64 * 1024, setting: 'this route' };
 
 /** A request and its response, as seen by a route handler. */
 export class Exchange {
-  readonly request: RequestHead;
-  readonly trip: RoundTrip;
+  readonly request: IncomingMessage;
+  readonly response: SafeResponse;
   /** The path parameters. */
   readonly names: Names;
   /** The client's name and permissions. */
@@ -38,15 +41,23 @@ export class Exchange {
   readonly memory: HeldMemory;
   readonly #maxBodyBytes: number;
   readonly #spool: Spool;
+  readonly #monitor: RequestMonitor;
+  /** Whether the client waits for `100 Continue` before it sends the body. */
+  #awaitsContinue: boolean;
   #query: URLSearchParams | undefined;
 
   constructor(
-    deps: Pick<Exchange, 'identity' | 'memory' | 'names' | 'sender' | 'trip'>,
+    deps: Pick<Exchange, 'identity' | 'memory' | 'names' | 'sender'> & {
+      readonly monitor: RequestMonitor;
+      readonly awaitsContinue: boolean;
+    },
     maxBodyBytes: number,
     spool: Spool,
   ) {
-    this.request = deps.trip.request;
-    this.trip = deps.trip;
+    this.#monitor = deps.monitor;
+    this.#awaitsContinue = deps.awaitsContinue;
+    this.response = deps.monitor.response;
+    this.request = this.response.req;
     this.names = deps.names;
     this.identity = deps.identity;
     this.sender = deps.sender;
@@ -55,12 +66,9 @@ export class Exchange {
     this.#spool = spool;
   }
 
-  /**
-   * The response stream. Its `req` is the request stream. Accessing it moves the request off the
-   * fast path, so use `trip` where that is enough.
-   */
-  get response(): SafeResponse {
-    return this.trip.response;
+  /** Whether the connection closed before the response was complete. */
+  get isCutOff(): boolean {
+    return this.#monitor.isCutOff;
   }
 
   /** The parameters in the URL's query string. */
@@ -73,6 +81,16 @@ export class Exchange {
   }
 
   /**
+   * Returns the request stream, and asks the client for the body if it is waiting for that. Call it
+   * after all checks that can reject the request from its head alone.
+   */
+  requestBody(): IncomingMessage {
+    if (this.#awaitsContinue) this.response.writeContinue();
+    this.#awaitsContinue = false;
+    return this.request;
+  }
+
+  /**
    * Reads the whole request body as UTF-8 (see `inUtf8`).
    * @throws HttpError if the body is too large or the client disconnects
    */
@@ -81,8 +99,9 @@ export class Exchange {
     limit = { bytes: this.#maxBodyBytes, setting: '--max-message-size' },
   ): Promise<Buffer> {
     const { memory, request } = this;
-    const body = this.trip.readBody(limit, memory, holdsLock);
-    return inUtf8(body instanceof Promise ? await body : body, request.headers, memory);
+    if (Number(request.headers['content-length']) > limit.bytes) throw bodyTooLarge(limit);
+    const body = await readBody(this.requestBody(), limit, memory, holdsLock);
+    return inUtf8(body, request.headers, memory);
   }
 
   /**
@@ -112,7 +131,7 @@ export class Exchange {
 
   /** Responds with a complete body. */
   send(body: string | Uint8Array, type: string, status = 200): void {
-    this.trip.send(body, type, status);
+    this.response.send(body, type, status);
   }
 
   /**
@@ -128,7 +147,20 @@ export class Exchange {
    * `response`: until the stream is ended, no client can take the response for a complete one.
    */
   responseBody(type: string): Writable {
-    return this.trip.responseBody(type, this.#spool);
+    const { request, response } = this;
+    response.setHeader('content-type', type);
+    if (request.httpVersion === '1.1') return response;
+    this.#monitor.spooled = new SpooledBody(response, this.#spool);
+    return this.#monitor.spooled.on('error', (error) =>
+      this.abort(error instanceof HttpError ? error : aborted(error.message)),
+    );
+  }
+
+  /** Closes the connection. The client receives `error`, unless the response has begun. */
+  abort(error: HttpError): void {
+    const { request, response } = this;
+    if (response.headersSent) response.destroy();
+    else abortConnection(request.socket, response, error);
   }
 
   async #sendPieces(pieces: Text, type: string): Promise<void> {

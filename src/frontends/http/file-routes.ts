@@ -124,11 +124,11 @@ function notReplaced(database: string): DatabaseExists {
  * @throws HttpError
  */
 async function withUpload(
-  { request, trip }: Exchange,
+  exchange: Exchange,
   maxBytes: number,
   work: (path: string) => Promise<void>,
 ): Promise<void> {
-  const bytes = Number(request.headers['content-length']);
+  const bytes = Number(exchange.request.headers['content-length']);
   if (Number.isNaN(bytes)) throw new HttpError(411, 'MALFORMED', 'send the file with its length');
   if (bytes > maxBytes) {
     const message = `the file is too large: --max-temporary-size allows ${maxBytes} bytes, and \`dqlited import\` any size`;
@@ -143,7 +143,7 @@ async function withUpload(
     const path = join(directory, 'file');
     // Keep the request alive if writing the file fails, for example on a full disk. Destroying it
     // would close the connection before the error response could be sent.
-    const body = trip.requestBody().iterator({ destroyOnReturn: false });
+    const body = exchange.requestBody().iterator({ destroyOnReturn: false });
     await pipeline(body, createWriteStream(path)).catch(notStored);
     await work(path);
   } finally {

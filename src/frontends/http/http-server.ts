@@ -10,24 +10,19 @@ import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
 import { checkEvery } from '../../runtime/process/node-clock.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';
-import type { HttpClient, HttpInput } from '../dqlite/http-client.ts';
 import { watchDroppedInput } from './dropped-input.ts';
 import { Exchange } from './exchange.ts';
-import { FastConnection, type FastPathHost } from './fast-path/fast-connection.ts';
-import { loadLlhttp, RequestParser } from './fast-path/request-parser.ts';
 import { HeldMemory } from './held-memory.ts';
 import { aborted, HttpError, timedOut, withErrorField } from './http-error.ts';
 import type { HttpLogin } from './login.ts';
 import { checkTarget, parseErrorOf, protocolErrorOf, toOriginForm } from './malformed-request.ts';
-import { admitListedPage, refuseForeignPages, type Site } from './origin.ts';
+import { admitListedPage, isEncrypted, refuseForeignPages, type Site } from './origin.ts';
 import type { RequestHead } from './request-head.ts';
 import { RequestMonitor } from './request-monitor.ts';
 import { announceClose, RequestQueue } from './request-queue.ts';
-import { RoundTrip } from './round-trip.ts';
 import { type Match, type Route, type RoutePattern, Router } from './route.ts';
 import { SafeResponse } from './safe-response.ts';
 import type { Spool } from './spool.ts';
-import { headMs, keepAliveMs } from './timeouts.ts';
 import {
   isDeclinedUpgrade,
   refuseUpgrade,
@@ -50,6 +45,10 @@ export interface HttpServerDependencies {
   readonly checkEvery?: typeof checkEvery;
 }
 
+/** The idle timeout of a connection, which is advertised in the `Keep-Alive` header. */
+const keepAliveMs = 60_000;
+/** The timeout for receiving the request headers. */
+export const headMs = 90_000;
 /** How often connections are checked for timeouts and expired credentials. */
 const checkMs = 1000;
 /** The amount of memory that a request may use before it counts against the client memory limit. */
@@ -81,22 +80,6 @@ export class HttpServer {
   readonly #router: Router;
   readonly #upgrades: Router<UpgradeRoute>;
   readonly #connections = new Map<Socket, Connection>();
-  readonly #llhttp = loadLlhttp();
-  readonly #fastConnections = new Set<FastConnection>();
-  readonly #fastPathHost: FastPathHost = {
-    takes: (head) => !this.#stopping && this.#isFast(head),
-    serve: (trip, origin) => void this.#serve(trip, origin),
-    accept: (socket, origin, since) => this.accept(socket, origin, since),
-    replay: (socket, bytes, trip) => {
-      this.#replayed = trip;
-      socket.emit('data', bytes);
-      this.#replayed = undefined;
-    },
-    isBusy: (socket) => this.#isBusy(socket),
-    forget: (connection) => this.#fastConnections.delete(connection),
-  };
-  /** The request of the fast path that `node:http` is parsing again. */
-  #replayed: RoundTrip | undefined;
   readonly #timer: Timer;
   #stopping = false;
   /** If false, a connection is closed after a declined upgrade. See `watchDroppedInput`. */
@@ -130,30 +113,16 @@ export class HttpServer {
       if (connection !== undefined && error !== undefined) connection.requests.addParseError(error);
       else socket.destroy();
     });
-    if (this.#llhttp === undefined) {
-      fallBack('http-parser');
-      deps.logger.warn({}, 'HTTP has no fast path on this Node.js release, and will be slower');
-    }
     this.#timer = (deps.checkEvery ?? checkEvery)(checkMs, () => this.#checkConnections());
   }
 
-  /** Serves a connection, on the fast path where possible. */
-  connect(input: HttpInput): HttpClient {
-    const parser = new RequestParser(this.#llhttp, input.reading.socket);
-    const connection = new FastConnection(input, parser, this.#fastPathHost);
-    this.#fastConnections.add(connection);
-    return connection;
-  }
-
-  /**
-   * Serves a connection with `node:http`. Any bytes already read from it must have been put back
-   * with `unshift`.
-   */
-  accept(socket: Socket, origin: ClientOrigin, since = performance.now()): void {
-    const requests = new RequestQueue(socket, since);
+  /** Serves a connection. Any bytes already read from it must have been put back with `unshift`. */
+  accept(socket: Socket, origin: ClientOrigin): void {
+    const requests = new RequestQueue(socket);
     this.#connections.set(socket, { origin, requests, webSocket: undefined });
     socket.once('close', () => this.#connections.delete(socket));
     this.#server.emit('connection', socket);
+    if (isEncrypted(socket) || socket.readableDidRead) parseFromStream(socket);
     socket.allowHalfOpen = true;
     // Node calls this method after a response with `Connection: close`.
     socket.destroySoon = () => requests.close();
@@ -164,7 +133,7 @@ export class HttpServer {
   }
 
   /** Returns true if the connection has a request in flight, or is an authenticated WebSocket. */
-  #isBusy(socket: Socket): boolean {
+  isBusy(socket: Socket): boolean {
     const connection = this.#connections.get(socket);
     return connection?.requests.current !== undefined || connection?.webSocket?.isAdmitted === true;
   }
@@ -172,7 +141,6 @@ export class HttpServer {
   /** Makes every response from now on the last of its connection. */
   stopKeepAlive(): void {
     this.#stopping = true;
-    for (const connection of this.#fastConnections) connection.replay();
     for (const { requests } of this.#connections.values()) {
       if (requests.current !== undefined) announceClose(requests.current.response);
     }
@@ -187,10 +155,7 @@ export class HttpServer {
     for (const { webSocket } of this.#connections.values()) webSocket?.finish();
     const isBusy = ({ requests, webSocket }: Connection) =>
       requests.current !== undefined || webSocket?.isBusy === true;
-    const hasWork = (): boolean =>
-      [...this.#connections.values()].some(isBusy) ||
-      [...this.#fastConnections].some(({ isSending }) => isSending);
-    while (hasWork() && performance.now() < deadline) {
+    while ([...this.#connections.values()].some(isBusy) && performance.now() < deadline) {
       await new Promise((resolve) => setTimeout(resolve, pollMs));
     }
     this.#timer.cancel();
@@ -198,55 +163,43 @@ export class HttpServer {
       if (requests.current?.response.headersSent !== false) socket.end();
       else requests.abort(aborted('the server is stopping'));
     }
-    for (const connection of this.#fastConnections) connection.end();
-  }
-
-  #isFast({ method = 'GET', url = '/' }: RequestHead): boolean {
-    if (!url.startsWith('/')) return false;
-    const found = this.#router.find(method, pathOf(url));
-    return 'route' in found && found.route.isFast === true;
   }
 
   #onRequest(response: SafeResponse, expectation: Expectation): void {
-    const replayed = this.#replayed;
-    this.#replayed = undefined;
     const connection = this.#connections.get(response.req.socket);
-    if (replayed !== undefined) this.#track(connection, replayed, response);
-    else connection?.requests.add(response, () => this.#start(connection, response, expectation));
+    connection?.requests.add(response, () => this.#start(connection, response, expectation));
   }
 
   #start(connection: Connection, response: SafeResponse, expectation: Expectation): void {
     const request = response.req;
-    const trip = new RoundTrip(request);
-    this.#track(connection, trip, response);
-    trip.awaitsContinue = expectation === 'continue';
+    const monitor = new RequestMonitor(response);
+    connection.requests.begin(monitor);
     toOriginForm(request);
     const error = protocolErrorOf(request);
     const mayDropInput = !this.#seesDroppedInput && isDeclinedUpgrade(request);
-    if (error !== undefined || mayDropInput) announceClose(response);
-    if (error !== undefined) this.#fail(trip, error);
+    if (error !== undefined || mayDropInput || this.#stopping) announceClose(response);
+    if (error !== undefined) this.#fail(response, error);
     else if (expectation === 'unknown') response.writeHead(417).end();
     else if (request.method === 'OPTIONS' && request.url === '*') response.writeHead(204).end();
-    else void this.#serve(trip, connection.origin);
+    else void this.#serve(monitor, connection.origin, expectation === 'continue');
   }
 
-  #track(connection: Connection | undefined, trip: RoundTrip, response: SafeResponse): void {
-    trip.attach(response);
-    connection?.requests.begin(new RequestMonitor(trip));
-    if (this.#stopping) announceClose(response);
-  }
-
-  async #serve(trip: RoundTrip, origin: ClientOrigin): Promise<void> {
-    const { request } = trip;
+  async #serve(
+    monitor: RequestMonitor,
+    origin: ClientOrigin,
+    awaitsContinue: boolean,
+  ): Promise<void> {
+    const { response } = monitor;
+    const request = response.req;
     const memory = new HeldMemory(this.#deps.memory, uncountedBytes, this.#deps.spool);
     try {
       const { login, maxBodyBytes, site, spool } = this.#deps;
       checkTarget(request);
       refuseForeignPages(request, site);
-      if (admitListedPage(trip, site)) return;
+      if (admitListedPage(response, site)) return;
       const { route, names } = find(this.#router, request);
       if (origin.refusal !== undefined) {
-        announceClose(trip.response);
+        announceClose(response);
         if (route.needs !== 'nothing' && !route.isDiagnostic) throw refused(origin.refusal);
       }
       const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
@@ -259,12 +212,16 @@ export class HttpServer {
       if ((request.headers['if-match'] ?? '*') !== '*') {
         throw new HttpError(412, 'PRECONDITION_FAILED', 'If-Match fails: this server has no ETags');
       }
-      if (sender !== undefined) trip.identity = identity;
+      if (sender !== undefined) monitor.identity = identity;
       await route.handle(
-        new Exchange({ trip, names, identity, sender, memory }, maxBodyBytes, spool),
+        new Exchange(
+          { monitor, awaitsContinue, names, identity, sender, memory },
+          maxBodyBytes,
+          spool,
+        ),
       );
     } catch (error) {
-      this.#fail(trip, error);
+      this.#fail(response, error);
     } finally {
       memory.close();
     }
@@ -308,8 +265,8 @@ export class HttpServer {
     return new HttpError(500, 'BUG', 'see the log of the server');
   }
 
-  #fail(trip: RoundTrip, error: unknown): void {
-    const { request } = trip;
+  #fail(response: SafeResponse, error: unknown): void {
+    const request = response.req;
     const httpError = this.#toHttpError(request, error);
     // Decide whether to add an `error` string to the response, which clients of libSQL's original
     // HTTP API expect. A rejected request's body is never read, so only its method and path can
@@ -320,19 +277,18 @@ export class HttpServer {
       request.method === 'POST' &&
       sqlPath.test(request.url ?? '');
     const { status, code, details, message } = needsField ? withErrorField(httpError) : httpError;
-    if (trip.headersSent) {
+    if (response.headersSent) {
       // Abort the connection, so that the client doesn't mistake a partial response for a complete
       // one.
-      trip.abort(httpError);
+      response.destroy();
       return;
     }
-    for (const [name, value] of Object.entries(httpError.headers)) trip.addHeader(name, value);
+    for (const [name, value] of Object.entries(httpError.headers)) response.addHeader(name, value);
     const body = Buffer.from(`${JSON.stringify({ code, message, ...details })}\n`);
-    if (trip.isComplete) {
-      trip.send(body, 'application/json', status);
+    if (request.complete) {
+      response.send(body, 'application/json', status);
       return;
     }
-    const { response } = trip;
     // The rest of the body may be too large to wait for.
     response.setHeader('connection', 'close');
     response.writeHead(status, {
@@ -345,7 +301,6 @@ export class HttpServer {
   #checkConnections(): void {
     const now = performance.now();
     const { maxStalledQueryMs } = this.#deps.limits;
-    for (const connection of this.#fastConnections) connection.check(now);
     for (const { requests, webSocket } of this.#connections.values()) {
       const { current, since } = requests;
       if (webSocket !== undefined) webSocket.tick();
@@ -366,6 +321,16 @@ function endLingering(response: ServerResponse, body: Buffer): void {
   response.once('close', () => clearTimeout(timer));
   response.write(body);
   response.req.once('end', () => response.end()).resume();
+}
+
+/**
+ * Keeps Node's parser from reading the socket's handle directly, which any `data` listener does.
+ * That shortcut loses backpressure on a stream that has already been read. With TLS, it also fails
+ * on the records that are decrypted after the parser has paused.
+ */
+function parseFromStream(socket: Socket): void {
+  const listener = (): void => {};
+  socket.on('data', listener).off('data', listener);
 }
 
 function refused(refusal: ClientRefusal): HttpError {

@@ -1,6 +1,5 @@
-import type { Socket } from 'node:net';
 import type { Logger } from '../../base/logger.ts';
-import type { AcceptedHttp, HttpClient, HttpInput, ServeHttp } from '../dqlite/http-client.ts';
+import type { ServeHttp } from '../dqlite/other-protocols.ts';
 import type { HttpServer } from './http-server.ts';
 
 /** Passes HTTP connections to the HTTP server, which it loads on demand. */
@@ -15,19 +14,24 @@ export class LazyHttpServer {
     this.#logger = logger;
   }
 
-  readonly accept: ServeHttp = (reading, origin, track) => {
-    const entryFor = (socket: Socket): AcceptedHttp => ({
+  readonly accept: ServeHttp = (socket, origin) => {
+    // The client may half-close or reset the connection while the server is loading.
+    socket.allowHalfOpen = true;
+    socket.on('error', () => {});
+    const serve = (): void => {
+      if (this.#server === undefined || socket.destroyed) socket.destroy();
+      else this.#server.accept(socket, origin);
+    };
+    if (this.#server === undefined) void this.load().then(serve);
+    else serve();
+    const isBusy = (): boolean => this.#server?.isBusy(socket) === true;
+    return {
       socket,
       refusal: origin.refusal,
       get stage() {
-        return client.isBusy ? 'admitted' : 'idle';
+        return isBusy() ? 'admitted' : 'idle';
       },
-      receive: (bytes) => client.receive(bytes),
-    });
-    const moved = (socket: Socket): void => track(entryFor(socket));
-    const input = { reading, origin, moved };
-    const client = this.#server?.connect(input) ?? this.#connectLater(input);
-    return entryFor(reading.socket);
+    };
   };
 
   /** Loads the HTTP server's code, unless loading has already begun. */
@@ -47,28 +51,6 @@ export class LazyHttpServer {
    */
   async finishRequests(deadline: number): Promise<void> {
     await this.#server?.finishRequests(deadline);
-  }
-
-  /** Pauses a connection until the server is loaded. */
-  #connectLater(input: HttpInput): HttpClient {
-    const { reading } = input;
-    const { socket } = reading;
-    const early: Buffer[] = [];
-    let client: HttpClient | undefined;
-    socket.allowHalfOpen = true;
-    reading.pause();
-    void this.load().then(() => {
-      if (this.#server === undefined || socket.destroyed) return void socket.destroy();
-      client = this.#server.connect(input);
-      reading.resume();
-      if (early.length > 0) client.receive(Buffer.concat(early.splice(0)));
-    });
-    return {
-      get isBusy() {
-        return client?.isBusy === true;
-      },
-      receive: (bytes) => (client === undefined ? void early.push(bytes) : client.receive(bytes)),
-    };
   }
 
   async #loadServer(): Promise<void> {

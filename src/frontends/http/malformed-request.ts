@@ -46,7 +46,7 @@ export function toOriginForm(request: IncomingMessage): void {
 
 /**
  * Returns the error for a request that the parser accepts, but that HTTP forbids or this server
- * does not implement. No such request takes the fast path.
+ * does not implement.
  */
 export function protocolErrorOf(request: IncomingMessage): HttpError | undefined {
   const { headers, httpVersion, httpVersionMajor, method } = request;

@@ -2,7 +2,7 @@ import { isIP, type Socket } from 'node:net';
 import { memoize } from '../../base/memoize.ts';
 import { HttpError } from './http-error.ts';
 import type { RequestHead } from './request-head.ts';
-import type { RoundTrip } from './round-trip.ts';
+import type { SafeResponse } from './safe-response.ts';
 
 /**
  * Matches names that cannot be registered publicly, and so resolve only within the local network.
@@ -56,15 +56,14 @@ export function refuseForeignPages(request: RequestHead, site: Site): void {
  * Adds the CORS headers for an origin listed in --http-origin. Returns true if the request was a
  * preflight and has been answered.
  */
-export function admitListedPage(trip: RoundTrip, site: Site): boolean {
-  const { headers, method } = trip.request;
+export function admitListedPage(response: SafeResponse, site: Site): boolean {
+  const { headers, method } = response.req;
   const { origin, 'access-control-request-headers': wanted } = headers;
   if (origin === undefined || !site.origins.includes(origin)) return false;
-  trip.addHeader('access-control-allow-origin', origin);
-  trip.addHeader('access-control-expose-headers', '*');
-  trip.addHeader('vary', 'origin');
+  response.addHeader('access-control-allow-origin', origin);
+  response.addHeader('access-control-expose-headers', '*');
+  response.addHeader('vary', 'origin');
   if (method !== 'OPTIONS') return false;
-  const { response } = trip;
   response.setHeader('access-control-allow-methods', 'GET, POST, PUT, DELETE');
   if (wanted !== undefined) response.setHeader('access-control-allow-headers', wanted);
   response.setHeader('access-control-max-age', preflightSeconds);

@@ -1,7 +1,7 @@
-import type { ServerResponse } from 'node:http';
-import { hasNoAccess } from '../../gateway/ports/access.ts';
+import { hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
 import { aborted, type HttpError, timedOut } from './http-error.ts';
-import { idleTimeMs, type RoundTrip } from './round-trip.ts';
+import type { SafeResponse } from './safe-response.ts';
+import type { SpooledBody } from './spooled-body.ts';
 import { isSubscription } from './subscriptions/subscribe.ts';
 
 /** The timeout for receiving a request body. */
@@ -26,28 +26,37 @@ const halfClosedWaitMs = 2000;
 
 /** Decides when the connection of a request in flight must be closed. */
 export class RequestMonitor {
-  readonly response: ServerResponse;
-  readonly #trip: RoundTrip;
+  readonly response: SafeResponse;
+  /** Set once the client has logged in. */
+  identity: Identity | undefined;
+  /** Set if the response is being collected before it is sent. Its growth counts as progress. */
+  spooled: SpooledBody | undefined;
+  /** Whether the connection closed before the response was complete. */
+  isCutOff = false;
+  readonly #beganAt = performance.now();
+  /** The value of `idleTimeMs` when the end of the request arrived, or else its start. */
+  #arrivedAt = idleTimeMs();
   /**
    * The number of bytes that the connection had received when this request was first checked for
    * timeouts. It is the baseline for measuring upload progress.
    */
   #receivedBefore: number | undefined;
   #sentBytes = 0;
-  #sentAt: number;
+  #sentAt = this.#beganAt;
   #wasDeniedAccess = false;
   #isHalfClosed = false;
 
-  /** @param trip a request that is in `node:http` */
-  constructor(trip: RoundTrip) {
-    this.#trip = trip;
-    this.response = trip.response;
-    this.#sentAt = trip.beganAt;
+  constructor(response: SafeResponse) {
+    this.response = response;
+    response.on('close', () => {
+      this.isCutOff = !response.writableEnded;
+    });
+    response.req.on('end', () => this.noteInput());
   }
 
-  /** Called when a pipelined request arrives, because a half-close would follow that one. */
+  /** Called when this request or a pipelined one has arrived, after which a client may half-close. */
   noteInput(): void {
-    this.#trip.arrivedAt = idleTimeMs();
+    this.#arrivedAt = idleTimeMs();
   }
 
   /**
@@ -55,7 +64,7 @@ export class RequestMonitor {
    * still waiting for the response.
    */
   outlastsEndOfInput(): boolean {
-    const isPrompt = idleTimeMs() - this.#trip.arrivedAt < halfCloseMs;
+    const isPrompt = idleTimeMs() - this.#arrivedAt < halfCloseMs;
     this.#isHalfClosed = isPrompt && !isSubscription(this.response);
     return this.#isHalfClosed;
   }
@@ -77,9 +86,8 @@ export class RequestMonitor {
     const { complete, socket } = this.response.req;
     if (complete) return false;
     this.#receivedBefore ??= socket.bytesRead;
-    const uploaded =
-      this.#trip.identity === undefined ? 0 : socket.bytesRead - this.#receivedBefore;
-    return now - this.#trip.beganAt > bodyMs + uploaded * msPerUploadedByte;
+    const uploaded = this.identity === undefined ? 0 : socket.bytesRead - this.#receivedBefore;
+    return now - this.#beganAt > bodyMs + uploaded * msPerUploadedByte;
   }
 
   /**
@@ -89,7 +97,7 @@ export class RequestMonitor {
    */
   #hasLostCredential(): boolean {
     const wasDeniedAccess = this.#wasDeniedAccess;
-    this.#wasDeniedAccess = this.#trip.identity !== undefined && hasNoAccess(this.#trip.identity);
+    this.#wasDeniedAccess = this.identity !== undefined && hasNoAccess(this.identity);
     return this.#wasDeniedAccess && (wasDeniedAccess || this.response.headersSent);
   }
 
@@ -100,7 +108,7 @@ export class RequestMonitor {
   #hasStalled(now: number, stallMs: number): boolean {
     const { req, writableEnded } = this.response;
     const { bytesWritten, writableLength: unsent } = req.socket;
-    const sentBytes = bytesWritten - unsent + this.#trip.spooledBytes;
+    const sentBytes = bytesWritten - unsent + (this.spooled?.sizeBytes ?? 0);
     const waitsForClient = unsent > 0;
     const isTimed = !writableEnded && (waitsForClient || this.#isHalfClosed);
     if (!isTimed || sentBytes !== this.#sentBytes) this.#sentAt = now;
@@ -112,4 +120,13 @@ export class RequestMonitor {
 
 function clientGone(): HttpError {
   return aborted('the client has closed its side of the connection or stopped reading');
+}
+
+/**
+ * Returns the event loop's total idle time. It is used in place of a clock because it doesn't
+ * advance while the server is too busy to read from its sockets, so such delays are not blamed on
+ * the client.
+ */
+function idleTimeMs(): number {
+  return performance.nodeTiming.idleTime;
 }

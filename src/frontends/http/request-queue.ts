@@ -21,7 +21,7 @@ interface Turn {
 }
 
 /**
- * Runs the requests of one connection in `node:http` one at a time, in order.
+ * Runs the requests of one connection one at a time, in order.
  *
  * Node reports pipelined requests as soon as it has parsed them, and orders only their responses.
  * Here a request starts when the previous response has finished, and only if the connection can
@@ -31,7 +31,7 @@ export class RequestQueue {
   /** The request in flight. */
   current: RequestMonitor | undefined;
   /** When the last response finished, or else when the connection was opened. */
-  since: number;
+  since = performance.now();
   readonly #socket: Socket;
   readonly #waiting: Turn[] = [];
   #isMalformed = false;
@@ -39,9 +39,8 @@ export class RequestQueue {
   #hasPipelined = false;
   #hasPaused = false;
 
-  constructor(socket: Socket, since: number) {
+  constructor(socket: Socket) {
     this.#socket = socket;
-    this.since = since;
   }
 
   /** Called when the client has closed its end of the connection. */

@@ -90,15 +90,13 @@ export function routeTable(
     shared: gateway.shared,
   });
   const forSql = [
-    ...fast(
-      plainRoutes({
-        sessions,
-        defaultOpening,
-        byHost: config.databaseByHost,
-        maxResponseBytes: maxResponseBytes(config),
-      }),
-    ),
-    ...fast(libsqlRoutes(libsql)),
+    ...plainRoutes({
+      sessions,
+      defaultOpening,
+      byHost: config.databaseByHost,
+      maxResponseBytes: maxResponseBytes(config),
+    }),
+    ...libsqlRoutes(libsql),
     ...dumpRoutes({ ...libsql, ...forDatabases }),
     explainRoute({ ...forDatabases, config, sessions }),
     ...databaseRoutes(forDatabases),
@@ -117,16 +115,12 @@ export function routeTable(
     enrollmentRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes(links),
-    ...fast(serverRoutes(server.version)),
+    ...serverRoutes(server.version),
     ...unlessWitness(forSql),
     ...unlessWitness(forSubscriptions).map(withRetryableErrorsAsEvents),
   ];
   const upgrades = webSocketRoutes(libsql, server.logger);
   return { routes, upgrades: config.witness ? refusedUpgrades(upgrades) : upgrades };
-}
-
-function fast(routes: readonly Route[]): Route[] {
-  return routes.map((route) => ({ ...route, isFast: true }));
 }
 
 /** @throws HttpError if the result can never fit, so that retrying is pointless */

@@ -33,11 +33,6 @@ export interface Route {
   readonly needs: 'nothing' | 'login' | 'admin';
   /** If true, a route that needs `nothing` still learns who the client is, if it can log in. */
   readonly wantsIdentity?: boolean;
-  /**
-   * If true, a request may start on the fast path (see `FastConnection`). This affects only speed.
-   * It suits routes that usually read a short body and respond with `Exchange.send`.
-   */
-  readonly isFast?: boolean;
   /** If true, the route also works on a surplus connection, as those that need `nothing` do. */
   readonly isDiagnostic?: boolean;
   readonly handle: (exchange: Exchange) => void | Promise<void>;

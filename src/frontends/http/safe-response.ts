@@ -1,4 +1,5 @@
 import { type OutgoingHttpHeader, type OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import { endTogether } from './together.ts';
 
 type Headers = OutgoingHttpHeaders | OutgoingHttpHeader[];
 
@@ -22,6 +23,13 @@ export class SafeResponse extends ServerResponse {
    */
   addHeader(name: string, value: string): void {
     this.#added = { ...this.#added, [name]: value };
+  }
+
+  /** Responds with a complete body. The status must be one that allows a body. */
+  send(body: string | Uint8Array, type: string, status: number): void {
+    const bodyBytes = Buffer.byteLength(body);
+    this.writeHead(status, { 'content-type': type, 'content-length': bodyBytes });
+    endTogether(this, body, bodyBytes === body.length ? 'latin1' : 'utf8');
   }
 
   /** Node also calls this for responses with implicit headers. */

@@ -1,3 +1,5 @@
+import type { ServerResponse } from 'node:http';
+
 /**
  * The maximum number of HTTP requests that are started in one batch. The limit lets clients of the
  * dqlite protocol be served between batches.
@@ -22,7 +24,7 @@ function startAll(): void {
 }
 
 interface Ending {
-  readonly response: { end(body: string | Uint8Array, encoding: BufferEncoding): unknown };
+  readonly response: ServerResponse;
   readonly body: string | Uint8Array;
   readonly encoding: BufferEncoding;
 }
@@ -35,7 +37,7 @@ let endings: Ending[] = [];
  * @param encoding the encoding of a string body. `latin1` is faster, and is correct for pure ASCII
  */
 export function endTogether(
-  response: Ending['response'],
+  response: ServerResponse,
   body: string | Uint8Array,
   encoding: BufferEncoding,
 ): void {

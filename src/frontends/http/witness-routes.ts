@@ -37,9 +37,7 @@ export function refusedUpgrades(routes: readonly UpgradeRoute[]): UpgradeRoute[]
  */
 export function redirectedRoutes(routes: readonly Route[], deps: WitnessDependencies): Route[] {
   const handle = (exchange: Exchange): Promise<void> => redirect(exchange, deps);
-  return routes.map((route) =>
-    route.needs === 'nothing' ? route : { ...route, isFast: false, handle },
-  );
+  return routes.map((route) => (route.needs === 'nothing' ? route : { ...route, handle }));
 }
 
 async function redirect({ request, response }: Exchange, deps: WitnessDependencies): Promise<void> {

@@ -12,7 +12,6 @@ export const fallbacks = {
   'tls-handles': 'TLS connections use streams',
   'openssl-hooks': 'TLS records are decrypted without the addon',
   'socket-handover': 'the main thread relays peer connections',
-  'http-parser': 'HTTP has no fast path',
   'http-upgrades': 'an HTTP connection is closed after a declined upgrade',
   'v8-flags': 'the garbage collector is not fully tuned',
 } as const;

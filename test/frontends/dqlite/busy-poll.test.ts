@@ -122,7 +122,6 @@ t.test('a connection reports each request and each response', async (t) => {
     identify: () => anybody,
     adoptPeer: () => t.fail('the client is not a server'),
     refusalOf: () => undefined,
-    speaksHttp: () => undefined,
     onOtherProtocol: () => {
       throw new Error("the client speaks dqlite's protocol");
     },

@@ -35,7 +35,6 @@ async function twoConnections() {
       logger: pino({ level: 'silent' }),
       adoptPeer: () => {},
       refusalOf: () => undefined,
-      speaksHttp: () => undefined,
       onOtherProtocol: () => undefined,
       identify: () => anybody,
       busyPoll: { asked: () => {}, responded: () => state.sent++ },

@@ -86,7 +86,7 @@ for (const isSecure of [false, true]) {
   };
 
   t.test(`${transport}, a request gets its response whatever preceded it`, async (t) => {
-    const predecessors = { nothing: '', 'a fast request': query(), 'an h2c offer': query(h2c) };
+    const predecessors = { nothing: '', 'a request': query(), 'an h2c offer': query(h2c) };
     for (const [name, [request, status, text = '']] of Object.entries(requests)) {
       // With TLS, the certificate vouches for the host.
       if (status === 421 && isSecure) continue;

@@ -1,23 +1,19 @@
-import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { IncomingMessage } from 'node:http';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { connect as connectSecurely, createServer as createTlsServer } from 'node:tls';
 import type { Test } from 'tap';
 import { nullLogger } from '../../../src/base/logger.ts';
 import { originOf } from '../../../src/frontends/dqlite/client-origin.ts';
-import type { HttpClient } from '../../../src/frontends/dqlite/http-client.ts';
 import type { Exchange } from '../../../src/frontends/http/exchange.ts';
-import { HttpError } from '../../../src/frontends/http/http-error.ts';
 import { HttpServer } from '../../../src/frontends/http/http-server.ts';
 import { HttpLogin } from '../../../src/frontends/http/login.ts';
-import { headerValues } from '../../../src/frontends/http/request-head.ts';
 import type { Route } from '../../../src/frontends/http/route.ts';
 import type { UpgradeRoute } from '../../../src/frontends/http/upgrade.ts';
 import { ClientMemory } from '../../../src/gateway/sessions/client-memory.ts';
 import { loadNativeAddon } from '../../../src/runtime/native/addon.ts';
 import { clientReading } from '../../../src/runtime/sockets/client-reading.ts';
+import { releaseSocket } from '../../../src/runtime/sockets/reading.ts';
 import { handleOf } from '../../../src/runtime/sockets/stream-binding.ts';
 import { ClientAccess } from '../../../src/security/access/client-access.ts';
 import { NodeScratchFile } from '../../../src/storage/disk/scratch-file.ts';
@@ -27,14 +23,15 @@ import type { TestCertificate } from '../../support/certificates.ts';
 /** How an `EchoServer` reads its connections. */
 export interface Transport {
   /**
-   * `node` passes ordinary sockets to `node:http`. The others use the fast path. `stream` imitates
-   * a Node.js release whose sockets can be read only through their streams.
+   * `node` passes on the accepted socket, as --http does. The others read the first bytes, as the
+   * main port does. `stream` imitates a Node.js release whose sockets can be read only through their
+   * streams.
    */
   readonly reader: 'node' | 'addon' | 'no addon' | 'stream';
   readonly tls?: { readonly version: 'TLSv1.2' | 'TLSv1.3' } & TestCertificate['texts'];
 }
 
-export const maxBodyBytes = 64 * 1024 * 1024;
+const maxBodyBytes = 64 * 1024 * 1024;
 export const stallMs = 30_000;
 /** The size of each piece of the response to `/stream`. */
 export const pieceBytes = 50_000;
@@ -49,22 +46,17 @@ const access = await ClientAccess.open({ access: undefined, maxWrongPasswords: 1
 /** An in-process HTTP server whose routes describe the requests that they get. */
 export class EchoServer {
   readonly http: HttpServer;
-  /** The server's side of each connection that began on the fast path. */
-  readonly clients: HttpClient[] = [];
   /** One line for each request that reached a route. */
   readonly seen: string[] = [];
-  /** For each of those requests, whether it began on the fast path. */
-  readonly wasFast: boolean[] = [];
   /** The errors that the server has logged. */
   readonly errors: unknown[] = [];
-  /** The warnings that the server has logged. */
-  readonly warnings: unknown[] = [];
   /** The number of requests to `/wait` whose client disconnected first. */
   abortCount = 0;
   /** The number of pieces that `/stream` has produced. */
   pieceCount = 0;
   readonly #transport: Transport;
   readonly #waiting: (() => void)[] = [];
+  readonly #sockets: Socket[] = [];
   #port = 0;
   /** The server's periodic check, which runs only when a test calls it. */
   check: () => void;
@@ -91,7 +83,6 @@ export class EchoServer {
     const logger = {
       ...nullLogger,
       error: (fields: unknown) => void this.errors.push(fields),
-      warn: (_: unknown, message?: unknown) => void this.warnings.push(message),
     };
     this.http = new HttpServer({
       routes: this.#routes(),
@@ -106,13 +97,18 @@ export class EchoServer {
         freeDiskBytes: () => 0,
         freeMemoryBytes: 0,
       },
-      site: { hosts: [], origins: ['http://listed'] },
+      site: { hosts: [], origins: [] },
       logger,
       checkEvery: (_intervalMs, check) => {
         this.check = check;
         return { cancel: () => {} };
       },
     });
+  }
+
+  /** Whether a request is in flight. */
+  get isBusy(): boolean {
+    return this.#sockets.some((socket) => this.http.isBusy(socket));
   }
 
   /** Lets the requests to `/wait` and `/late` continue. */
@@ -136,59 +132,55 @@ export class EchoServer {
   #accept(socket: Socket): void {
     const { reader } = this.#transport;
     const origin = originOf(socket);
+    const serve = (served: Socket): void => {
+      this.#sockets.push(served);
+      this.http.accept(served, origin);
+    };
     if (reader === 'node') {
-      this.http.accept(socket, origin);
+      serve(socket);
       return;
     }
     if (reader === 'stream') Object.assign(handleOf(socket) ?? {}, { useUserBuffer: undefined });
-    const reading = readers[reader](socket, (bytes) => client.receive(bytes));
+    const reading = readers[reader](socket, (first) => {
+      const released = releaseSocket(reading);
+      released.unshift(first);
+      serve(released);
+    });
     reading.socket.on('error', () => {});
-    const client: HttpClient = this.http.connect({ reading, origin, moved: () => {} });
-    this.clients.push(client);
   }
 
   #routes(): Route[] {
     const released = () => new Promise<void>((resolve) => this.#waiting.push(resolve));
     const read = async (exchange: Exchange): Promise<string> => {
-      const { headers, method, url } = exchange.request;
-      const values = Object.keys(headers).map((name) => headerValues(exchange.request, name));
-      const body = await exchange.body();
-      const digest = createHash('sha1').update(body).digest('hex');
-      const line = JSON.stringify([method, url, headers, values, body.length, digest]);
+      const { method, url } = exchange.request;
+      const line = JSON.stringify([method, url, (await exchange.body()).length]);
       this.seen.push(line);
-      this.wasFast.push(!(exchange.request instanceof IncomingMessage));
       return line;
     };
     const echo = async (exchange: Exchange) => exchange.send(await read(exchange), 'text/plain');
     const handlers: Record<string, Route['handle']> = {
       '/echo': echo,
-      '/other': echo,
       '/late': (exchange) => released().then(() => echo(exchange)),
       '/wait': async (exchange) => {
         const line = await read(exchange);
-        exchange.trip.onClose = () => this.abortCount++;
+        const count = (): number => this.abortCount++;
+        exchange.response.on('close', count);
         await released();
-        exchange.trip.onClose = undefined;
-        exchange.trip.addHeader('x-added', 'yes');
+        exchange.response.off('close', count);
         exchange.send(line, 'text/plain');
       },
       '/sized/:bytes': async (exchange) => {
         await read(exchange);
-        exchange.trip.addHeader('x-added', 'yes');
         exchange.send(Buffer.alloc(Number(exchange.names.bytes), 'ab'), 'text/plain');
       },
       '/stream/:count': async (exchange) => {
         await read(exchange);
         await exchange.sendText(this.#pieces(Number(exchange.names.count)), 'text/plain');
       },
-      '/fail': async (exchange) => {
-        await read(exchange);
-        throw new HttpError(409, 'BUSY', 'größer');
-      },
     };
     return Object.entries(handlers).flatMap(([path, handle]) =>
       (['GET', 'POST', 'PUT'] as const).map(
-        (method): Route => ({ method, path, handle, needs: 'nothing', isFast: path !== '/other' }),
+        (method): Route => ({ method, path, handle, needs: 'nothing' }),
       ),
     );
   }

@@ -14,16 +14,10 @@ const authority = await TestAuthority.create(await temporaryDirectory(t));
 const { texts } = await authority.issue('server', true);
 const tls = { ...texts, version: 'TLSv1.3' } as const;
 
-/**
- * Requests that arrive together make the fast path hand over its socket. If the first arrives
- * alone, `node:http` only borrows the connection.
- */
-const cases: Record<string, Transport & { readonly isFirstAlone: boolean }> = {
-  'node:http': { reader: 'node', isFirstAlone: false },
-  'handed over': { reader: 'addon', isFirstAlone: false },
-  borrowed: { reader: 'addon', isFirstAlone: true },
-  'handed over, TLS': { reader: 'addon', tls, isFirstAlone: false },
-  'borrowed, TLS': { reader: 'addon', tls, isFirstAlone: true },
+const cases: Record<string, Transport> = {
+  'the HTTP port': { reader: 'node' },
+  'the main port': { reader: 'addon' },
+  'the main port, with TLS': { reader: 'addon', tls },
 };
 
 const wait = post('/wait');
@@ -43,8 +37,7 @@ for (const [name, transport] of Object.entries(cases)) {
   t.test(name, async (t) => {
     const pipeline = async (server: EchoServer, first: string, rest: string) => {
       const client = await server.connect(t);
-      if (transport.isFirstAlone) await client.send(first);
-      await client.send(transport.isFirstAlone ? rest : first + rest);
+      await client.send(first + rest);
       return client;
     };
     const start = () => EchoServer.start(t, transport);
@@ -90,7 +83,7 @@ for (const [name, transport] of Object.entries(cases)) {
       client.socket.destroy();
       await settle();
       server.release();
-      await untilTrue(() => server.clients.every(({ isBusy }) => !isBusy));
+      await untilTrue(() => !server.isBusy);
       await server.http.finishRequests(Number.POSITIVE_INFINITY);
       t.notOk(ran(server).includes('/echo'));
     });
@@ -103,12 +96,12 @@ for (const [name, transport] of Object.entries(cases)) {
         [post('/echo', 'a', `Cookie: ${'a'.repeat(17_000)}\r\n`), 431],
         [`${chunked}1\r\na\r\nz\r\n`, 400],
       ] as const) {
-        const client = await pipeline(server, wait, post('/other') + junk);
+        const client = await pipeline(server, wait, post('/echo?other') + junk);
         await client.send('more junk');
         server.release();
         await untilTrue(() => client.hasEnded);
         t.strictSame(responses(client), ['200', '200', `${status} close`]);
-        t.strictSame(ran(server), ['/wait', '/other']);
+        t.strictSame(ran(server), ['/wait', '/echo?other']);
       }
     });
 
@@ -186,12 +179,12 @@ for (const [name, transport] of Object.entries(cases)) {
 
     await t.test('a declined upgrade leaves no request hanging', async (t) => {
       const server = await start();
-      const offering = post('/other', 'a', offer('h2c'));
+      const offering = post('/echo?other', 'a', offer('h2c'));
       const client = await pipeline(server, wait, offering + post('/echo'));
       server.release();
       await untilTrue(() => client.hasEnded);
       t.strictSame(responses(client), ['200', '200 close']);
-      t.strictSame(ran(server), ['/wait', '/other']);
+      t.strictSame(ran(server), ['/wait', '/echo?other']);
 
       const patient = await server.connect(t);
       for (let i = 0; i < 2; i++) await patient.send(offering);

@@ -91,15 +91,6 @@ export function readBody(
   });
 }
 
-/**
- * Accounts for a body that has already arrived in full, and returns it.
- * @throws HttpError
- */
-export function takeBody(body: Buffer, memory: HeldMemory): Buffer {
-  memory.take(body.length + pieceBytes);
-  return body;
-}
-
 function incomplete(): HttpError {
   return new HttpError(400, 'BODY_INCOMPLETE', 'the request is not complete');
 }

@@ -181,7 +181,7 @@ async function servePipeline(
   addSeenHeader(exchange, stream.session);
   const head = `{"baton":${baton},"base_url":null,"results":[`;
   await exchange.sendText(enclosed(head, joined(results, ','), ']}'), 'application/json');
-  if (exchange.trip.isCutOff) streams.abandon(stream);
+  if (exchange.isCutOff) streams.abandon(stream);
 }
 
 async function serveCursor(
@@ -190,7 +190,7 @@ async function serveCursor(
   deps: LibsqlDependencies,
 ): Promise<void> {
   const { extendedCodes, maxResponseBytes } = deps;
-  const { memory, trip } = exchange;
+  const { memory } = exchange;
   const opening = await openingOf(exchange, deps);
   const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
@@ -223,7 +223,7 @@ async function serveCursor(
     maxResponseBytes: deps.maxMessageBytes,
     size,
   });
-  memory.onEviction = () => trip.abort(evicted());
+  memory.onEviction = () => exchange.abort(evicted());
   const running = lines.runAll(steps).finally(() => {
     baton = streams.keep(stream, id, sentBaton) ?? id;
   });
@@ -239,13 +239,14 @@ async function serveCursor(
 
 /** @throws HttpError */
 function takeStream(
-  { trip }: Exchange,
+  exchange: Exchange,
   streams: Streams,
   opening: SessionTarget,
   baton: unknown,
 ): Stream {
   const stream = streams.take(opening, baton);
-  stream.disconnect = () => trip.abort(aborted("another request has used this request's baton"));
+  stream.disconnect = () =>
+    exchange.abort(aborted("another request has used this request's baton"));
   return stream;
 }
 

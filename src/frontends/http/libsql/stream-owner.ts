@@ -40,7 +40,7 @@ export async function forwardRequest(
   }: { readonly address: string; readonly body: Buffer; readonly database: string },
   dial: Dial,
 ): Promise<void> {
-  const { identity, request, response, sender, trip } = exchange;
+  const { identity, request, response, sender } = exchange;
   const socket = await openSocket(address, AbortSignal.timeout(connectMs), dial).catch(() => {
     throw expired();
   });
@@ -69,9 +69,9 @@ export async function forwardRequest(
   const [reply] = (await once(outgoing, 'response').catch(() => {
     throw lost();
   })) as [IncomingMessage];
-  outgoing.on('error', () => trip.abort(lost()));
+  outgoing.on('error', () => exchange.abort(lost()));
   const seen = reply.headers[seenHeader];
   if (seen !== undefined) response.setHeader(seenHeader, seen);
   response.statusCode = reply.statusCode ?? 500;
-  reply.on('error', () => trip.abort(lost())).pipe(exchange.responseBody('application/json'));
+  reply.on('error', () => exchange.abort(lost())).pipe(exchange.responseBody('application/json'));
 }

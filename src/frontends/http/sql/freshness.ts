@@ -31,8 +31,8 @@ export function freshnessOf({ query, request }: Pick<Exchange, 'query' | 'reques
 }
 
 /** Adds `seenHeader` to the response, unless streaming has already sent the headers. */
-export function addSeenHeader({ trip }: Exchange, { seen }: ClientSession): void {
-  if (!trip.headersSent && seen > 0) trip.addHeader(seenHeader, String(seen));
+export function addSeenHeader({ response }: Exchange, { seen }: ClientSession): void {
+  if (!response.headersSent && seen > 0) response.addHeader(seenHeader, String(seen));
 }
 
 function durationMs(text: string): number {

@@ -7,16 +7,17 @@ import { evicted } from '../held-memory.ts';
  * also closed if the request is evicted to free memory.
  */
 export async function whileConnected<T>(
-  { memory, trip }: Exchange,
+  exchange: Exchange,
   session: ClientSession,
   run: () => Promise<T>,
 ): Promise<T> {
-  memory.onEviction = () => trip.abort(evicted());
-  trip.onClose = () => session.abort();
-  if (trip.isCutOff) session.abort();
+  const abort = (): void => session.abort();
+  exchange.memory.onEviction = () => exchange.abort(evicted());
+  exchange.response.on('close', abort);
+  if (exchange.isCutOff) abort();
   try {
     return await run();
   } finally {
-    trip.onClose = undefined;
+    exchange.response.off('close', abort);
   }
 }

@@ -46,7 +46,7 @@ export async function post(
 function postTo(url: string, body: string | object, isEnough: (text: string) => boolean) {
   const isText = typeof body === 'string';
   const type = isText ? 'text/plain' : 'application/json';
-  // With `Connection: close`, the request would never take the fast path.
+  // Like most clients, ask to keep the connection open.
   const headers = { connection: 'keep-alive', 'content-type': type };
   return new Promise<HttpResponse | undefined>((resolve) => {
     // Use a new connection: the server may have just closed an idle one, which would leave the

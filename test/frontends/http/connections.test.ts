@@ -1,8 +1,7 @@
 // Plan: long, both-nodes
 
 import t, { type Test } from 'tap';
-import { loadLlhttp } from '../../../src/frontends/http/fast-path/request-parser.ts';
-import { headMs, keepAliveMs } from '../../../src/frontends/http/timeouts.ts';
+import { headMs } from '../../../src/frontends/http/http-server.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { until } from '../../support/until.ts';
@@ -21,14 +20,14 @@ t.setTimeout(300_000);
 const authority = await TestAuthority.create(await temporaryDirectory(t));
 const { texts } = await authority.issue('server', true);
 const transports: Record<string, Transport> = {
+  'the HTTP port': { reader: 'node' },
+  'the HTTP port, with TLS': { reader: 'node', tls: { ...texts, version: 'TLSv1.3' } },
   'with the addon': { reader: 'addon' },
   'without the addon': { reader: 'no addon' },
   'through streams': { reader: 'stream' },
   'TLS 1.3': { reader: 'addon', tls: { ...texts, version: 'TLSv1.3' } },
   'TLS 1.2': { reader: 'addon', tls: { ...texts, version: 'TLSv1.2' } },
 };
-
-const chunked = 'POST /echo HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n';
 
 const responseCount = ({ received }: RawClient): number =>
   received.split('HTTP/1.1 200').length - 1;
@@ -49,44 +48,6 @@ async function withClock(t: Test, transport: Transport) {
 }
 
 for (const [name, transport] of Object.entries(transports)) {
-  t.test(
-    `${name}: the fast path resumes after node:http has borrowed the connection`,
-    async (t) => {
-      const { server, advance } = await withClock(t, transport);
-      const client = await server.connect(t);
-      const isFast = async (): Promise<boolean | undefined> => {
-        await client.send(post('/echo'));
-        return server.wasFast.at(-1);
-      };
-      t.ok(await isFast());
-      for (const request of [
-        post('/stream/3'),
-        post('/sized/200000'),
-        post('/echo', 'a'.repeat(1e5)),
-      ]) {
-        await client.send(request);
-        t.ok(await isFast(), request.slice(0, 20));
-      }
-      await client.send(post('/wait'));
-      await advance(1000);
-      await client.send(post('/echo'));
-      server.release();
-      await client.settle();
-      t.notOk(server.wasFast.at(-1), 'a pipelined request');
-      t.ok(await isFast());
-      await client.send(post('/echo').slice(0, -5));
-      await client.send('hello');
-      t.ok(server.wasFast.at(-1), 'a body that follows its head');
-      for (let i = 0; i < 4; i++) {
-        await advance(keepAliveMs);
-        t.ok(await isFast(), 'an active connection has no timeout');
-      }
-      await client.send(post('/other'));
-      t.notOk(await isFast(), 'another route takes the socket for good');
-      t.equal(responseCount(client), server.seen.length);
-    },
-  );
-
   t.test(`${name}: idle connections and incomplete requests time out`, async (t) => {
     const { server, advance } = await withClock(t, transport);
     const open = async (...pieces: string[]): Promise<RawClient> => {
@@ -96,25 +57,17 @@ for (const [name, transport] of Object.entries(transports)) {
     };
     const clients = {
       idle: await open(post('/echo')),
-      relayed: await open(post('/sized/200000')),
-      chunked: await open(post('/echo').slice(0, -1), `o${chunked}`),
-      relayedHead: await open(post('/echo').slice(0, -1), 'oPOST /ec'),
-      silent: await open(),
       head: await open('POST /ec'),
       body: await open(post('/echo').slice(0, -1)),
       waiting: await open(post('/wait')),
     };
     const ended = () => Object.entries(clients).flatMap(([name, c]) => (c.hasEnded ? [name] : []));
     await advance(1000);
-    await advance(keepAliveMs - 1000);
     t.strictSame(ended(), []);
-    await advance(3000);
-    const idle = ['idle', 'relayed', 'chunked', 'relayedHead'];
-    t.strictSame(ended(), idle);
-    await advance(headMs - keepAliveMs);
-    t.strictSame(ended(), [...idle, 'silent', 'head']);
+    await advance(headMs);
+    t.strictSame(ended(), ['idle', 'head']);
     await advance(300_000);
-    t.strictSame(ended(), [...idle, 'silent', 'head', 'body']);
+    t.strictSame(ended(), ['idle', 'head', 'body']);
   });
 
   t.test(
@@ -173,8 +126,6 @@ for (const [name, transport] of Object.entries(transports)) {
     await client.settle();
     const bodies = client.received.split(/HTTP\/1\.1 200 .*?\r\n\r\n/s).slice(1);
     t.equal(bodies.filter((body) => body === 'ab'.repeat(65_000)).length, count);
-    await client.send(post('/echo'));
-    t.ok(server.wasFast.at(-1));
   });
 
   t.test(`${name}: a body that the route doesn't read stays with the client`, async (t) => {
@@ -184,9 +135,7 @@ for (const [name, transport] of Object.entries(transports)) {
     for (let i = 0; i < 100; i++) await settle();
     t.ok(client.socket.writableLength > 0);
     server.release();
-    await untilTrue(() => client.received.includes('30000000,'));
-    await client.send(post('/echo'));
-    t.strictSame(server.wasFast, [false, true]);
+    await untilTrue(() => client.received.includes('30000000]'));
   });
 
   t.test(`${name}: a graceful stop finishes the requests in flight`, async (t) => {
@@ -211,8 +160,7 @@ for (const [name, transport] of Object.entries(transports)) {
     const server = await EchoServer.start(t, transport);
     const client = await server.connect(t);
     client.socket.pause();
-    while (server.clients[0]?.isBusy === false) await client.send(post('/sized/130000'));
-    t.notOk(server.wasFast.includes(false));
+    await client.send(post('/sized/30000000'));
     const stopped = server.http.finishRequests(Number.POSITIVE_INFINITY);
     t.equal(await Promise.race([stopped, settle().then(() => 'waiting')]), 'waiting');
     client.socket.resume();
@@ -221,32 +169,3 @@ for (const [name, transport] of Object.entries(transports)) {
     t.equal(responseCount(client), server.seen.length);
   });
 }
-
-t.test("node:http serves every request if Node's parser behaves unexpectedly", async (t) => {
-  const { prototype } = loadLlhttp() as unknown as {
-    prototype: { execute(bytes: Buffer): unknown };
-  };
-  const { execute } = prototype;
-  const changes: Record<string, (this: object, bytes: Buffer) => unknown> = {
-    'it throws': () => {
-      throw new TypeError('changed');
-    },
-    'it returns something else'(bytes) {
-      return { count: execute.call(this, bytes) };
-    },
-    'node:http reports requests later'(bytes) {
-      return 'onIncoming' in this ? bytes.length : execute.call(this, bytes);
-    },
-  };
-  for (const [name, changed] of Object.entries(changes)) {
-    prototype.execute = changed;
-    const starting = EchoServer.start(t, { reader: 'addon' });
-    prototype.execute = execute;
-    const server = await starting;
-    t.match(server.warnings, [/no fast path/], name);
-    const client = await server.connect(t);
-    for (const path of ['/echo', '/stream/3', '/echo']) await client.send(post(path));
-    t.strictSame(server.wasFast, [false, false, false]);
-    t.equal(responseCount(client), 3);
-  }
-});
