@@ -539,6 +539,20 @@ export class SqliteConnection implements CoreConnection {
     this.file.endConcurrent();
   }
 
+  startOn<Result>(version: Version, begin: () => Result): Result {
+    this.file.startsOn = version;
+    try {
+      const result = begin();
+      if (!this.autocommit && this.file.idle) this.holds('PRAGMA main.schema_version');
+      return result;
+    } finally {
+      this.file.startsOn = undefined;
+      // SQLite may go on to load a schema that is not the newest.
+      const cookie = this.database.schemaCookieIn(version);
+      if (cookie !== this.database.schemaCookie) this.#schemaCookie = cookie;
+    }
+  }
+
   get violatesForeignKeys(): boolean {
     return this.core.hasDeferredViolations(this.pointer);
   }

@@ -243,6 +243,11 @@ export interface Connection {
   beginConcurrent(): void;
   continueOnHead(): void;
   endConcurrent(): void;
+  /**
+   * Calls `begin`, and gives the transaction that it opens `version` as its snapshot. The caller
+   * must keep that version pinned.
+   */
+  startOn<Result>(version: Version, begin: () => Result): Result;
   /** True if a COMMIT would currently fail because of a deferred foreign key violation. */
   readonly violatesForeignKeys: boolean;
   /** Looks up how a table's rows get their rowids. See `tableRowid`. */

@@ -74,6 +74,7 @@ function databaseOf(pages: Pages): PagedDatabase {
     capacity,
     schemaEpoch: 0,
     schemaCookie: cookieOf(pages),
+    schemaCookieIn: () => cookieOf(pages),
     closed: false,
     writing: false,
     writer: undefined,

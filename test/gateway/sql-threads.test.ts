@@ -87,7 +87,7 @@ function tests(t: Test, otherEngine: boolean): void {
     const other = await harness.open();
     await client.exec('BEGIN');
     t.equal(await client.query('SELECT count(*) FROM t'), '0');
-    await other.exec('CREATE TABLE later(v)');
+    await other.exec("CREATE TABLE later(v); INSERT INTO t(v) VALUES ('other')");
     t.equal(await client.exec('PRAGMA user_version=5'), 'failure 517 database is locked');
     t.equal(await client.query('WITH c AS (SELECT 1) SELECT count(*) FROM t, c'), '0');
     t.match(await client.exec('COMMIT'), /^result/);

@@ -95,7 +95,7 @@ export interface ExecutionContext {
    */
   readonly convertsBegin: () => boolean;
   /**
-   * Called when a concurrent transaction fails with a conflict. `table` is the name of the table on
+   * Called when a transaction fails validation. `table` is the name of the table on
    * which the conflict occurred, decoded as Latin-1, or an empty string if the table is unknown.
    */
   readonly onConflict: (table: string) => void;

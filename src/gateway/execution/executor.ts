@@ -26,6 +26,7 @@ import { ConcurrentTransaction } from './concurrent/concurrent-transaction.ts';
 import { RemedyTracker } from './concurrent/remedy-tracker.ts';
 import type { ExecutionContext } from './context.ts';
 import { sessionSurvives } from './context.ts';
+import { needsValidation, validateReads } from './deferred-transaction.ts';
 import { writeOnThread } from './long-write.ts';
 import { MainThread } from './main-thread.ts';
 import type { Wanted } from './moved-transaction.ts';
@@ -273,6 +274,7 @@ export class Executor {
       return (yield* this.#runToCompletion({ ...call, reserved }, undefined)) ?? withoutRows;
     }
     if (plan !== 'run') yield* this.#takeLock(call.statement.sql);
+    else if (needsValidation(this.#context, call.statement)) yield* validateReads(this.#context);
     const thread = this.#context.transaction.thread();
     if (thread === undefined) {
       const result = yield* this.#runToCompletion(call, undefined);

@@ -35,7 +35,7 @@ export function longStatement(
 ): LongStatement {
   const { client, connection, database, format, limits, transaction } = context;
   const sent = how.kind === 'read' ? stopped?.sentRows : undefined;
-  const isCompared = sent !== undefined || transaction.state.kind === 'concurrent';
+  const isCompared = sent !== undefined || transaction.recordsChecks;
   return {
     ...how,
     client,

@@ -5,7 +5,7 @@ import { noParameters } from '../../protocol/parameters.ts';
 import { RowDigest } from '../../protocol/row-digest.ts';
 import { type Connection, mayWrite, type Statement } from '../../sql/engine.ts';
 import { isDeterministic, isIndependentOfData } from '../../sql/sqlite-failures.ts';
-import type { BoundText, Preconditions } from '../../sql/thread/messages.ts';
+import type { BoundText, Preconditions, RepeatedText } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Stopped } from './attempt.ts';
 import type { Transaction } from './transaction.ts';
@@ -26,8 +26,8 @@ export class TransactionRecord {
   readonly #rows = new RowDigest();
 
   /**
-   * @param hasThreads whether the server has SQL threads. Without them, only concurrent
-   * transactions are ever replayed
+   * @param hasThreads whether the server has SQL threads. Without them, a transaction is
+   * replayed only to validate it
    */
   constructor(connection: Connection, transaction: Transaction, hasThreads: boolean) {
     this.#connection = connection;
@@ -39,7 +39,8 @@ export class TransactionRecord {
   begin(statement: Statement, runsOn: Connection): void {
     this.#rows.reset();
     this.#versionBefore = this.#connection.version;
-    this.#preconditions = this.#mayRepeat() ? this.#preconditionsOf(statement, runsOn) : undefined;
+    const mayRepeat = this.#mayRepeat() || (statement.controls && !this.#transaction.isOpen);
+    this.#preconditions = mayRepeat ? this.#preconditionsOf(statement, runsOn) : undefined;
   }
 
   /** Called when the current statement finishes or yields to other sessions. */
@@ -102,10 +103,10 @@ export class TransactionRecord {
 
   /**
    * Records that the first statement of `sql` failed to compile. The error reveals something about
-   * the schema, so a concurrent transaction has to validate it like any other result.
+   * the schema, so it has to be validated like any other result.
    */
   failedToCompile(sql: Uint8Array, error: DqliteError): void {
-    if (!this.#isConcurrent()) return;
+    if (!this.#transaction.recordsChecks) return;
     const connection = this.#connection;
     // Record a dependency on page 1, which holds the schema version. SQLite may have compiled
     // against a cached schema without reading that page.
@@ -127,7 +128,7 @@ export class TransactionRecord {
       table: undefined,
       isCheck: true,
     };
-    this.#transaction.replay.add(text, false);
+    this.#add(text, false);
   }
 
   /**
@@ -157,7 +158,7 @@ export class TransactionRecord {
 
   /**
    * Handles an error that a replay cannot reproduce. If the error may have revealed something about
-   * the data to the client, the concurrent transaction can no longer be validated by replaying it.
+   * the data to the client, the transaction can no longer be validated by replaying it.
    */
   #sawUnrepeatable(error: DqliteError): void {
     if (!isIndependentOfData(error)) this.#transaction.limitValidation('none');
@@ -168,7 +169,7 @@ export class TransactionRecord {
   }
 
   #mayRepeat(): boolean {
-    return this.#hasThreads || this.#isConcurrent();
+    return this.#hasThreads || this.#transaction.recordsChecks;
   }
 
   #preconditionsOf(statement: Statement, runsOn: Connection): Preconditions | undefined {
@@ -215,12 +216,12 @@ export class TransactionRecord {
     if (isRead ? !isSeen && hasRow === undefined : !repeats) return;
     // A statement that failed before the transaction took a snapshot has read nothing from the
     // database. Replaying it could give a different result, because it would then see a later
-    // version. It is therefore recorded only for validating a concurrent transaction (`isCheck`).
+    // version. It is therefore recorded only for validation (`isCheck`).
     const hasNoVersion = connection.version === undefined && !connection.hasTemporary;
     const isCheck =
       (isRead && !(isSeen && repeats && buffer.hasWritten)) ||
       (failure !== undefined && hasNoVersion);
-    if (isCheck && !this.#isConcurrent()) return;
+    if (isCheck && !this.#transaction.recordsChecks) return;
     const counts = isRead ? undefined : connection.counts();
     const text = {
       sql: statement.sql,
@@ -231,6 +232,16 @@ export class TransactionRecord {
       table,
       isCheck,
     };
-    buffer.add(text, !readOnly && !controls);
+    this.#add(text, !readOnly && !controls);
+  }
+
+  #add(text: RepeatedText, writes: boolean): void {
+    const transaction = this.#transaction;
+    const { replay, state } = transaction;
+    replay.add(text, writes);
+    if (state.kind !== 'local' || !replay.isFull) return;
+    // An ordinary transaction gives up validation rather than move to an SQL thread for it.
+    transaction.limitValidation('none');
+    if (!this.#hasThreads) replay.clear();
   }
 }

@@ -37,7 +37,7 @@ import { ReplayBuffer } from './replay-buffer.ts';
 export type TransactionState =
   | { readonly kind: 'none' }
   /** An ordinary transaction on the session's own SQL connection. */
-  | ({ readonly kind: 'local' } & Ordinary)
+  | ({ readonly kind: 'local'; readonly validation: Validation } & Ordinary)
   /**
    * A concurrent transaction on the session's own SQL connection. It writes without holding the
    * write lock.
@@ -57,12 +57,12 @@ interface Ordinary {
 }
 
 /**
- * How a concurrent transaction is validated if another transaction has changed a page that it read
- * or wrote.
+ * How a transaction is validated when it takes the write lock, if others have written since its
+ * snapshot. An ordinary transaction can be validated only as long as it has done nothing but read.
  * - `replay`: its statements run again, and must return the same results.
  * - `replayOnThread`: the same, but on an SQL thread, because one statement is too long for the
  *   main thread.
- * - `none`: the client has seen a result that cannot be replayed, so any such change is a conflict.
+ * - `none`: it cannot be replayed. A concurrent transaction still compares the pages that it used.
  */
 export type Validation = 'replay' | 'replayOnThread' | 'none';
 
@@ -130,6 +130,16 @@ export class Transaction {
 
   get state(): TransactionState {
     return this.#state;
+  }
+
+  get validation(): Validation {
+    const state = this.#state;
+    return state.kind === 'local' || state.kind === 'concurrent' ? state.validation : 'none';
+  }
+
+  /** True if even the reads before the first write have to be recorded, for validation. */
+  get recordsChecks(): boolean {
+    return this.#state.kind === 'concurrent' || this.validation !== 'none';
   }
 
   /** True if a transaction is open and can still commit. */
@@ -201,7 +211,9 @@ export class Transaction {
     const action = control?.action;
     if (!this.isOpen) {
       if (action === 'begin' || action === 'savepoint') {
-        this.#state = { kind: 'local', savepoints: savepointsAfter([], control), keepsLock: false };
+        const savepoints = savepointsAfter([], control);
+        const validation = this.#connection.readOnlyFor === undefined ? 'replay' : 'none';
+        this.#state = { kind: 'local', savepoints, keepsLock: false, validation };
         this.#beganInRequest = true;
       }
     } else if (!this.#survives()) {
@@ -251,13 +263,20 @@ export class Transaction {
   }
 
   /**
-   * Restricts how a concurrent transaction can be validated. Called when the transaction does
+   * Restricts how the transaction can be validated. Called when the transaction does
    * something that cannot be replayed on the main thread, or cannot be replayed at all.
    */
   limitValidation(validation: Exclude<Validation, 'replay'>): void {
     const state = this.#state;
-    if (state.kind !== 'concurrent' || state.validation === 'none') return;
-    this.#state = { kind: 'concurrent', validation };
+    if (!('validation' in state) || state.validation === 'none') return;
+    this.#state = { ...state, validation };
+    if (state.kind === 'local' && validation === 'none') this.replay.dropChecks();
+  }
+
+  /** Rolls back SQLite's transaction, which the caller must begin again by replaying it. */
+  rewind(): void {
+    assertSession(this.#state.kind === 'local', 'an ordinary transaction is here');
+    this.#rollBackHere();
   }
 
   /**
@@ -270,7 +289,7 @@ export class Transaction {
     assertSession(this.#state.kind === 'concurrent', 'a concurrent transaction is open');
     if (keepsWork) this.#connection.continueOnHead();
     else this.#rollBackHere();
-    this.#state = { kind: 'local', savepoints: begun, keepsLock: true };
+    this.#state = { kind: 'local', savepoints: begun, keepsLock: true, validation: 'none' };
   }
 
   /**
@@ -280,11 +299,12 @@ export class Transaction {
   moveTo(thread: TransactionThread): void {
     const state = this.#state;
     assertSession(state.kind === 'local' || state.kind === 'concurrent', 'the transaction is here');
+    if (state.kind === 'local') this.limitValidation('none');
     this.#rollBackHere();
     this.#movesEarly = false;
     this.#state =
       state.kind === 'local'
-        ? { ...state, kind: 'onThread', thread }
+        ? { kind: 'onThread', thread, savepoints: state.savepoints, keepsLock: state.keepsLock }
         : { kind: 'onThread', thread, savepoints: begun, keepsLock: false };
   }
 
@@ -389,6 +409,7 @@ export class Transaction {
     const needsLock =
       (kind === 'local' && (state.keepsLock || connection.writing)) ||
       (kind === 'onThread' && (state.keepsLock || state.thread.isWriting));
+    if (kind === 'local' && (needsLock || this.replay.hasWritten)) this.limitValidation('none');
     if (!needsLock) this.#writeAccess.release();
     // An SQL thread does not know who has the lock, so it lets a statement that looked read-only write.
     else if (this.#writeAccess.isLockedOut) this.abort(lockedSnapshot());

@@ -21,7 +21,7 @@ export class SharedDatabase {
   readonly reservations: IdReservations;
   readonly use: DatabaseUse = { reads: 0, writes: 0, spentMs: 0 };
   /**
-   * The number of conflicts in concurrent transactions, per table. A conflict is counted against
+   * The number of transactions that failed validation, per table. A conflict is counted against
    * the table used by the statement that gave a different result when it was replayed.
    */
   readonly conflicts = new Map<string, number>();

@@ -56,7 +56,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_transaction_conflicts_total',
     type: 'counter',
-    help: 'Concurrent transactions aborted by a conflict, by database and by the table whose result changed',
+    help: 'Transactions that failed validation, by database and by the table whose result changed',
     read: (sample) =>
       named(sample).flatMap(({ conflicts = [], name }) =>
         conflicts.map(({ count, table }) => ({ labels: { database: name, table }, value: count })),

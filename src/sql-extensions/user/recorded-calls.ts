@@ -22,7 +22,9 @@ export function callRepeatably(
   const { calls } = seed;
   const position = host.nextCall();
   const known = calls[position];
-  if (known !== undefined) return isSameCall(known, name, values) ? known.result : call();
+  if (known !== undefined && isSameCall(known, name, values)) return known.result;
+  if (seed.forbidsNewCalls === true) throw new Error(`${name}() may not be called again`);
+  if (known !== undefined) return call();
   const usedBytes = values.reduce<number>(plusSize, calls.at(-1)?.usedBytes ?? 0);
   if (position > calls.length || usedBytes > maxRecordedBytes) return call();
   // The function may modify its arguments, and reuse the buffer of its result.

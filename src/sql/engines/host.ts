@@ -41,6 +41,8 @@ export interface ReplaySeed {
   readonly number: number;
   /** Filled in by the statement's first run. */
   calls?: RecordedCall[];
+  /** If true, a call that `calls` has no result for fails instead of being made. */
+  readonly forbidsNewCalls?: boolean;
 }
 
 const keyBytes = 32;

@@ -49,6 +49,8 @@ export class MainFile {
    * instead of the committed one.
    */
   startsOnHead = false;
+  /** If set, the next transaction sees this version, whatever `startsOnHead` says. */
+  startsOn: Version | undefined;
   /**
    * The number of the newest database version that any transaction on this connection has read
    * since the caller last reset this field to 0.
@@ -334,6 +336,7 @@ export class MainFile {
     if (level >= lockLevel.shared && this.#level < lockLevel.shared) {
       if (this.database.closed) return resultCode.leadershipLost;
       if (this.#isConcurrent) this.#pin(this.#ownVersion());
+      else if (this.startsOn !== undefined) this.#pin(this.startsOn);
       else this.#pin(this.startsOnHead ? this.database.startVersion : this.database.committed);
       this.#level = lockLevel.shared;
     }

@@ -45,6 +45,7 @@ export interface PagedDatabase {
   readonly store: WriteStore;
   readonly schemaEpoch: number;
   readonly schemaCookie: number;
+  schemaCookieIn(version: Version): number;
   /** True once the database can no longer be read. */
   readonly closed: boolean;
   readonly writing: boolean;

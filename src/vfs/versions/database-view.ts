@@ -144,7 +144,11 @@ export class DatabaseView implements PagedDatabase {
   }
 
   get schemaCookie(): number {
-    const pageOne = this.page(1, this.head);
+    return this.schemaCookieIn(this.head);
+  }
+
+  schemaCookieIn(version: Version): number {
+    const pageOne = this.page(1, version);
     return pageOne === undefined ? 0 : schemaCookieOf(pageOne);
   }
 

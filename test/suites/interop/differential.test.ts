@@ -45,6 +45,8 @@ t.test(
         play(theirs.port, database, steps),
         play(ours.port, database, steps),
       ]);
+      const validated = expected.findIndex((response, j) => isValidated(response, actual[j] ?? ''));
+      if (validated >= 0) expected.length = validated;
       const refused = expected.findIndex((response, j) =>
         isRefusedThere(response, actual[j] ?? ''),
       );
@@ -124,6 +126,14 @@ function isRefusedThere(expected: string, actual: string): boolean {
 }
 
 const busy = /^FAILURE (5|517) "database is locked"/;
+
+/**
+ * Detects a write that C dqlite rejects for its stale snapshot, and that dqlited runs because the
+ * transaction's reads are still valid. The databases diverge here too.
+ */
+function isValidated(expected: string, actual: string): boolean {
+  return expected.startsWith('FAILURE 517 ') && !busy.test(actual);
+}
 
 /**
  * Returns whether two responses are equal, or differ only in the ways that C dqlite 1.11 and 1.18

@@ -37,6 +37,8 @@ export interface Tally {
   overtaken: number;
   /** The overtaken transactions that had reserved ids. */
   overtakenWithIds: number;
+  /** The overtaken transactions that were deferred, and so validated at their first write. */
+  overtakenDeferred: number;
   conflicts: number;
   lost: number;
 }
@@ -45,6 +47,7 @@ export interface Tally {
 interface Open {
   /** The responses so far, starting with BEGIN. */
   readonly told: Told[];
+  readonly isDeferred: boolean;
   /**
    * A reference copy of the database in native SQLite, in which this transaction is open and has
    * produced the same responses so far. Undefined until the first statement has run.
@@ -66,9 +69,9 @@ interface Session {
 }
 
 /**
- * Interleaves the statements of several sessions that have concurrent transactions open. Only one
- * request is in flight at a time, so the commit order is known. The servers must run with
- * `--busy-timeout 0`. Three guarantees are checked against native SQLite:
+ * Interleaves the statements of several sessions that have concurrent or deferred transactions open.
+ * Only one request is in flight at a time, so the commit order is known. The servers must run
+ * with `--busy-timeout 0`. Three guarantees are checked against native SQLite:
  *
  * - A transaction sees one committed version plus its own writes, even if it conflicts later.
  * - A transaction that commits a change has received the same results, and leaves the same content,
@@ -163,7 +166,9 @@ export class Race {
       return this.#inTransaction(session, open, plain(sql));
     }
     const serial = ++this.#serial;
-    const make = roll === 99 ? raceSchemaChange : this.#oneIn(3) ? raceRead : this.#writer();
+    // A deferred transaction can be overtaken only before its first write.
+    const reads = open.isDeferred && open.told.length < 3 ? !this.#oneIn(4) : this.#oneIn(3);
+    const make = roll === 99 ? raceSchemaChange : reads ? raceRead : this.#writer();
     return this.#inTransaction(session, open, make(this.#random, serial));
   }
 
@@ -175,8 +180,8 @@ export class Race {
     session.connection ??= await this.#servers.connect(this.#database);
     await session.connection.call(resetCounts).catch(() => {});
     if (this.#oneIn(6)) return this.#alone(session);
-    const converted = this.#converts ? ['BEGIN', 'BEGIN IMMEDIATE'] : [];
-    const choices = ['BEGIN CONCURRENT', 'begin concurrent transaction', ...converted];
+    const other = this.#converts ? 'BEGIN IMMEDIATE' : 'BEGIN DEFERRED';
+    const choices = ['BEGIN CONCURRENT', 'begin concurrent transaction', 'BEGIN', other];
     const sql = this.#oneIn(20) ? 'BEGIN EXCLUSIVE' : pick(this.#random, choices);
     const told = await this.#send(session, { sql, nativeSql: 'BEGIN' });
     if (isBroken(told)) return this.#hangUp(session);
@@ -184,6 +189,7 @@ export class Race {
     if (told.outcome !== 'done') throw new Mismatch(`${sql} has failed: ${told.error}`);
     session.open = {
       told: [told],
+      isDeferred: !this.#converts && /^BEGIN( DEFERRED)?$/.test(sql),
       view: undefined,
       commitsBefore: 0,
       hasEffect: false,
@@ -255,6 +261,7 @@ export class Race {
     this.#tally.committed++;
     if (open.hasEffect && this.#commits > open.commitsBefore + 1) {
       this.#tally.overtaken++;
+      if (open.isDeferred) this.#tally.overtakenDeferred++;
       const hasIds = all.some(({ statements: [one] }) => one?.ids && one.nativeSql);
       if (hasIds) this.#tally.overtakenWithIds++;
     }

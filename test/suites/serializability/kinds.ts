@@ -130,7 +130,7 @@ async function readAnywhere(attempt: Attempt): Promise<void> {
 
 /**
  * Tries to append, and tolerates SQLITE_BUSY_SNAPSHOT (517). A transaction gets that error if
- * others have written since its first read. It then cannot write, but may keep reading.
+ * others have changed what it has read. It then cannot write, but may keep reading.
  */
 async function appendIfPossible(attempt: Attempt, condition: string): Promise<void> {
   try {

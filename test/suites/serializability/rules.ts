@@ -1,6 +1,6 @@
 /**
  * Transactions that each preserve an invariant (a *rule*) of their database when they run serially,
- * but violate it when they run concurrently without the right checks at COMMIT. They are shared by
+ * but violate it when they run concurrently without validation. They are shared by
  * the simulator and the test with real servers.
  */
 import type { Random } from '../../../src/base/random.ts';
@@ -129,7 +129,7 @@ const sqliteConstraint = 19;
 const sqliteBusySnapshot = 517;
 
 /**
- * Runs one of a rule's concurrent transactions, and checks that the rule still holds.
+ * Runs one of a rule's transactions, concurrent or deferred, and checks that the rule still holds.
  * @throws BrokenRule, or any connection error other than a constraint violation or a conflict
  */
 export async function tryRule(
@@ -151,7 +151,7 @@ export async function tryRule(
       await check();
       await sql.exec('ROLLBACK');
     }
-    await sql.exec('BEGIN CONCURRENT');
+    await sql.exec(random.int(0, 2) === 0 ? 'BEGIN' : 'BEGIN CONCURRENT');
     await rule.run(sql, random, id);
     await sql.exec('COMMIT');
   } catch (error) {

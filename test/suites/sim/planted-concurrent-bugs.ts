@@ -19,6 +19,19 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     world: 'concurrent transactions risk write skew',
     violates: ['concurrent transactions keep their rule'],
   },
+  'a deferred transaction writes without validating its reads': {
+    file: 'src/gateway/execution/deferred-transaction.ts',
+    patches: [
+      {
+        find: '  if (snapshot === undefined || snapshot === head) return;\n',
+        replace:
+          '  if (snapshot === undefined || snapshot === head) return;\n  transaction.replay.dropChecks();\n',
+      },
+    ],
+    why: 'write skew: a plain BEGIN writes although what it has read has changed',
+    world: 'concurrent transactions risk write skew',
+    violates: ['concurrent transactions keep their rule'],
+  },
   'a repeated read may find more rows than before': {
     file: 'src/sql/thread/replay.ts',
     patches: [
@@ -39,10 +52,10 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['concurrent transactions keep their rule'],
   },
   'a concurrent transaction runs again without foreign keys': {
-    file: transaction,
+    file: 'src/gateway/execution/replay-here.ts',
     patches: [
       {
-        find: '        drift = replayStatement(connection, text, format, drift, repeated);\n',
+        find: '      drift = replayStatement(connection, text, format, drift, repeated);\n',
         // The bug: each replayed statement is wrapped in `defer_foreign_keys`. Turning that pragma
         // off again makes SQLite forget the violations that it deferred.
         replace: `        connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = ON')).statement?.finalize();

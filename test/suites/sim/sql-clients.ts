@@ -41,8 +41,8 @@ class Refused extends Error {
  * then read and write two tables. `registers` holds one value per register. Some writes also add a
  * numbered row (a *line*) to `journal` in the same transaction: every acknowledged line must appear
  * exactly once, and no rejected line may appear. If `rule` is set, the clients use concurrent
- * transactions, which do not take the write lock up front, and most of those exercise that
- * invariant from test/suites/serializability/rules.ts.
+ * and deferred transactions, which do not take the write lock up front, and most of those exercise
+ * that invariant from test/suites/serializability/rules.ts.
  */
 export class SqlClients implements Clients {
   readonly #clock: VirtualClock;

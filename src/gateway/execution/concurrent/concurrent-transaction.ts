@@ -1,10 +1,7 @@
 import { assertSession } from '../../../base/assert.ts';
-import { DqliteError } from '../../../base/errors.ts';
+import type { DqliteError } from '../../../base/errors.ts';
 import { atFirstToken } from '../../../base/sql-statements.ts';
-import { outlastsTransaction, type Settings } from '../../../sql/connection-settings.ts';
 import { mayWrite, type Statement } from '../../../sql/engine.ts';
-import type { RepeatedText } from '../../../sql/thread/messages.ts';
-import { replayStatement } from '../../../sql/thread/replay.ts';
 import type { Concurrent } from '../../../vfs/files/main-file.ts';
 import type { Version } from '../../../vfs/versions/version.ts';
 import type { Steps } from '../../waiting/task.ts';
@@ -12,6 +9,7 @@ import { lockedSnapshot } from '../../writes/write-access.ts';
 import type { OwnCall, Stopped } from '../attempt.ts';
 import type { ExecutionContext } from '../context.ts';
 import { sessionSurvives } from '../context.ts';
+import { validateHere } from '../replay-here.ts';
 import { readOnThread } from '../thread-call.ts';
 import type { Control } from '../transaction.ts';
 import { ChosenRowids } from './chosen-rowids.ts';
@@ -230,52 +228,10 @@ export class ConcurrentTransaction {
    * thread.
    */
   #repeat(): RebaseResult {
-    const { connection, format, repeated, running, sqlThreads, transaction } = this.#context;
-    const { texts } = transaction.replay;
-    const canMove = sqlThreads !== undefined;
-    // The connection's settings have changed since the transaction's first statement, and cannot be
-    // reverted for a replay on this connection. An SQL thread can replay with the original
-    // settings, because it uses a fresh connection.
-    const settings = texts[0]?.preconditions.settings;
-    if (settings !== connection.settings && lasting(settings) !== lasting(connection.settings)) {
-      if (canMove) return 'needsThread';
-      throw this.conflict(undefined);
-    }
-    const counts = connection.counts();
-    let present: RepeatedText | undefined;
-    let failure: DqliteError | undefined;
-    let drift = 0n;
-    running.start(canMove);
-    connection.interruptsOnPageFault = canMove;
-    try {
-      for (const text of texts) {
-        if (present !== undefined && running.mustStop()) throw DqliteError.of('interrupted');
-        present = text;
-        connection.confined = canMove;
-        drift = replayStatement(connection, text, format, drift, repeated);
-      }
-    } catch (error) {
-      if (!(error instanceof DqliteError)) throw error;
-      failure = error;
-    } finally {
-      running.stop();
-      connection.takeFaultedSlot();
-      connection.interruptsOnPageFault = false;
-      connection.confined = false;
-      connection.releaseSeed();
-      connection.setCounts(counts);
-    }
-    if (failure === undefined) return 'repeated';
-    // SQLite reports some stops as ordinary errors, which must not count as a different result.
-    if (failure.code === 'notRepeated' && !running.overBudget) throw this.conflict(present?.table);
-    // The replay may still succeed on an SQL thread, where it has more time, can block on disk
-    // reads, and is subject to different limits.
-    if (canMove) return 'needsThread';
-    transaction.abort(failure);
-    throw failure;
+    const replayed = validateHere(this.#context);
+    if (replayed.kind === 'differs') throw this.conflict(replayed.table);
+    if (replayed.kind !== 'failed') return replayed.kind;
+    this.#context.transaction.abort(replayed.error);
+    throw replayed.error;
   }
-}
-
-function lasting(settings: Settings = []): string {
-  return settings.filter(outlastsTransaction).join(';');
 }

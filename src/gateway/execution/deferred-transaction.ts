@@ -1,0 +1,121 @@
+import { errorTable } from '../../base/error-table.ts';
+import { noParameters } from '../../protocol/parameters.ts';
+import type { Settings } from '../../sql/connection-settings.ts';
+import { isWrite, type Statement } from '../../sql/engine.ts';
+import type { RepeatedText } from '../../sql/thread/messages.ts';
+import type { Version } from '../../vfs/versions/version.ts';
+import type { Steps } from '../waiting/task.ts';
+import { type ExecutionContext, sessionSurvives } from './context.ts';
+import { replayHere, validateHere } from './replay-here.ts';
+import { longStatement, startOnThread } from './thread-call.ts';
+
+/*
+ * SQLite lets a transaction write only if its snapshot is still the newest version (the head). A
+ * deferred transaction that has only read can do better: if its reads give the same results on the
+ * head, the client cannot tell that it did not begin there. Validation therefore does nothing but
+ * exchange the snapshot. If it cannot, the write runs on the old one, and SQLite rejects it.
+ */
+
+/** A thread replays a transaction before a statement, so validation has it compile this one. */
+const noStatement = { sql: Buffer.from('SELECT 1'), ...noParameters };
+
+/** The time that a validation on an SQL thread gets however short the busy timeout is. */
+const minValidationMs = 1000;
+
+/** Returns true if the statement is the first write of a deferred transaction that has read. */
+export function needsValidation(
+  { connection, transaction }: ExecutionContext,
+  statement: Statement,
+): boolean {
+  if (transaction.state.kind !== 'local' || transaction.validation === 'none') return false;
+  // The other writes either work on any snapshot or fail on all.
+  const writes = isWrite(statement) && !statement.controls && !statement.writesTemporaryOnly;
+  return writes && connection.version !== undefined && !connection.isQueryOnly;
+}
+
+/**
+ * Takes the write lock, and moves the transaction to the head if its reads give the same results
+ * there. Otherwise the transaction stays open on its snapshot.
+ * @throws DqliteError the errors of `WriteAccess.take`, or `interrupted`
+ */
+export function* validateReads(context: ExecutionContext): Steps {
+  const { connection, database, tally, transaction, writeAccess } = context;
+  tally.writes = true;
+  yield* writeAccess.take();
+  const { settings, version: snapshot } = connection;
+  const { head } = database;
+  if (snapshot === undefined || snapshot === head) return;
+  if (transaction.validation === 'replay') {
+    database.pin(snapshot);
+    try {
+      transaction.rewind();
+      const replayed = connection.startOn(head, () => validateHere(context));
+      if (replayed.kind === 'repeated') return connection.applySettings(settings);
+      restart(context, snapshot, settings);
+      if (replayed.kind === 'differs') context.onConflict(replayed.table ?? '');
+      if (replayed.kind !== 'needsThread') return transaction.limitValidation('none');
+    } finally {
+      database.unpin(snapshot);
+    }
+  }
+  if (yield* repeatsOnThread(context, head)) restart(context, head, settings);
+  else transaction.limitValidation('none');
+}
+
+/** Begins the transaction again on `version`, with its savepoints and settings but no reads. */
+function restart(context: ExecutionContext, version: Version, settings: Settings): void {
+  const { connection, transaction } = context;
+  const texts = transaction.replay.texts.filter(({ isCheck }) => !isCheck);
+  transaction.rewind();
+  try {
+    connection.startOn(version, () => {
+      const failure = replayHere(context, texts, false);
+      if (failure !== undefined) throw failure.error;
+    });
+    connection.applySettings(settings);
+  } catch (error) {
+    if (sessionSurvives(context, error)) transaction.abort(error);
+    throw error;
+  }
+}
+
+/** Replays the transaction on an SQL thread, and discards that copy of it. */
+function* repeatsOnThread(context: ExecutionContext, head: Version): Steps<boolean> {
+  const { limits, sqlThreads, transaction } = context;
+  // A read on a thread may have called a C extension, whose effects must not happen twice.
+  if (sqlThreads?.keepsSessions === true && transaction.validation !== 'replay') return false;
+  // The writers in the queue must not time out because of a validation that may yet fail.
+  const statementTimeoutMs = Math.min(
+    Math.max(limits.busyTimeoutMs / 2, minValidationMs),
+    limits.statementTimeoutMs || Number.POSITIVE_INFINITY,
+  );
+  const call = yield* startOnThread(
+    { ...context, limits: { ...limits, statementTimeoutMs } },
+    (state) => ({
+      ...longStatement(context, noStatement, head, { kind: 'inspect', rows: false }),
+      state,
+      transaction: transaction.replay.texts.map(withoutNewCalls),
+    }),
+    ({ differsIn }) => differsIn === undefined || context.onConflict(differsIn),
+  );
+  try {
+    yield* call.next();
+    return true;
+  } catch (error) {
+    if (!sessionSurvives(context, error)) throw error;
+    // The client or an operator has cancelled the write.
+    if (error.wire === errorTable.interrupted.wire && call.running.stoppedBy === undefined)
+      throw error;
+    return false;
+  } finally {
+    call.running.rollBack();
+  }
+}
+
+/** The client has not asked for a replay, so that must not repeat the effects of its functions. */
+function withoutNewCalls(text: RepeatedText): RepeatedText {
+  const { preconditions } = text;
+  if (preconditions.seed === undefined) return text;
+  const seed = { ...preconditions.seed, forbidsNewCalls: true };
+  return { ...text, preconditions: { ...preconditions, seed } };
+}
