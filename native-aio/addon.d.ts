@@ -89,6 +89,12 @@ export declare class DurableWriter {
 export declare function lockFile(descriptor: number): boolean;
 
 /**
+ * Tries to change the lock on a range of a file's bytes, without blocking. Returns false if another lock
+ * conflicts. These are the locks that SQLite uses, except that they belong to the descriptor.
+ */
+export declare function lockRange(descriptor: number, kind: 'shared' | 'exclusive' | 'none', start: number, length: number): boolean;
+
+/**
  * Returns true if the file is not open anywhere else, in this process or another. Returns false if that
  * cannot be determined.
  */

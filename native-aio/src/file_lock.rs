@@ -9,7 +9,33 @@ use std::io;
 #[napi]
 pub fn lock_file(descriptor: i32) -> Result<bool> {
     // SAFETY: the call takes no pointers, and returns an error for an invalid descriptor.
-    if unsafe { libc::flock(descriptor, libc::LOCK_EX | libc::LOCK_NB) } == 0 {
+    outcome_of_lock(unsafe { libc::flock(descriptor, libc::LOCK_EX | libc::LOCK_NB) })
+}
+
+/// Tries to change the lock on a range of a file's bytes, without blocking. Returns false if another lock
+/// conflicts. These are the locks that SQLite uses, except that they belong to the descriptor.
+#[napi]
+pub fn lock_range(
+    descriptor: i32,
+    #[napi(ts_arg_type = "'shared' | 'exclusive' | 'none'")] kind: String,
+    start: u32,
+    length: u32,
+) -> Result<bool> {
+    // SAFETY: `flock` consists of integers, so all zeros are a valid value.
+    let mut range: libc::flock = unsafe { std::mem::zeroed() };
+    range.l_type = match kind.as_str() {
+        "shared" => libc::F_RDLCK,
+        "exclusive" => libc::F_WRLCK,
+        _ => libc::F_UNLCK,
+    } as _;
+    range.l_start = start as _;
+    range.l_len = length as _;
+    // SAFETY: `range` outlives the call, which returns an error for an invalid descriptor.
+    outcome_of_lock(unsafe { libc::fcntl(descriptor, libc::F_OFD_SETLK, &range) })
+}
+
+fn outcome_of_lock(status: libc::c_int) -> Result<bool> {
+    if status == 0 {
         return Ok(true);
     }
     let error = io::Error::last_os_error();
