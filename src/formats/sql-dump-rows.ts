@@ -12,7 +12,7 @@ const pieceBytes = maxLiteralBytes / 2;
 const piecesTable = 'temp.dqlited_dump_pieces';
 
 /** A value's type, and its bytes. For a number or NULL, these are its literal. */
-interface Cell {
+export interface Cell {
   readonly type: 'text' | 'blob' | 'literal';
   readonly bytes: Buffer;
 }
@@ -86,7 +86,8 @@ function concatenationOf(first: number, last: number): string {
   return `(${concatenationOf(first, middle)}||${concatenationOf(middle + 1, last)})`;
 }
 
-function cellOf(value: Value): Cell {
+/** Decodes a column that was selected with `selectionOf`. */
+export function cellOf(value: Value): Cell {
   if (value.type !== 'blob') {
     const literal = value.type === 'float' ? floatLiteral(value.value) : 'NULL';
     return { type: 'literal', bytes: Buffer.from(literal) };
@@ -109,6 +110,6 @@ function literalOf({ bytes, type }: Cell): string {
   return /[\0\r]/.test(text) ? `CAST(${hexOf(bytes)} AS TEXT)` : `'${text.replaceAll("'", "''")}'`;
 }
 
-function hexOf(bytes: Buffer): string {
+export function hexOf(bytes: Buffer): string {
   return `X'${bytes.toString('hex').toUpperCase()}'`;
 }

@@ -1,7 +1,11 @@
 import type { Value } from '../protocol/values.ts';
+import { type Key, probesToward, sqlOf } from './sql-dump-keys.ts';
+import { cellOf, selectionOf } from './sql-dump-rows.ts';
 
 /** A table whose scan has failed on a damaged page. */
 export interface DamagedTable {
+  /** The rowid, or the primary key of a WITHOUT ROWID table, with each column's collation. */
+  readonly key: readonly { readonly term: string; readonly isDescending: boolean }[];
   /** Runs `SELECT columns FROM table clauses`. Returns false if it meets damage. */
   select(
     columns: string,
@@ -12,33 +16,119 @@ export interface DamagedTable {
   dump(clauses: string): Promise<{ readonly count: number; readonly isWhole: boolean }>;
 }
 
-const maxRowid = 2n ** 63n - 1n;
+/** The last rows that were read before and after some damage. Undefined at an end of the table. */
+type Gap = readonly [before: Key | undefined, after: Key | undefined];
 
 /**
- * Dumps the rest of a table that has rowids, by seeking past each damaged range.
- * @param done the number of rows that the failed scan has dumped
+ * Dumps the readable rows of a table. It scans from both ends up to the damage, probes the gap for a
+ * readable row, scans from there in both directions, and repeats that for the two new gaps.
+ * @param done the number of rows, in key order, that the failed scan has dumped
  */
-export async function salvageByRowid(
-  table: DamagedTable,
-  rowid: string,
-  done: number,
-): Promise<void> {
-  const rest = (from: bigint): string => `WHERE ${rowid} >= ${from} ORDER BY ${rowid}`;
-  let from: bigint | undefined = -maxRowid - 1n;
-  for (let offset = done; from !== undefined; offset = 0) {
-    const { count, isWhole } = await dumpUpToDamage(table, rest(from), offset);
-    if (isWhole) return;
-    let damaged: bigint = from;
-    if (count > 0) {
-      await table.select(rowid, `${rest(from)} LIMIT 1 OFFSET ${count - 1}`, ([last]) => {
-        if (last?.type === 'integer') damaged = last.value;
-      });
-      if (damaged++ === maxRowid) return;
-    }
-    from = await nextReadable(damaged, (at) =>
-      table.select(rowid, `${rest(at)} LIMIT 1`, () => {}),
-    );
+export async function salvage(table: DamagedTable, done: number): Promise<void> {
+  if (table.key.length === 0) return void (await dumpUpToDamage(table, '', done));
+  const head = await scan(table, ['1'], true, done);
+  const tail = await scan(table, [within(table, [head, undefined])], false);
+  const gaps: Gap[] = [[head, tail]];
+  // Stale pages may have keys out of order, which must not lead in a circle.
+  const seen = new Set<string>();
+  for (const gap of gaps) {
+    const found = await rowIn(table, gap);
+    if (found === undefined) continue;
+    const isFound = equalities(table, found).join(' AND ');
+    if (seen.has(isFound)) continue;
+    seen.add(isFound);
+    await table.dump(`WHERE ${isFound}`);
+    const edge = async (isForward: boolean): Promise<Key> => {
+      const ranges = beyond(table, found, isForward).map(
+        (one) => `${one} AND ${within(table, gap)}`,
+      );
+      return (await scan(table, ranges, isForward)) ?? found;
+    };
+    gaps.push([gap[0], await edge(false)], [await edge(true), gap[1]]);
   }
+}
+
+/** Dumps consecutive ranges up to the first damage, and returns the key of the last row. */
+async function scan(
+  table: DamagedTable,
+  ranges: readonly string[],
+  isForward: boolean,
+  done = 0,
+): Promise<Key | undefined> {
+  let last: Key | undefined;
+  for (const range of ranges) {
+    const clauses = ordered(table, range, isForward);
+    const { count, isWhole } = await dumpUpToDamage(table, clauses, done);
+    if (count > 0) last = (await keyOf(table, `${clauses} LIMIT 1 OFFSET ${count - 1}`)) ?? last;
+    if (!isWhole) break;
+  }
+  return last;
+}
+
+/** Seeks into a gap from each of its edges, by varying one column of the key at a time. */
+async function rowIn(table: DamagedTable, gap: Gap): Promise<Key | undefined> {
+  const [before = gap[1] ? [] : [zero], after = []] = gap;
+  for (const [edge, other, isForward] of [
+    [before, after, true],
+    [after, before, false],
+  ] as const) {
+    let bound = other;
+    for (const [column, cell] of edge.entries()) {
+      const rises = isForward !== table.key[column]?.isDescending;
+      for (const probe of probesToward(cell, bound[column], rises)) {
+        const [range = ''] = beyond(table, [...edge.slice(0, column), probe], isForward);
+        const clauses = `${ordered(table, range, isForward)} LIMIT 1`;
+        const found = await keyOf(table, clauses, within(table, gap));
+        if (found !== undefined) return found;
+      }
+      if (bound[column]?.bytes.equals(cell.bytes) !== true) bound = [];
+    }
+  }
+  return undefined;
+}
+
+/** Where the search starts if both ends of a table are damaged. */
+const zero = { type: 'literal', bytes: Buffer.from('0') } as const;
+
+/** Returns the key of the selected row, if it is readable and meets the condition. */
+async function keyOf(
+  table: DamagedTable,
+  clauses: string,
+  condition = '1',
+): Promise<Key | undefined> {
+  let key: Key | undefined;
+  const columns = [condition, ...table.key.map(({ term }) => selectionOf(term))].join();
+  await table.select(columns, clauses, ([isMet, ...values]) => {
+    if (isMet?.type === 'integer' && isMet.value === 1n) key = values.map(cellOf);
+  });
+  return key;
+}
+
+function ordered({ key }: DamagedTable, range: string, isForward: boolean): string {
+  const terms = key.map(({ isDescending, term }) =>
+    isDescending === isForward ? `${term} DESC` : term,
+  );
+  return `WHERE ${range} ORDER BY ${terms.join()}`;
+}
+
+function equalities(table: DamagedTable, key: Key): string[] {
+  return key.map((cell, column) => `${table.key[column]?.term} = ${sqlOf(cell)}`);
+}
+
+/** Returns the ranges that follow a key in a scan, in order. SQLite can seek to each of them. */
+function beyond(table: DamagedTable, key: Key, isForward: boolean): string[] {
+  const ranges = key.map((cell, column) => {
+    const { isDescending, term } = table.key[column] ?? {};
+    const last = `${term} ${isDescending === isForward ? '<' : '>'} ${sqlOf(cell)}`;
+    return [...equalities(table, key.slice(0, column)), last].join(' AND ');
+  });
+  return ranges.reverse();
+}
+
+/** Returns the condition that a row is in a gap. The plus keeps SQLite from seeking by it. */
+function within(table: DamagedTable, gap: Gap): string {
+  const sides = gap.map((key, side) => (key ? beyond(table, key, side === 0).join(' OR ') : '1'));
+  return `+((${sides.join(') AND (')}))`;
 }
 
 /**
@@ -46,7 +136,7 @@ export async function salvageByRowid(
  * had not sent yet, so this approaches the damage in ever smaller steps.
  * @param done the number of rows that have already been dumped, which the result includes
  */
-export async function dumpUpToDamage(
+async function dumpUpToDamage(
   table: DamagedTable,
   clauses: string,
   done: number,
@@ -59,25 +149,4 @@ export async function dumpUpToDamage(
     if (!step.isWhole) limit = Math.min(limit / 4, 1024);
   }
   return { count, isWhole: false };
-}
-
-/** Finds the end of a damaged range of rowids with an exponential, and then a binary search. */
-async function nextReadable(
-  damaged: bigint,
-  isReadable: (rowid: bigint) => Promise<boolean>,
-): Promise<bigint | undefined> {
-  let [low, high] = [damaged, damaged];
-  for (let step = 1n; high === low || !(await isReadable(high)); step *= 2n) {
-    if (high === maxRowid) return undefined;
-    // Most rowids are small, so a search from the negative ones must not leap over them.
-    if (high === 0n) step = 1n;
-    const limit = high < 0n ? 0n : maxRowid;
-    [low, high] = [high, high + step < limit ? high + step : limit];
-  }
-  while (high - low > 1n) {
-    const middle = (low + high) / 2n;
-    if (await isReadable(middle)) high = middle;
-    else low = middle;
-  }
-  return high;
 }

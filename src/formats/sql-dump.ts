@@ -3,7 +3,7 @@ import { isOneOf, quotedName, quotedText } from '../base/sql-names.ts';
 import { statementSpans } from '../base/sql-statements.ts';
 import type { Value } from '../protocol/values.ts';
 import { RowDumper, selectionOf } from './sql-dump-rows.ts';
-import { type DamagedTable, dumpUpToDamage, salvageByRowid } from './sql-dump-salvage.ts';
+import { type DamagedTable, salvage } from './sql-dump-salvage.ts';
 
 /** Reads a database within a single transaction, and receives the generated script. */
 export interface DumpSource {
@@ -229,15 +229,16 @@ async function dumpRows(
       ((await unlessDamaged(source, wouldBeRenumbered(source, table, hidden))) ?? true));
   const { count, isWhole } = await dump(`WHERE ${filter}`, writesRowid ? hidden : undefined);
   if (isWhole) return true;
-  // A row that is dumped twice, or one from a stale page, must not keep the others from loading.
+  const key = await primaryKeyOf(source, table);
+  const hasRowid = key.length === 0;
   const damaged: DamagedTable = {
+    key: hasRowid && rowid !== undefined ? [{ term: rowid, isDescending: false }] : key,
     select,
+    // A row that is dumped twice, or one from a stale page, must not keep the others from loading.
     dump: (clauses) => dump(clauses, hidden, 'INSERT OR IGNORE'),
   };
-  const reverse = await reverseKeyOf(source, table);
-  if (reverse === '' && rowid !== undefined) await salvageByRowid(damaged, rowid, count);
-  else await dumpUpToDamage(damaged, '', count);
-  if (reverse !== '') await dumpUpToDamage(damaged, `ORDER BY ${reverse}`, 0);
+  // Without rowids, the scan may have followed another index, in spite of NOT INDEXED.
+  await salvage(damaged, hasRowid ? count : 0);
   return false;
 }
 
@@ -248,17 +249,18 @@ function unlessDamaged<T>(source: DumpSource, reading: Promise<T>): Promise<T | 
   });
 }
 
-/** Returns the order that scans a WITHOUT ROWID table backward, or '' for any other table. */
-async function reverseKeyOf(source: DumpSource, table: string): Promise<string> {
-  const terms: string[] = [];
+/** Returns the key of a WITHOUT ROWID table, or no columns for any other table. */
+async function primaryKeyOf(source: DumpSource, table: string): Promise<DamagedTable['key']> {
+  const key: DamagedTable['key'][number][] = [];
   await source.query(
-    `SELECT name, coll, iif("desc", 'ASC', 'DESC') FROM pragma_index_xinfo(${quotedText(table)}, 'main') WHERE key`,
+    `SELECT name, coll, "desc" FROM pragma_index_xinfo(${quotedText(table)}, 'main') WHERE key`,
     (row) => {
-      const [name = '', collation = '', direction] = row.map(textIn);
-      terms.push(`${quotedName(name)} COLLATE ${quotedName(collation)} ${direction}`);
+      const [name = '', collation = '', isDescending] = row.map(textIn);
+      const term = `${quotedName(name)} COLLATE ${quotedName(collation)}`;
+      key.push({ term, isDescending: isDescending === '1' });
     },
   );
-  return terms.join();
+  return key;
 }
 
 /** Whether a user's table has a rowid that is not an INTEGER PRIMARY KEY. */

@@ -165,14 +165,19 @@ t.test('a dump with internal tables that the server lacks loads', async (t) => {
 t.test('a dump continues past damaged pages, and reports them', async (t) => {
   const path = join(directory, 'damaged.db');
   const fill = (table) =>
-    `INSERT INTO ${table} SELECT value, printf('${table}%0100d', value) FROM generate_series(1, 2000)`;
-  const tables = ['hidden', 'keyed', 'clustered', 'ends'];
+    `INSERT INTO ${table} (k, v) SELECT value, printf('${table}%0100d', value) FROM generate_series(1, 2000)`;
+  const tables = ['hidden', 'keyed', 'clustered', 'ends', 'named', 'paired', 'hashed'];
   sqlite(
     path,
     'CREATE TABLE hidden (k, v CHECK (k > 0)); CREATE INDEX by_k ON hidden (k)',
     'CREATE TABLE keyed (k INTEGER PRIMARY KEY, v); CREATE TABLE ends (k, v)',
     'CREATE TABLE clustered (k, v, PRIMARY KEY (k DESC)) WITHOUT ROWID',
-    ...tables.map(fill),
+    'CREATE TABLE named (k, v COLLATE NOCASE PRIMARY KEY) WITHOUT ROWID',
+    "CREATE TABLE paired (k, v, owner DEFAULT 'ann', PRIMARY KEY (owner, k DESC)) WITHOUT ROWID",
+    'CREATE TABLE hashed (k, v, hash PRIMARY KEY) WITHOUT ROWID',
+    ...tables.slice(0, -1).map(fill),
+    "INSERT INTO hashed SELECT k, printf('hashed%0100d', k), sha3(k) FROM keyed",
+    'VACUUM',
     "CREATE TABLE intact (v); INSERT INTO intact VALUES ('row')",
   );
   const bytes = readFileSync(path);
@@ -189,18 +194,21 @@ t.test('a dump continues past damaged pages, and reports them', async (t) => {
   const kept = {
     hidden: damage('hidden', [500, 1500]),
     keyed: damage('keyed', [700, 740]),
-    clustered: damage('clustered', [1000]),
+    clustered: damage('clustered', [500, 1000, 1070]),
     ends: damage('ends', [2, 1000, 2000]),
+    named: damage('named', [2, 490, 560, 1500]),
+    paired: damage('paired', [300, 1200, 1999]),
+    hashed: damage('hashed', [1, 2, 3]),
   };
   writeFileSync(path, bytes);
   await dqlited(['import', '-s', address, '--skip-check', 'damaged', path]);
   const { code, err, out } = await sql('damaged', '.dump');
   t.equal(code, 1);
-  t.match(err, 'lacks rows of hidden, keyed, ends, clustered;');
+  t.match(err, 'lacks rows of hidden, keyed, ends, clustered, named, paired, hashed;');
   t.match(await sqlCommand(address, ['salvaged'], out), { code: 0, err: /^$/ });
   const list = async (query) => (await sql('salvaged', '.mode list', query)).out.trim();
   for (const table of tables) {
-    const isRight = table === 'clustered' ? '1' : 'k = rowid';
+    const isRight = ['hidden', 'keyed', 'ends'].includes(table) ? 'k = rowid' : '1';
     const keys = await list(`SELECT k FROM ${table} WHERE ${isRight} ORDER BY k`);
     t.strictSame(keys.split('\n').map(Number), kept[table], table);
   }
