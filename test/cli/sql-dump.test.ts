@@ -1,9 +1,11 @@
 // Plan: long
 
-/** Whatever `.dump` writes loads into a server with default settings, and into `sqlite3`. */
+import { once } from 'node:events';
 import { createWriteStream, readFileSync, writeFileSync } from 'node:fs';
+/** Whatever `.dump` writes loads into a server with default settings, and into `sqlite3`. */
+import { get } from 'node:http';
 import { join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
+import { finished, pipeline } from 'node:stream/promises';
 import t from 'tap';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -213,4 +215,12 @@ t.test('a dump continues past damaged pages, and reports them', async (t) => {
     t.strictSame(keys.split('\n').map(Number), kept[table], table);
   }
   t.equal(await list('SELECT * FROM intact, pragma_integrity_check'), 'row|ok');
+
+  const [response] = await once(get(`http://${address}/damaged/dump`), 'response');
+  let body = '';
+  response.on('data', (piece) => {
+    body += piece;
+  });
+  await t.rejects(finished(response), { code: 'ECONNRESET' }, 'HTTP reports the damage');
+  t.ok(body === `${out}\n`, 'after the same script');
 });

@@ -1,4 +1,5 @@
 import { checkExists } from '../../admin/check-exists.ts';
+import { DqliteError, isCorruptionCode } from '../../base/errors.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
 import { singleQuotedForDump } from '../../observe/explain/single-quoted.ts';
@@ -8,6 +9,7 @@ import { ClientSession } from '../forwarding/client-session.ts';
 import { noReader } from '../forwarding/wire-session.ts';
 import { type DatabaseRoutesDependencies, withDatabases } from './database-routes.ts';
 import type { Exchange } from './exchange.ts';
+import { HttpError } from './http-error.ts';
 import { type LibsqlDependencies, mountUnderDatabases, openingOf } from './libsql/libsql-routes.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
@@ -19,7 +21,8 @@ type DumpDependencies = LibsqlDependencies & DatabaseRoutesDependencies;
 
 /**
  * Serves a consistent snapshot of a database as an SQL script. On failure the connection is
- * aborted, and the script lacks its final COMMIT.
+ * aborted, and the script lacks its final COMMIT. Damaged pages abort it only after the COMMIT, so
+ * that the readable rows can be salvaged.
  */
 export function dumpRoutes(deps: DumpDependencies): readonly Route[] {
   const handle = (exchange: Exchange): Promise<void> => serveDump(exchange, deps);
@@ -47,6 +50,7 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
       });
     },
     singleQuoted: () => singleQuotedForDump(source.query),
+    isDamage: (error) => error instanceof DqliteError && isCorruptionCode(error.wire),
     checkEmpty: () =>
       withDatabases(exchange, deps, (databases) => checkExists(databases, opening.database)),
     async write(piece) {
@@ -57,7 +61,14 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
   try {
     await whileConnected(exchange, session, async () => {
       await session.run(`${internalHint}BEGIN`, noParameters, noReader);
-      await dumpAsSql(source, { tables: [], preservesRowids: !/^(false|0)$/i.test(preserve) });
+      const damaged = await dumpAsSql(source, {
+        tables: [],
+        preservesRowids: !/^(false|0)$/i.test(preserve),
+      });
+      if (damaged.length === 0) return;
+      // Aborting discards whatever has not been sent yet.
+      await new Promise((sent) => response.once('close', sent).write('\n', sent));
+      throw new HttpError(500, 'SQLITE_CORRUPT', `the dump lacks rows of ${damaged.join(', ')}`);
     });
     response.end();
   } catch (error) {
