@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import type { Value } from '../protocol/values.ts';
 import { floatLiteral } from './float-literal.ts';
 
@@ -39,15 +40,12 @@ export class RowDumper {
     this.#write = write;
   }
 
-  /**
-   * @param start the statement up to its first value
-   * @param row columns that were selected with `selectionOf`
-   */
-  async insert(start: Buffer, row: readonly Value[]): Promise<void> {
+  /** @param start the statement up to its first value */
+  async insert(start: Buffer, row: readonly Cell[]): Promise<void> {
     const expressions: string[] = [];
     let bytesLeft = maxLiteralBytes;
     let usesPieces = false;
-    for (const cell of row.map(cellOf)) {
+    for (const cell of row) {
       const isLong = cell.type !== 'literal' && 2 * cell.bytes.length > Math.max(0, bytesLeft);
       const expression = isLong ? await this.#writePieces(cell) : literalOf(cell);
       expressions.push(expression);
@@ -101,13 +99,16 @@ export function cellOf(value: Value): Cell {
 
 /**
  * Returns a literal, with its bytes decoded as Latin-1. Text that contains NUL or CR is written in
- * hex: NUL cannot appear in a string literal, and `sqlite3` drops a CR at the end of a line.
+ * hex: NUL cannot appear in a string literal, and `sqlite3` drops a CR at the end of a line. So is
+ * invalid UTF-8, which would not survive the script's handling as text.
  */
 function literalOf({ bytes, type }: Cell): string {
   if (type === 'blob') return hexOf(bytes);
   const text = bytes.toString('latin1');
   if (type === 'literal') return text;
-  return /[\0\r]/.test(text) ? `CAST(${hexOf(bytes)} AS TEXT)` : `'${text.replaceAll("'", "''")}'`;
+  return /[\0\r]/.test(text) || !isUtf8(bytes)
+    ? `CAST(${hexOf(bytes)} AS TEXT)`
+    : `'${text.replaceAll("'", "''")}'`;
 }
 
 export function hexOf(bytes: Buffer): string {

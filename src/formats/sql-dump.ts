@@ -2,7 +2,7 @@ import { hasKeyword } from '../base/sql-kinds.ts';
 import { isOneOf, quotedName, quotedText } from '../base/sql-names.ts';
 import { statementSpans } from '../base/sql-statements.ts';
 import type { Value } from '../protocol/values.ts';
-import { RowDumper, selectionOf } from './sql-dump-rows.ts';
+import { cellOf, RowDumper, selectionOf } from './sql-dump-rows.ts';
 import { type DamagedTable, salvage } from './sql-dump-salvage.ts';
 
 /** Reads a database within a single transaction, and receives the generated script. */
@@ -219,7 +219,7 @@ async function dumpRows(
     let count = 0;
     const isWhole = await select(written.map(selectionOf).join(', '), clauses, (row) => {
       count++;
-      return rows.insert(start, row);
+      return rows.insert(start, row.map(cellOf));
     });
     return { count, isWhole };
   };

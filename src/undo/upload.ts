@@ -1,6 +1,5 @@
 import { type SqlValue, sizeOfRow } from '../changes/diff/change.ts';
-import { RowDumper } from '../formats/sql-dump-rows.ts';
-import type { Value } from '../protocol/values.ts';
+import { type Cell, RowDumper } from '../formats/sql-dump-rows.ts';
 import { bytesOf, literalOf } from './literals.ts';
 import type { Row } from './version-diff.ts';
 
@@ -76,10 +75,11 @@ async function fill(
 }
 
 /** Encodes a value for `RowDumper`, which splits long texts and blobs. */
-function cellOf(value: SqlValue): Value {
-  const isShort = value === null || typeof value === 'bigint' || typeof value === 'number';
-  const [tag, bytes] = isShort
-    ? ['=', Buffer.from(literalOf(value))]
-    : [value instanceof Uint8Array ? 'b' : 't', bytesOf(value)];
-  return { type: 'blob', value: Buffer.concat([Buffer.from(tag), bytes]) };
+function cellOf(value: SqlValue): Cell {
+  if (value === null || typeof value === 'bigint' || typeof value === 'number')
+    return { type: 'literal', bytes: Buffer.from(literalOf(value)) };
+  return {
+    type: value instanceof Uint8Array ? 'blob' : 'text',
+    bytes: Buffer.from(bytesOf(value)),
+  };
 }

@@ -108,14 +108,21 @@ t.test("a dumped file that needs an application's function loads by default", as
   t.match(await load(), { code: 1, err: /--force/ }, 'but not once another program has changed it');
 });
 
-t.test('the output of .mode insert loads exactly into sqlite3', async (t) => {
+t.test('the output of .mode insert loads exactly into dqlited and sqlite3', async (t) => {
   const table = 'CREATE TABLE t (v);';
-  await sql('inserts', `${table} INSERT INTO t VALUES ${awkwardFloats}, ('a' || char(13, 10))`);
+  const large = "(randomblob(9e6)), (CAST(randomblob(1100000) AS TEXT)), ('caf' || x'e9')";
+  await sql(
+    'inserts',
+    `${table} INSERT INTO t VALUES ${awkwardFloats}, ('a' || char(13, 10)), ${large}`,
+  );
+  const expected = await download('inserts');
   const script = join(directory, 'inserts.sql');
   await sql('inserts', `.output ${script}`, '.mode insert t', 'SELECT * FROM t');
   const native = join(directory, 'inserts-native.db');
   sqlite(native, table, `.read ${script}`);
-  t.equal(contentOf(native), await download('inserts'));
+  t.equal(contentOf(native), expected, 'sqlite3');
+  t.match(await sql('inserts2', table, `.read ${script}`), { code: 0, err: /^$/ });
+  t.equal(await download('inserts2'), expected, 'dqlited');
 });
 
 t.test('the output of .schema loads, and so does that of sqlite3', async (t) => {

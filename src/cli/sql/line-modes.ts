@@ -9,12 +9,12 @@ import { isNull, textOf } from '../../formats/cells.ts';
 import { floatLiteral } from '../../formats/float-literal.ts';
 import { enclosed, encodedText, joined, type Text, writeText } from '../../formats/long-text.ts';
 import type { RowPrinter, RowTarget } from '../../formats/row-printers.ts';
+import { type Cell, RowDumper } from '../../formats/sql-dump-rows.ts';
 import type { Value } from '../../protocol/values.ts';
 
 interface Query {
   readonly columns: readonly string[];
   readonly hasHeader: boolean;
-  readonly insertInto: string;
 }
 
 interface LineFormat {
@@ -75,25 +75,19 @@ const lineFormats = {
       return enclosed(index === 0 ? '' : '\n', joined(lines, '\n'), '');
     },
   },
-  insert: {
-    row: (values, { columns, hasHeader, insertInto }) => {
-      const names = hasHeader ? `(${columns.map(quotedName).join(',')})` : '';
-      const start = `INSERT INTO ${quotedName(insertInto)}${names} VALUES(`;
-      return enclosed(start, joined(values.map(literal), ','), ');');
-    },
-  },
 } as const satisfies Record<string, LineFormat>;
 
-export type LineMode = keyof typeof lineFormats;
-export const lineModes = Object.keys(lineFormats) as readonly LineMode[];
+export type LineMode = keyof typeof lineFormats | 'insert';
+export const lineModes = [...Object.keys(lineFormats), 'insert'] as readonly LineMode[];
 
 export function isLineMode(name: string): name is LineMode {
-  return Object.hasOwn(lineFormats, name);
+  return lineModes.includes(name as LineMode);
 }
 
 export function linePrinter(mode: LineMode, target: RowTarget, insertInto: string): RowPrinter {
+  if (mode === 'insert') return insertPrinter(target, insertInto);
   const format: LineFormat = lineFormats[mode];
-  let query: Query = { columns: [], hasHeader: target.omitsHeader !== true, insertInto };
+  let query: Query = { columns: [], hasHeader: target.omitsHeader !== true };
   let count = 0;
   const write = (text: Text): Promise<void> =>
     writeText(
@@ -108,4 +102,27 @@ export function linePrinter(mode: LineMode, target: RowTarget, insertInto: strin
     row: (values) => write(format.row(values, query, count++)),
     end: async () => {},
   };
+}
+
+/** Writes rows as a dump does, so that large values load with default settings. */
+function insertPrinter(target: RowTarget, table: string): RowPrinter {
+  const rows = new RowDumper((piece) =>
+    target.write(target.isTerminal ? escapedLines(piece.toString()) : piece.toString()),
+  );
+  let start = Buffer.alloc(0);
+  return {
+    begin: async (columns) => {
+      const names = target.omitsHeader ? '' : `(${columns.map(quotedName).join()})`;
+      start = Buffer.from(`INSERT INTO ${quotedName(table)}${names} VALUES(`);
+    },
+    row: (values) => rows.insert(start, values.map(cellIn)),
+    end: () => rows.end(),
+  };
+}
+
+function cellIn(value: Value): Cell {
+  if (value.type === 'blob') return { type: 'blob', bytes: Buffer.from(value.value) };
+  if (value.type !== 'null' && !isNull(value) && typeof value.value === 'string')
+    return { type: 'text', bytes: Buffer.from(value.rawText ?? value.value) };
+  return { type: 'literal', bytes: Buffer.from(literal(value) as string) };
 }
