@@ -70,6 +70,7 @@ export class DeclaredColumn {
     prefixed: false,
     notPrefixed: false,
     long: false,
+    padded: false,
   };
   #encoding: BlobEncoding = 'text';
   #isSample = false;
@@ -94,6 +95,7 @@ export class DeclaredColumn {
     const isPrefixed = prefixedHexIn(text) !== undefined;
     seen.notBase64 ||= base64In(text) === undefined;
     seen.notHex ||= !isPrefixed && hexIn(text) === undefined;
+    seen.padded ||= text.endsWith('=');
     seen.prefixed ||= isPrefixed;
     seen.notPrefixed ||= !isPrefixed && text !== '';
     // A long string of hex digits is strong evidence that the column is hex rather than base64. The
@@ -105,12 +107,12 @@ export class DeclaredColumn {
    * Chooses the encoding of the column's blobs from the values seen so far. If `isSample` is set,
    * only the start of the file has been seen, and a later value may still contradict the choice.
    * Bare hex digits are often valid base64 too, so they are stored as written.
-   * @throws UsageError if they come with a hex prefix, or in an export that must round-trip
+   * @throws UsageError if they come with a hex prefix, or in an export that must round-trip. Also
+   * if no padding tells base64 from words such as John
    */
   decide(file: string, format: 'csv' | 'json', isSample: boolean): void {
-    const { any, long, notBase64, notHex, notPrefixed, prefixed } = this.#seen;
-    // Our JSON output encodes blobs as base64, so in JSON assume base64 unless there is strong
-    // evidence of hex.
+    const { any, long, notBase64, notHex, notPrefixed, padded, prefixed } = this.#seen;
+    // Our JSON output encodes blobs as base64, so in JSON only strong evidence suggests hex.
     const isOpen = format === 'csv' ? notPrefixed : long && (notPrefixed || !notBase64);
     const mayBeHex = !notHex && isOpen;
     if (mayBeHex && isSample) throw new MisleadingSample();
@@ -121,6 +123,12 @@ export class DeclaredColumn {
     }
     const hasOnlyLiterals = format === 'csv' && any && !notPrefixed;
     this.#encoding = this.#named ?? (notBase64 || mayBeHex || hasOnlyLiterals ? 'text' : 'base64');
+    if (this.#named === undefined && this.#encoding === 'base64' && notPrefixed && !padded) {
+      if (isSample) throw new MisleadingSample();
+      throw new UsageError(
+        `${file}: the values in ${this.#column.name} may be base64 or plain text: say which with --blobs base64 or --blobs text`,
+      );
+    }
     this.#isSample = isSample && this.#named === undefined;
     this.#isCsv = format === 'csv';
   }
@@ -211,7 +219,8 @@ export class DeclaredColumn {
     if (this.#encoding === 'hex') return prefixedHexIn(text) ?? hexIn(text);
     if (this.#encoding === 'text') return prefixedHexIn(text);
     const decoded = base64In(text);
-    if (this.#isSample && (decoded === undefined || !this.#seen.any)) throw new MisleadingSample();
+    if (this.#isSample && (decoded === undefined || !this.#seen.padded))
+      throw new MisleadingSample();
     return blobLiteralIn(text) ?? decoded;
   }
 }

@@ -254,6 +254,22 @@ t.test('hexadecimal blobs are never read as base64', async (t) => {
   t.equal(await bytes('b\n0xAB\n', { blobs: 'base64' }), "X'D31001'");
 });
 
+t.test(
+  'a column is decoded as base64 only if its padding or a flag shows that it is',
+  async (t) => {
+    const bytes = async (content, options = {}) =>
+      (await load(content, options, 'CREATE TABLE t(b BLOB)')).error ??
+      (await select('SELECT DISTINCT quote(b) FROM t')).join();
+    const refusal = /--blobs base64 or --blobs text/;
+    t.match(await bytes('b\nJohn\nMary\n'), refusal);
+    t.match(await bytes('{"b":"00ff"}'), refusal);
+    t.match(await bytes(`${'{"b":""}\n'.repeat(20_000)}{"b":"John"}`), refusal);
+    t.equal(await bytes('b\nJohn\n', { blobs: 'text' }), "'John'");
+    t.equal(await bytes('b\nJohn\n', { blobs: 'base64' }), "X'268867'");
+    t.equal(await bytes(`b\n${'John\n'.repeat(20_000)}AP8=\n`), "X'268867',X'00FF'");
+  },
+);
+
 t.test('the values of a generated column are computed, not loaded', async (t) => {
   const schema = 'CREATE TABLE t(v INTEGER, g INTEGER AS (2 * v), s AS (v + 1) STORED, w)';
   for (const [file, options] of [

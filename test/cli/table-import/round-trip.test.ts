@@ -96,7 +96,7 @@ t.test('random tables come back the same from every format that can be imported'
       for (const text of new Set([out, await response.text()])) {
         const { error } = await load(
           text,
-          format === 'csv' ? { null: '' } : {},
+          format === 'csv' ? { null: '' } : { blobs: 'base64' },
           `CREATE TABLE t (${definition})`,
         );
         check(format, text, error ?? (await contentOf('t')));
