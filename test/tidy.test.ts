@@ -246,6 +246,7 @@ const sharedWithClient = {
     'text-file',
   ],
   protocol: [
+    'batch',
     'framer',
     'kinds',
     'open-flags',

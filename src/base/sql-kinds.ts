@@ -3,7 +3,7 @@
  * input.
  */
 import { mayContain, SqlLexer, type SqlText } from './sql-lexer.ts';
-import { atFirstToken } from './sql-statements.ts';
+import { atFirstToken, isSingle } from './sql-statements.ts';
 
 /**
  * Returns the first keyword in upper case, or an empty string if the statement does not start with
@@ -34,6 +34,21 @@ export function mainKeyword(sql: SqlText, offset = 0): string {
 export function changesRows(sql: SqlText): boolean {
   return ['INSERT', 'REPLACE', 'UPDATE', 'DELETE'].includes(mainKeyword(sql));
 }
+
+/**
+ * Classifies a statement that, inside a transaction that BEGIN has started, neither ends the
+ * transaction nor changes a setting. Returns undefined for any other, and for several statements.
+ */
+export function effectInTransaction(sql: SqlText): 'reads' | 'writes' | 'savepoint' | undefined {
+  if (!isSingle(sql)) return undefined;
+  const keyword = mainKeyword(sql);
+  if (keyword === 'SELECT' || keyword === 'VALUES') return 'reads';
+  if (writingKeywords.includes(keyword)) return 'writes';
+  const control = transactionControlOf(sql);
+  return control !== undefined && 'name' in control ? 'savepoint' : undefined;
+}
+
+const writingKeywords = ['INSERT', 'REPLACE', 'UPDATE', 'DELETE', 'CREATE', 'DROP', 'ALTER'];
 
 /** Returns true if the statement is definitely read-only. */
 export function onlyReads(sql: SqlText, offset = 0): boolean {

@@ -29,6 +29,10 @@ const openFlagTable = {
     bit: 35,
     doc: "When the session's counts or settings have changed, the server sends `sessionState` before `ran`, `statementDetails` or `locatedFailure`. This flag requires `describedRows`.",
   },
+  batches: {
+    bit: 36,
+    doc: 'Asks whether the server supports `batch`, and has no other effect.',
+  },
 } as const satisfies Record<string, OpenFlagRow>;
 
 /** The flags as bit masks. Combine them with `|`. */
@@ -37,13 +41,14 @@ export const openFlag = {
   describedRows: 1n << BigInt(openFlagTable.describedRows.bit),
   readsAnywhere: 1n << BigInt(openFlagTable.readsAnywhere.bit),
   toldState: 1n << BigInt(openFlagTable.toldState.bit),
+  batches: 1n << BigInt(openFlagTable.batches.bit),
 } as const;
 
 /**
  * The bits of the `described` field in the OPEN response. They tell the client which of its flags
  * the server honors.
  */
-export const supportedFlag = { describedRows: 1, toldState: 2 } as const;
+export const supportedFlag = { describedRows: 1, toldState: 2, batches: 4 } as const;
 
 /** Renders the flags as a Markdown table for docs/wire-protocol.md. */
 export function describeOpenFlags(): string {

@@ -220,7 +220,7 @@ export function encodeParameters(
  * Writes a value and returns its type code. The common types bypass the table lookup, which is slow
  * for statements with many parameters.
  */
-function writeParameter(to: Writer, value: Value): number {
+export function writeParameter(to: Writer, value: Value): number {
   switch (value.type) {
     case 'text':
       text.write(to, value.value, 0);

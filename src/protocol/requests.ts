@@ -222,6 +222,19 @@ export const requestTable = {
     doc: "Like `querySql`, but the rows are followed by the statement's counts and the state of the session.",
     fields: { database: uint64, sql: textBytes, parameters },
   },
+  batch: {
+    type: 9,
+    schemas: [extensionSchema + 1],
+    doc: 'Runs many statements in order, until one fails: see [Batches of statements](#batches-of-statements).',
+    fields: {
+      database: uint64,
+      maxBytes: count64,
+      following: count64,
+      sql: textBytes,
+      steps: blob,
+      parameters,
+    },
+  },
   interrupt: {
     type: 10,
     schemas: [0],

@@ -82,7 +82,7 @@ export const responseTable = {
   database: {
     type: 4,
     schemas: [0],
-    doc: 'Answers OPEN. The id is always 0. `described` reports which of the requested flags the server supports: 1 for `describedRows`, plus 2 for `toldState`.',
+    doc: 'Answers OPEN. The id is always 0. `described` reports which of the requested flags the server supports: 1 for `describedRows`, plus 2 for `toldState`, plus 4 for `batches`.',
     fields: { database: uint32, described: uint32 },
   },
   statement: {
@@ -118,7 +118,7 @@ export const responseTable = {
   ran: {
     type: 6,
     schemas: [extensionSchema],
-    doc: 'Answers RUN, after the rows. `rowsAffected` is the number of rows that this statement changed. `inTransaction` is 1 while an explicit transaction is open, or is aborted and the client has not ended it yet. `bound` is 1 if the session has settings or temporary tables that another session would lack. Any server that has applied log entry `index` reflects everything that this statement read and wrote.',
+    doc: 'Answers RUN and BATCH, after the rows. `rowsAffected` is the number of rows that this statement changed. `inTransaction` is 1 while an explicit transaction is open, or is aborted and the client has not ended it yet. `bound` is 1 if the session has settings or temporary tables that another session would lack. Any server that has applied log entry `index` reflects everything that this statement read and wrote.',
     fields: {
       lastInsertId: int64,
       rowsAffected: uint64,
@@ -144,6 +144,12 @@ export const responseTable = {
       irreplaceable: count64,
       settings: listOf(text),
     },
+  },
+  stepRan: {
+    type: 6,
+    schemas: [extensionSchema + 3],
+    doc: 'Follows the rows of a step of BATCH, if the server goes on to the next step. The fields are as in `ran`.',
+    fields: { lastInsertId: int64, rowsAffected: uint64 },
   },
   rows: {
     type: rowsType,

@@ -63,6 +63,7 @@ export class StatementMeter implements Call, StatementObserver {
     for (const position of earlier.fingerprints.keys()) {
       const one = succeededAt(earlier, position);
       this.rowsChanged = one.rowsChanged;
+      this.rowsReturned = one.rowsReturned;
       this.fullScanSteps = one.fullScanSteps;
       this.sorts = one.sorts;
       this.autoIndexRows = one.autoIndexRows;
@@ -80,8 +81,8 @@ export class StatementMeter implements Call, StatementObserver {
     this.#startedAt = this.#deps.clock.now();
   }
 
-  finishEarly(): void {
-    this.finish(this.#startedAt, this.#deps.clock.now(), 0, 'succeeded');
+  finishEarly(rowsReturned = 0): void {
+    this.finish(this.#startedAt, this.#deps.clock.now(), rowsReturned, 'succeeded');
   }
 
   finish(startedAt: number, endedAt: number, rowsReturned: number, outcome: Outcome): void {

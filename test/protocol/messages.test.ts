@@ -94,7 +94,7 @@ t.test('every message can be decoded and encoded to the same bytes', (t) => {
 
 t.test('an incomplete body is a WireError, unless only an optional field is missing', (t) => {
   const withOptionalField = new Set([
-    ...['assign', 'connect', 'exec', 'query', 'execSql', 'querySql', 'ran', 'run'],
+    ...['assign', 'connect', 'exec', 'query', 'execSql', 'querySql', 'ran', 'run', 'batch'],
     ...['requestVote', 'requestVoteResult', 'appendEntries', 'appendEntriesResult'],
     'installSnapshot',
     'load',

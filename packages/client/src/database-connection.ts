@@ -1,7 +1,8 @@
 import { onlyReads } from '../../../src/base/sql-kinds.ts';
 import type { SqlText } from '../../../src/base/sql-lexer.ts';
+import type { Batch } from '../../../src/protocol/batch.ts';
 import { nameOfText } from '../../../src/protocol/kinds.ts';
-import { openFlag } from '../../../src/protocol/open-flags.ts';
+import { openFlag, supportedFlag } from '../../../src/protocol/open-flags.ts';
 import { encodeParameters, maxParametersOfSchema0 } from '../../../src/protocol/parameters.ts';
 import type { Request } from '../../../src/protocol/requests.ts';
 import type { Response, ResponseOf } from '../../../src/protocol/responses.ts';
@@ -9,7 +10,7 @@ import type { Value } from '../../../src/protocol/values.ts';
 import { Writer } from '../../../src/protocol/words.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Connection } from '../../../src/wire/connection.ts';
-import { checkLimit, Deadline, type Limit } from '../../../src/wire/deadline.ts';
+import { checkLimit, Deadline, type Limit, timeoutError } from '../../../src/wire/deadline.ts';
 import { withDeclaredTypes } from './declared-types.ts';
 import { observe } from './diagnostics.ts';
 import { batchesOf, type FirstRows, type RowBatch, whenEnded } from './first-rows.ts';
@@ -53,6 +54,8 @@ export interface OpenOptions {
  * the server does so in time.
  */
 export class DatabaseConnection {
+  /** False for C dqlite, and for releases before 0.8.0. */
+  readonly supportsBatches: boolean;
   readonly #connection: Connection;
   readonly #hasDeclaredTypes: boolean;
   /** An LRU cache of prepared statement ids, keyed by SQL text. The most recently used is last. */
@@ -75,21 +78,23 @@ export class DatabaseConnection {
     const filename = nameOfText(database);
     const plain = openFlag.plainValues | (textsWithNul === true ? openFlag.describedRows : 0n);
     const values = declaredTypes === true ? openFlag.describedRows : plain;
-    const flags = values | (reads === undefined ? 0n : openFlag.readsAnywhere);
+    const flags = values | openFlag.batches | (reads === undefined ? 0n : openFlag.readsAnywhere);
     try {
-      await connection.ask({ kind: 'open', filename, flags, vfs: '' }, 'database', signal);
+      const request = { kind: 'open', filename, flags, vfs: '' } as const;
+      const { described } = await connection.ask(request, 'database', signal);
       const { maxStalenessMs = 0 } = reads ?? {};
       if (maxStalenessMs > 0) {
         await connection.ask({ kind: 'accept', maxStalenessMs, atLeast: 0 }, 'empty', signal);
       }
-      return new DatabaseConnection(connection, declaredTypes === true);
+      return new DatabaseConnection(connection, declaredTypes === true, described);
     } catch (error) {
       connection.close();
       throw error;
     }
   }
 
-  private constructor(connection: Connection, hasDeclaredTypes: boolean) {
+  private constructor(connection: Connection, hasDeclaredTypes: boolean, supported: number) {
+    this.supportsBatches = (supported & supportedFlag.batches) !== 0;
     this.#connection = connection;
     this.#hasDeclaredTypes = hasDeclaredTypes;
   }
@@ -174,6 +179,32 @@ export class DatabaseConnection {
   }
 
   /**
+   * Runs the steps of a batch until one fails. The server must support BATCH.
+   * @param queryCount the number of steps that are not silent
+   * @param take receives their rows, with the position of the step among them
+   */
+  async batch(
+    batch: Batch,
+    queryCount: number,
+    limit: Limit,
+    take: (query: number, rows: RowBatch) => void,
+  ): Promise<void> {
+    let query = 0;
+    const consumes = (response: Response): boolean => {
+      if (!('batch' in response)) return response.kind === 'stepRan';
+      const rows = this.#rowsOf(response);
+      take(query, rows);
+      if (rows.done) query++;
+      return true;
+    };
+    const maxBytes = Number.MAX_SAFE_INTEGER;
+    const request = { kind: 'batch', database: 0n, maxBytes, following: 0, ...batch } as const;
+    await this.#single(request, 'ran', limit, undefined, consumes);
+    // A last step that is interrupted ends without an error.
+    if (query < queryCount) throw timeoutError();
+  }
+
+  /**
    * Runs the single statement in `sql` and yields its rows in batches. Leaving the loop early
    * interrupts the statement.
    */
@@ -253,18 +284,24 @@ export class DatabaseConnection {
     this.#connection.close(error);
   }
 
-  /** Sends a request and returns its single response. */
+  /**
+   * Sends a request and returns its single response.
+   * @param consumes returns true for a message that precedes that response
+   */
   async #single<K extends Response['kind']>(
     request: Request,
     kind: K,
     limit?: Limit,
     sql?: string,
+    consumes?: (response: Response) => boolean,
   ): Promise<ResponseOf<K>> {
     checkLimit(limit);
     const observed = observe(this.address, request, sql);
     this.#send(request);
     try {
-      return this.#connection.expect(await this.#receive(limit), kind);
+      let response = await this.#receive(limit, consumes);
+      while (consumes?.(response) === true) response = await this.#receive(limit, consumes);
+      return this.#connection.expect(response, kind);
     } catch (error) {
       observed?.failed(error);
       throw error;
@@ -283,13 +320,7 @@ export class DatabaseConnection {
       if (error !== undefined) observed?.failed(error);
       observed?.ended();
     };
-    const next = async (): Promise<RowBatch> => {
-      const response = await this.#receive(limit);
-      if (response.kind !== 'describedRows') return this.#connection.expect(response, 'rows').batch;
-      const { batch: described } = response;
-      if (this.#hasDeclaredTypes) return withDeclaredTypes(described);
-      return { ...described, columns: described.columns.map(({ name }) => name) };
-    };
+    const next = async (): Promise<RowBatch> => this.#rowsOf(await this.#receive(limit));
     this.#send(request);
     let batch: RowBatch;
     try {
@@ -302,6 +333,13 @@ export class DatabaseConnection {
       if (this.usable) await this.#interrupt();
     };
     return whenEnded({ batch, others: batch.done ? undefined : { next, end } }, ended);
+  }
+
+  #rowsOf(response: Response): RowBatch {
+    if (response.kind !== 'describedRows') return this.#connection.expect(response, 'rows').batch;
+    const { batch: described } = response;
+    if (this.#hasDeclaredTypes) return withDeclaredTypes(described);
+    return { ...described, columns: described.columns.map(({ name }) => name) };
   }
 
   #send(request: Request): void {
@@ -324,13 +362,14 @@ export class DatabaseConnection {
    * completes before the interrupt takes effect, its result is returned, so the caller knows that
    * the write was executed.
    */
-  async #receive(limit: Limit): Promise<Response> {
+  async #receive(limit: Limit, each?: (response: Response) => unknown): Promise<Response> {
     try {
       return await this.#connection.receive(limit);
     } catch (error) {
       if (!hasReachedLimit(error) || !this.usable) throw error;
-      const last = await this.#interrupt();
-      if (last?.kind === 'result' || last?.kind === 'scriptRan') return last;
+      const last = await this.#interrupt(each);
+      if (last?.kind === 'result' || last?.kind === 'ran' || last?.kind === 'scriptRan')
+        return last;
       throw error;
     }
   }
@@ -339,7 +378,7 @@ export class DatabaseConnection {
    * Interrupts the running statement. Returns the last response, if any, that preceded the
    * acknowledgement.
    */
-  async #interrupt(): Promise<Response | undefined> {
+  async #interrupt(each?: (response: Response) => unknown): Promise<Response | undefined> {
     const grace = Deadline.of({ timeoutMs: interruptGraceMs });
     let last: Response | undefined;
     try {
@@ -347,6 +386,7 @@ export class DatabaseConnection {
       for (;;) {
         const response = await this.#connection.receive(grace);
         if (response.kind === 'empty') return last;
+        each?.(response);
         last = response;
       }
     } catch {

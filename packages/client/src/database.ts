@@ -5,7 +5,7 @@ import { Deadline, earlierOf } from '../../../src/wire/deadline.ts';
 import { ServerList } from '../../../src/wire/leader.ts';
 import { type Dial, dialWithLogin, dialWithNode, whenReady } from '../../../src/wire/socket.ts';
 import { dialWithTls } from '../../../src/wire/tls.ts';
-import { batchOf } from './batch.ts';
+import { Batch } from './batch.ts';
 import type { AnyTables, Commit, CommitPart } from './commit.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { toOptions } from './connection-url.ts';
@@ -31,7 +31,7 @@ import { Readers } from './readers.ts';
 import { ReservedSession } from './reserved-session.ts';
 import { isLeaderGone, notExecuted, pauseAfter, shouldRetry } from './retry.ts';
 import type { Row } from './rows.ts';
-import { inTransaction, type Outcome, orInDoubt, withoutWrites } from './run-transaction.ts';
+import { inTransaction, type Outcome, withoutWrites } from './run-transaction.ts';
 import { SeparateCalls } from './separate-calls.ts';
 import { SharedReads } from './shared-reads.ts';
 import type { Loan, Sharing } from './sharing.ts';
@@ -165,24 +165,31 @@ export class Database extends Queries {
   }
 
   /**
-   * Runs several statements atomically in one transaction. This takes one round trip, or several if
-   * the servers run C dqlite. No results are returned, so use `transaction` if you need them.
+   * Runs several statements atomically in one transaction, and returns the rows of each, which are
+   * empty for a statement that returns none. This takes one round trip, or several if the servers run
+   * C dqlite.
    */
-  async batch(statements: readonly (string | Sql)[], options: CallOptions = {}): Promise<void> {
+  async batch<Results extends object[][] = Row[][]>(
+    statements: readonly (string | Sql)[],
+    options: CallOptions = {},
+  ): Promise<Results> {
+    const batch = new Batch(statements);
+    const { reading } = this;
+    const runEach = (transaction: Transaction) => batch.runEach(transaction);
+    const run = (loan: Loan, deadline: Deadline | undefined, write: WriteId | undefined) => {
+      if (loan.connection.supportsBatches || !batch.returnsRows)
+        return batch.send(loan, reading, deadline, write);
+      const mode = batch.onlyReads ? 'deferred' : 'exclusive';
+      const repeatsAfter = (): boolean => false;
+      return inTransaction(loan, runEach, { deadline, mode, reading, repeatsAfter, write });
+    };
     try {
-      await this.#once(options, (loan, deadline, write) => {
-        const { connection } = loan;
-        const { effects, sql, values } = batchOf(statements, write);
-        const ran = loan.run(effects, deadline, () => connection.exec(sql, values, deadline));
-        return orInDoubt(connection, undefined, ran);
-      });
+      return (await this.#once(options, run, { writes: !batch.onlyReads })) as Results;
     } catch (error) {
       if (!(error instanceof SqlError) || error.wire !== sqliteRange) throw error;
       // A C dqlite server tries to bind all of the batch's values to its first statement, and fails
       // with SQLITE_RANGE. Fall back to sending the statements individually.
-      await this.transaction(async (tx) => {
-        for (const statement of statements) await tx.exec(statement);
-      }, options);
+      return (await this.transaction(runEach, options)) as Results;
     }
   }
 

@@ -1,6 +1,6 @@
 import type { Value } from '../../../src/protocol/values.ts';
 import { fromWire } from './conversions.ts';
-import { batchesOf, type FirstRows, takeBatches } from './first-rows.ts';
+import { batchesOf, type FirstRows, type RowBatch, takeBatches } from './first-rows.ts';
 import type { ColumnValue, Reading } from './values.ts';
 
 /**
@@ -82,8 +82,8 @@ export class Rows<T extends object = Row> extends Promise<T[]> implements AsyncI
   /** Reads all rows into memory. */
   async all(): Promise<T[]> {
     const all: T[] = [];
-    await takeBatches(this.#run, ({ columns, rows }) => {
-      for (const row of rows) all.push(objectOf<T>(columns, row, this.#reading));
+    await takeBatches(this.#run, (batch) => {
+      addObjects(all, batch, this.#reading);
       return false;
     });
     return all;
@@ -134,6 +134,18 @@ const methodsOfAwaited: PropertyDescriptorMap = {
 
 function withMethods<T>(rows: T[]): T[] {
   return Object.defineProperties(rows, methodsOfAwaited);
+}
+
+/**
+ * Converts a batch of rows to objects, and appends them to `all`.
+ * @internal
+ */
+export function addObjects<T extends object>(
+  all: T[],
+  { columns, rows }: RowBatch,
+  reading: Reading,
+): void {
+  for (const row of rows) all.push(objectOf<T>(columns, row, reading));
 }
 
 function objectOf<T extends object>(

@@ -1,12 +1,12 @@
 import { lengthOf } from '../../formats/cells.ts';
-import { encodeParameters, type Parameters } from '../../protocol/parameters.ts';
+import { encodeParameters, noParameters, type Parameters } from '../../protocol/parameters.ts';
 import type { Value } from '../../protocol/values.ts';
 import { Writer } from '../../protocol/words.ts';
 import { inSlices } from '../../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { encodeLong, longBytes } from './long-values.ts';
 import { MissingValue } from './outcomes.ts';
-import { parameterNames } from './parameter-names.ts';
+import { knownParameterNames, parameterNames } from './parameter-names.ts';
 import type { Ran, RowsReader } from './wire-session.ts';
 
 /** A statement together with its parameter values. */
@@ -36,6 +36,7 @@ export function runBound(
   reader: RowsReader,
 ): Promise<Ran> {
   const { named, sql, values } = statement;
+  if (session.hasSentNext) return session.run(sql, noParameters, reader);
   if (named.size === 0 && !areLong(values)) {
     // The bytes are short-lived, so they can use the writers' shared slab, which saves an allocation.
     return session.run(sql, encodeParameters(values, new Writer()), reader);
@@ -56,6 +57,16 @@ export async function parametersOf(session: ClientSession, statement: Bound): Pr
   return areLong(bound) ? inSlices(encodeLong(bound)) : encodeParameters(bound);
 }
 
+/** Returns a statement's values in order, unless they need a request or may be in error. */
+export function knownValuesOf(statement: Bound): readonly Value[] | undefined {
+  const { named, sql, values } = statement;
+  if (named.size === 0) return values;
+  const names = knownParameterNames(sql);
+  if (names === undefined || values.length > names.length) return undefined;
+  const found = names.map((name, i) => valueFor(name, i, statement));
+  return found.every((value) => value !== undefined) ? found : undefined;
+}
+
 function areLong(values: readonly Value[]): boolean {
   return values.reduce((sum, value) => sum + lengthOf(value), 0) > longBytes;
 }
@@ -69,11 +80,16 @@ export function memoryOf({ named, values }: Bound): number {
   return bytes;
 }
 
-/** Arranges the values in parameter order. A named value takes precedence over a positional one. */
-function inOrder(names: readonly string[], { named, values }: Bound): Value[] {
+/** Arranges the values in parameter order. */
+function inOrder(names: readonly string[], statement: Bound): Value[] {
   return names.map((name, i) => {
-    const value = named.get(name) ?? named.get(name.slice(1)) ?? values[i];
+    const value = valueFor(name, i, statement);
     if (value !== undefined) return value;
     throw new MissingValue(`there is no value for the parameter ${name || i + 1}`);
   });
+}
+
+/** A named value takes precedence over a positional one. */
+function valueFor(name: string, index: number, { named, values }: Bound): Value | undefined {
+  return named.get(name) ?? named.get(name.slice(1)) ?? values[index];
 }

@@ -3,6 +3,7 @@ import { type FailedTransaction, transitionAfterFailure } from '../../base/faile
 import { commits as isCommit, type Savepoints, savepointsAfter } from '../../base/savepoints.ts';
 import { internalHint, keepChildRowsHint } from '../../base/sql-hints.ts';
 import {
+  effectInTransaction,
   onlyReads,
   pragmaOf,
   type TransactionControl,
@@ -25,6 +26,7 @@ import {
   OutcomeUnknown,
   TransactionLost,
 } from './outcomes.ts';
+import type { RunAhead } from './run-ahead.ts';
 import { newState, type SessionState } from './session-state.ts';
 import type { Sessions } from './sessions.ts';
 import { beginsReadOnly, mayWrite } from './statement-effects.ts';
@@ -113,6 +115,8 @@ export class ClientSession {
   conflicts = 0;
   /** Set while statements run again that the statistics have already counted. */
   isReplaying = false;
+  /** Set while statements run whose successors can be predicted. */
+  ahead: RunAhead | undefined;
   /** The freshness that reads require when this server answers them as a follower. */
   #accepted = newest;
   /**
@@ -133,6 +137,11 @@ export class ClientSession {
   /** Whether other writers may be waiting for this client's next request. */
   get idlesWithLock(): boolean {
     return this.#session?.idlesWithLock === true;
+  }
+
+  /** Whether the next statement has been sent ahead, so that `run` ignores its parameters. */
+  get hasSentNext(): boolean {
+    return this.#session?.isInBatch === true && this.ahead?.isDue === true;
   }
 
   get opening(): SessionTarget {
@@ -180,6 +189,7 @@ export class ClientSession {
    * @throws DqliteError if the statement itself fails; TransactionLost; OutcomeUnknown
    */
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
+    if (!this.hasSentNext) this.dropStepsAhead();
     this.#checkLength(given);
     this.#rollbackCause = undefined;
     const isReadOnly = beginsReadOnly(given);
@@ -199,7 +209,11 @@ export class ClientSession {
     const commits = inTransaction ? isCommit(this.#savepoints, control) : mayWrite(sql);
     const ask = (session: WireSession) => {
       const hints = this.#hintsFor(sql);
-      const ran = session.run(hints + sql, parameters, reader);
+      const { ahead } = this;
+      const ran =
+        ahead !== undefined && (session.isInBatch || this.#startsBatch(session, sql))
+          ? ahead.run(session, hints + sql, parameters, reader, (next) => this.#textAhead(next))
+          : session.run(hints + sql, parameters, reader);
       return hints === '' ? ran : ran.catch((error) => rethrowWithout(hints, error));
     };
     // A statement uses the connection's settings even if it fails.
@@ -243,6 +257,31 @@ export class ClientSession {
     if (!this.isEarlyHrana || this.#rollbackCause === undefined) return;
     const error = DqliteError.of('transactionAborted', this.#rollbackCause.message);
     this.#failed ??= { kind: 'aborted', savepoints: this.#savepoints, error };
+  }
+
+  #startsBatch(session: WireSession, sql: string): boolean {
+    return session.supportsBatches && session.inTransaction && this.#textAhead(sql) !== undefined;
+  }
+
+  /** Returns the SQL to send for a statement that `run` would pass on without further ado. */
+  #textAhead(sql: string): string | undefined {
+    if (sql.length > this.maxStatementBytes || sql.includes('\0')) return undefined;
+    const effect = effectInTransaction(sql);
+    const isPlain =
+      effect === 'reads' ||
+      (effect === 'writes' && !this.#onlyReads) ||
+      (effect === 'savepoint' && this.#savepoints[0] === undefined);
+    return isPlain ? this.#hintsFor(sql) + sql : undefined;
+  }
+
+  /**
+   * Rolls the transaction back if the leader has run statements that the client now skips. That
+   * happens only if this server has failed a statement itself, such as for lack of memory.
+   */
+  dropStepsAhead(): void {
+    if (this.#session?.isInBatch !== true) return;
+    this.ahead?.giveUp();
+    this.abandonTransaction();
   }
 
   #hintsFor(sql: string): string {
@@ -309,6 +348,7 @@ export class ClientSession {
    * @throws the same errors as `run`
    */
   inspect(sql: string): Promise<StatementDetails> {
+    this.dropStepsAhead();
     this.#checkLength(sql);
     const ask = (session: WireSession) => session.inspect(sql);
     return this.#ask(sql, { ask, reader: undefined, commits: false });

@@ -11,6 +11,11 @@ const nameBytes = 32;
  */
 const known = textCache<readonly string[]>(cacheBytes, (names) => names.length * nameBytes);
 
+/** Like `parameterNames`, but returns undefined if SQLite would have to be asked. */
+export function knownParameterNames(sql: string): readonly string[] | undefined {
+  return known.get(sql);
+}
+
 /**
  * Returns the names of a statement's parameters, including their prefix characters. An anonymous
  * parameter has an empty name.

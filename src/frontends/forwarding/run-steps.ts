@@ -1,6 +1,7 @@
 import { unknownWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { TransactionLost } from './outcomes.ts';
+import { type Forecast, RunAhead } from './run-ahead.ts';
 import type { SessionState } from './session-state.ts';
 
 /** How many times the steps are retried after a leader change. */
@@ -27,6 +28,8 @@ export interface Steps {
    * false if the client has already seen some of them.
    */
   rewind(step: number): boolean;
+  /** If given, many steps share a request to the leader. Each step must run at most one statement. */
+  readonly forecast?: Forecast;
 }
 
 /**
@@ -46,6 +49,21 @@ interface Start {
  * @throws TransactionLost, or whatever `run` throws
  */
 export async function runSteps(session: ClientSession, steps: Steps): Promise<void> {
+  const ahead = steps.forecast && steps.count > 1 ? new RunAhead(steps.forecast) : undefined;
+  session.ahead = ahead;
+  try {
+    await runWithReplays(session, steps, ahead);
+  } finally {
+    session.dropStepsAhead();
+    session.ahead = undefined;
+  }
+}
+
+async function runWithReplays(
+  session: ClientSession,
+  steps: Steps,
+  ahead: RunAhead | undefined,
+): Promise<void> {
   let start: Start | undefined;
   let restarts = 0;
   /** Counts the conflicts of the transaction that begins at `start`. */
@@ -71,6 +89,10 @@ export async function runSteps(session: ClientSession, steps: Steps): Promise<vo
     const conflictsBefore = session.conflicts;
     let failure: { readonly error: unknown } | undefined;
     session.isReplaying = step < executed;
+    if (ahead !== undefined) {
+      ahead.step = step;
+      ahead.end = session.isReplaying ? executed : steps.count;
+    }
     try {
       await steps.run(step);
     } catch (error) {

@@ -1,13 +1,13 @@
 import { DqliteError } from '../../base/errors.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { type Freshness, newest } from '../../gateway/ports/freshness.ts';
-import { Framer } from '../../protocol/framer.ts';
+import { type Frame, Framer } from '../../protocol/framer.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { openFlag, supportedFlag } from '../../protocol/open-flags.ts';
 import { noParameters, type Parameters } from '../../protocol/parameters.ts';
-import { type Request, requests } from '../../protocol/requests.ts';
+import { type Request, type RequestOf, requests } from '../../protocol/requests.ts';
 import { decodeResponse, type Response, type ResponseOf } from '../../protocol/responses.ts';
-import { Writer } from '../../protocol/words.ts';
+import { Writer, wordBytes } from '../../protocol/words.ts';
 import { inSlices } from '../../runtime/slices/time-slice.ts';
 import type { Link, LinkUser, OpenLink } from './link.ts';
 import { decodeLong, longBytes } from './long-values.ts';
@@ -84,9 +84,15 @@ export class WireSession implements LinkUser {
   #setsCounts = false;
   /**
    * The state of the current statement. `stopped` means that an INTERRUPT was sent, so the server
-   * will send a response to the INTERRUPT after the statement's own response.
+   * will send a response to the INTERRUPT after the statement's own response. While it is
+   * `unwanted`, its rows are discarded, but an INTERRUPT could hit a later step of its batch.
    */
-  #statement: 'none' | 'running' | 'stopped' = 'none';
+  #statement: 'none' | 'running' | 'unwanted' | 'stopped' = 'none';
+  /** The number of steps of the current batch that have no result yet. */
+  #stepsLeft = 0;
+  /** How much more the server sends before it makes the current step the batch's last. */
+  #batchBytesLeft = 0;
+  #supportsBatches = false;
   #wake: (() => void) | undefined;
   /** Releases the memory reserved for the message that is being received or consumed. */
   #release: (() => void) | undefined;
@@ -104,9 +110,10 @@ export class WireSession implements LinkUser {
     session.#link = await openLink(session);
     const filename = nameOfText(database);
     try {
-      const all = openFlag.describedRows | openFlag.toldState | flags;
+      const all = openFlag.describedRows | openFlag.toldState | openFlag.batches | flags;
       session.#send({ kind: 'open', filename, flags: all, vfs: '' });
       const { described } = await session.#receive('database');
+      session.#supportsBatches = (described & supportedFlag.batches) !== 0;
       if ((described & supportedFlag.toldState) !== 0) return session;
       throw DqliteError.of('unrecognizedSchema', 'the leader runs C dqlite or an older dqlited');
     } catch (error) {
@@ -123,6 +130,16 @@ export class WireSession implements LinkUser {
   /** Whether the session is idle in a transaction that, judging by its SQL, has the write lock. */
   get idlesWithLock(): boolean {
     return this.#hasLocked && this.inTransaction && this.#statement === 'none';
+  }
+
+  /** False for a leader of release 0.7.0. */
+  get supportsBatches(): boolean {
+    return this.#supportsBatches;
+  }
+
+  /** Whether the server has gone on to another step, so that `nextStep` must be called next. */
+  get isInBatch(): boolean {
+    return this.#stepsLeft > 0;
   }
 
   /** Whether `adopt` can prepare this session for another client. */
@@ -186,8 +203,30 @@ export class WireSession implements LinkUser {
    * remains usable.
    * @throws DqliteError, SessionEnded, or the reader's error
    */
-  async run(sql: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
+  run(sql: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
+    if (this.#ended) return Promise.reject(hasEnded());
     this.#send({ kind: 'run', database: 0n, sql: Buffer.from(sql), parameters });
+    return this.nextStep(sql, reader);
+  }
+
+  /**
+   * Starts a batch in an open transaction, and runs its first step like `run`.
+   * @param count the number of steps, none of which may be silent or end the transaction
+   */
+  async runBatch(
+    sql: string,
+    request: Omit<RequestOf<'batch'>, 'kind' | 'database'>,
+    count: number,
+    reader: RowsReader,
+  ): Promise<Ran> {
+    this.#send({ kind: 'batch', database: 0n, ...request });
+    this.#stepsLeft = count;
+    this.#batchBytesLeft = request.maxBytes;
+    return this.nextStep(sql, reader);
+  }
+
+  /** Like `run`, for a statement that has already been sent. */
+  async nextStep(sql: string, reader: RowsReader): Promise<Ran> {
     this.#statement = 'running';
     let refusal: { readonly error: unknown } | undefined;
     let response = this.#nextIfBuffered() ?? (await this.#next());
@@ -196,7 +235,7 @@ export class WireSession implements LinkUser {
       response.kind === 'describedRows';
       response = this.#nextIfBuffered() ?? (await this.#next())
     ) {
-      if (this.#isStopped()) continue;
+      if (!this.#wantsRows()) continue;
       this.#link?.taken?.();
       try {
         const reading = reader.take(response.batch);
@@ -209,7 +248,8 @@ export class WireSession implements LinkUser {
     const isStopped = this.#isStopped();
     this.#statement = 'none';
     if (isStopped) await this.#receive('empty');
-    const ran = this.#expect(response, 'ran');
+    this.#stepsLeft = response.kind === 'stepRan' ? this.#stepsLeft - 1 : 0;
+    const ran = response.kind === 'stepRan' ? ranOf(response) : this.#expect(response, 'ran');
     this.#hasJustFailed = false;
     this.inTransaction = ran.inTransaction === 1;
     this.#hasLocked = this.inTransaction && (this.#hasLocked || takesLock(sql));
@@ -223,9 +263,16 @@ export class WireSession implements LinkUser {
    * because a write sends rows only after it has completed.
    */
   stop(): void {
-    if (this.#statement !== 'running' || this.#ended) return;
-    this.#statement = 'stopped';
-    this.#send({ kind: 'interrupt', database: 0n });
+    if (this.#statement === 'none' || this.#isStopped() || this.#ended) return;
+    const isLast = this.#stepsLeft <= 1 || this.#batchBytesLeft < 0;
+    this.#statement = isLast ? 'stopped' : 'unwanted';
+    if (isLast) this.#send({ kind: 'interrupt', database: 0n });
+  }
+
+  /** Called for each message of rows. Interrupts an unwanted statement as soon as that is safe. */
+  #wantsRows(): boolean {
+    if (this.#statement === 'unwanted') this.stop();
+    return this.#statement === 'running';
   }
 
   #isStopped(): boolean {
@@ -258,7 +305,7 @@ export class WireSession implements LinkUser {
   }
 
   #send(request: Request): void {
-    if (this.#ended || this.#link === undefined) throw new SessionEnded('the session has ended');
+    if (this.#ended || this.#link === undefined) throw hasEnded();
     requests.write(this.#writer, request);
     this.#link.send(this.#writer.takeBytes());
   }
@@ -291,11 +338,12 @@ export class WireSession implements LinkUser {
     if (this.#release !== undefined) return undefined;
     if (this.#framer.nextBodyBytes >= Math.min(longBytes, admittedFromBytes)) return undefined;
     const frame = this.#framer.next();
-    return frame && this.#unlessInternal(decodeResponse(frame), frame.type);
+    return frame && this.#unlessInternal(decodeResponse(frame), frame);
   }
 
   /** Consumes a response that only concerns the session's state, and returns any other. */
-  #unlessInternal(response: Response | undefined, type: number): Response | undefined {
+  #unlessInternal(response: Response | undefined, { body, type }: Frame): Response | undefined {
+    this.#batchBytesLeft -= wordBytes + body.length;
     if (response === undefined) throw this.#outOfStep(`an unknown response (type ${type})`);
     if (this.#setsCounts) {
       this.#setsCounts = false;
@@ -317,7 +365,7 @@ export class WireSession implements LinkUser {
       if (frame !== undefined) {
         const response =
           frame.body.length > longBytes ? await inSlices(decodeLong(frame)) : decodeResponse(frame);
-        const wanted = this.#unlessInternal(response, frame.type);
+        const wanted = this.#unlessInternal(response, frame);
         if (wanted !== undefined) return wanted;
         continue;
       }
@@ -352,6 +400,14 @@ export class WireSession implements LinkUser {
     this.#wake = undefined;
     wake?.();
   }
+}
+
+function hasEnded(): SessionEnded {
+  return new SessionEnded('the session has ended');
+}
+
+function ranOf({ lastInsertId, rowsAffected }: ResponseOf<'stepRan'>): Ran {
+  return { kind: 'ran', lastInsertId, rowsAffected, inTransaction: 1, bound: 0, index: undefined };
 }
 
 function failureOf(code: number, message: string, position = -1): DqliteError {

@@ -2,13 +2,14 @@ import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { onlyReads, pragmaOf, transactionControlOf } from '../../base/sql-kinds.ts';
 import { isBlankFrom } from '../../base/sql-statements.ts';
+import type { BatchReader } from '../../protocol/batch.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { noParameters, ParameterCursor } from '../../protocol/parameters.ts';
 import { type Engine, isWrite, type Prepared, type Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
 import { isFailedConstraint, needsLock } from '../../sql/sqlite-failures.ts';
 import { isLongerThan } from '../../sql/statement-text.ts';
-import type { Done } from '../../sql/thread/messages.ts';
+import type { Done, LastStep } from '../../sql/thread/messages.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { ReadConnections } from '../reads/read-connections.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -183,6 +184,12 @@ export class Executor {
       dispose(statement, offset === 0 && tail >= sql.length);
     }
     return tail;
+  }
+
+  /** See `TransactionThread.runSteps`. Returns undefined if the transaction is on no thread. */
+  runSteps(steps: BatchReader, maxBytes: number): Steps<LastStep> | undefined {
+    const running = this.#context.transaction.thread()?.runSteps(steps, maxBytes);
+    return running && this.#statement(undefined, running);
   }
 
   /**

@@ -1,10 +1,11 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { firstKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
+import { effectInTransaction, firstKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
+import type { BatchReader } from '../../protocol/batch.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { outlastsTransaction } from '../../sql/connection-settings.ts';
 import { type ConnectionState, mayWrite } from '../../sql/engine.ts';
-import type { BoundText, Done, Ended, Taken } from '../../sql/thread/messages.ts';
+import type { BoundText, Done, Ended, LastStep, Taken } from '../../sql/thread/messages.ts';
 import type { LongStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -26,6 +27,9 @@ import type { TransactionThread } from './transaction.ts';
  */
 export type Wanted = 'stream' | 'rows' | 'counts' | 'details';
 
+/** The limits on the steps of a batch that are copied to the thread for one job. */
+const window = { minSteps: 16, maxSteps: 4096, bytes: 256 * 1024 } as const;
+
 /**
  * An explicit transaction that has moved to an SQL thread, where all its remaining statements run.
  */
@@ -46,6 +50,8 @@ export class MovedTransaction implements TransactionThread {
   #version: Version | undefined;
   /** True if the transaction already had a snapshot before it moved. */
   #hadVersion = false;
+  /** Follows how many steps the thread gets through in one job. */
+  #windowSteps: number = window.maxSteps;
 
   constructor(context: ExecutionContext) {
     this.#context = context;
@@ -126,6 +132,42 @@ export class MovedTransaction implements TransactionThread {
     return (yield* this.#result(this.#next(text, how), 'counts')).done.taken;
   }
 
+  runSteps(steps: BatchReader, maxBytes: number): Steps<LastStep> | undefined {
+    const { transaction, writeAccess } = this.#context;
+    if (!writeAccess.holdsLock) return undefined;
+    // Only in a transaction that a SAVEPOINT began does the session have to follow the savepoints.
+    const followsSavepoints =
+      'savepoints' in transaction.state && transaction.state.savepoints[0] !== undefined;
+    let kind: ThreadRun['kind'] = 'write';
+    const accepts = (sql: Uint8Array): boolean => {
+      const effect = effectInTransaction(sql);
+      // A read gets more time to stop, since its transaction can survive.
+      if (effect === 'reads') kind = 'read';
+      return effect !== undefined && !(effect === 'savepoint' && followsSavepoints);
+    };
+    const {
+      parameters,
+      sql,
+      steps: records,
+    } = steps.peek(this.#windowSteps, window.bytes, accepts);
+    if (records.length === 0) return undefined;
+    const how = { kind, rows: true, steps: { records, maxBytes } };
+    return this.#runSteps(steps, { sql, ...parameters }, how);
+  }
+
+  *#runSteps(steps: BatchReader, text: BoundText, how: ThreadRun): Steps<LastStep> {
+    yield* admitElsewhere(this.#context, true, this.#version);
+    const call = this.#next(text, how);
+    const done = yield* this.#guarded(call, this.#sendRows(call), false);
+    // The client has interrupted the job, which ends its batch.
+    if (done?.steps === undefined) return { isSilent: true, rowsAffected: 0n };
+    yield* call.accept(done);
+    const { count } = done.steps;
+    steps.skip(count);
+    this.#windowSteps = Math.max(window.minSteps, Math.min(window.maxSteps, 2 * count));
+    return done.steps;
+  }
+
   *inspect(text: BoundText): Steps<Done> {
     yield* admitElsewhere(this.#context, false, this.#version);
     return (yield* this.#result(this.#next(text, threadRunFor('details')), 'details')).done;
@@ -185,8 +227,13 @@ export class MovedTransaction implements TransactionThread {
   }
 
   *#stream(call: ThreadCall): Steps<StatementResult> {
+    yield* this.#sendRows(call);
+    return sent;
+  }
+
+  *#sendRows(call: ThreadCall): Steps<Done | undefined> {
     const { running } = call;
-    yield* call.sendRows();
+    const done = yield* call.sendRows();
     // After an INTERRUPT, wait for the statement to finish, because the next one cannot start until
     // then.
     while (running.unfinished) {
@@ -196,7 +243,7 @@ export class MovedTransaction implements TransactionThread {
         if (running.unfinished || !(error instanceof DqliteError)) throw error;
       }
     }
-    return sent;
+    return done;
   }
 
   /** Waits for a statement, and detects whether its failure also ended the transaction. */

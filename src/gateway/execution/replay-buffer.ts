@@ -53,6 +53,15 @@ export class ReplayBuffer {
   }
 
   /**
+   * Announces further statements. If they will not fit, the buffer counts as full at once, because
+   * the earlier a transaction moves, the less it has to replay.
+   */
+  expect(count: number, valueBytes: number): void {
+    const bytes = this.#bytes + count * overheadBytes + valueBytes;
+    if (this.#hasWritten && bytes > maxBytes) this.#bytes = Math.max(this.#bytes, maxBytes + 1);
+  }
+
+  /**
    * Copies a statement's parameters so that they can be passed to `add`. A copy is needed because
    * the main thread reuses request buffers. Copies are carved out of shared blocks, since
    * allocating each one separately would be slow.

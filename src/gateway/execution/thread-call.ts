@@ -19,7 +19,7 @@ export interface ThreadResult extends StatementResult {
 /** The options that control how an SQL thread runs a statement. */
 export type ThreadRun = Pick<
   LongStatement,
-  'kind' | 'rows' | 'runsFollowing' | 'isOptimistic' | 'notesPages'
+  'kind' | 'rows' | 'runsFollowing' | 'steps' | 'isOptimistic' | 'notesPages'
 >;
 
 /**

@@ -4,9 +4,10 @@ import { DqliteError } from '../../base/errors.ts';
 import { type FailedTransaction, transitionAfterFailure } from '../../base/failed-transaction.ts';
 import { commits, type Savepoints, savepointsAfter } from '../../base/savepoints.ts';
 import type { TransactionControl } from '../../base/sql-kinds.ts';
+import type { BatchReader } from '../../protocol/batch.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
 import { isDeterministic, isSqliteRollback } from '../../sql/sqlite-failures.ts';
-import type { BoundText, Done, Taken } from '../../sql/thread/messages.ts';
+import type { BoundText, Done, LastStep, Taken } from '../../sql/thread/messages.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
 import type { StatementResult } from './attempt.ts';
@@ -80,6 +81,12 @@ export interface TransactionThread {
    * Runs one or more statements from the start of `text`, and returns how much input they consumed.
    */
   execute(text: BoundText): Steps<Taken>;
+  /**
+   * Runs one or more steps of a batch, and sends their responses up to the rows of the last one.
+   * Returns undefined if the next step has to run alone.
+   * @param maxBytes see `JobSteps`
+   */
+  runSteps(steps: BatchReader, maxBytes: number): Steps<LastStep> | undefined;
   /** Describes the first statement of `text`. */
   inspect(text: BoundText): Steps<Done>;
   /** Rolls back the transaction if it is still open, and returns the thread to its pool. */

@@ -183,6 +183,7 @@ const needs: {
   script: 'sql',
   querySql: 'sql',
   run: 'sql',
+  batch: 'sql',
   inspect: 'sql',
   load: 'sql',
   pinPages: 'sql',

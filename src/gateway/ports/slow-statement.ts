@@ -32,4 +32,5 @@ export type SqlRequest =
   | RequestOf<'execSql'>
   | RequestOf<'script'>
   | RequestOf<'querySql'>
-  | RequestOf<'run'>;
+  | RequestOf<'run'>
+  | RequestOf<'batch'>;

@@ -79,7 +79,9 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   const reportsState = isDescribed && (flags & openFlag.toldState) !== 0n;
   session.replies.toldState = reportsState ? new ReportedState() : undefined;
   const described =
-    (isDescribed ? supportedFlag.describedRows : 0) | (reportsState ? supportedFlag.toldState : 0);
+    (isDescribed ? supportedFlag.describedRows : 0) |
+    (reportsState ? supportedFlag.toldState : 0) |
+    ((flags & openFlag.batches) !== 0n ? supportedFlag.batches : 0);
   session.reply({ kind: 'database', database: 0, described });
 }
 

@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import { isBlankFrom } from '../../base/sql-statements.ts';
-import { ParameterCursor } from '../../protocol/parameters.ts';
+import { ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Statement } from '../../sql/engine.ts';
 import { cacheKey } from '../../sql/statement-cache.ts';
@@ -31,6 +31,17 @@ export function* execSql(
 ): Steps {
   if (!session.ready) yield* session.untilReady();
   const open = session.database(database);
+  yield* runSql(session, open, sql, parameters);
+  yield* sendCounts(session, open);
+}
+
+/** Does the work of `execSql`, without responding. */
+export function* runSql(
+  session: Session,
+  open: OpenDatabase,
+  sql: Uint8Array,
+  parameters: Parameters,
+): Steps {
   const { texts } = open.statements;
   const text = cacheKey(sql, session.shared.limits.maxTextBytesHere);
   const statement = text === undefined ? undefined : texts.take(text);
@@ -43,7 +54,6 @@ export function* execSql(
       texts.giveBack(text, statement);
     }
   }
-  yield* sendCounts(session, open);
 }
 
 function* runAll(

@@ -2,6 +2,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
+import { batch } from './batch.ts';
 import {
   add,
   assign,
@@ -82,6 +83,7 @@ export const coreHandlers = {
   querySql: query,
   interrupt,
   run,
+  batch,
   inspect,
   setCounts,
   connect,
@@ -157,6 +159,7 @@ function handleBeforeOpen(
  * come from operators and other servers.
  */
 const sqlRequests: ReadonlySet<Request['kind']> = new Set([
+  'batch',
   'exec',
   'execSql',
   'inspect',

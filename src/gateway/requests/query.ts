@@ -14,6 +14,9 @@ const noRows = {
   describedRows: { kind: 'describedRows', batch: { columns: [], rows: [], done: true } },
 } as const;
 
+/** Rows up to this size share a write to the socket with the responses around them. */
+const maxCopiedBytes = 4096;
+
 type Query = RequestOf<'query'> | RequestOf<'querySql'>;
 
 /** Runs a prepared statement or a single SQL statement, and responds with its rows. */
@@ -89,8 +92,10 @@ function* respond(session: Session, open: OpenDatabase, { isSent, rows }: Statem
     session.updateMemory();
     yield* conditions.untilMet();
   }
-  if (rows !== undefined) session.responses.send(rows);
-  else session.reply(open.format === 'described' ? noRows.describedRows : noRows.rows);
+  if (rows === undefined)
+    session.reply(open.format === 'described' ? noRows.describedRows : noRows.rows);
+  else if (rows.length <= maxCopiedBytes) session.writer.append(rows);
+  else session.responses.send(rows);
 }
 
 /** Runs the query on the session's own connection. */

@@ -1,17 +1,12 @@
-import { mainKeyword } from '../../base/sql-kinds.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
+import type { Counts } from '../../sql/engine.ts';
 import { detailsOf } from '../../sql/remote-statement.ts';
+import { rowsAffectedBy } from '../../sql/rows-affected.ts';
+import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import { stateOf } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
 import { query } from './query.ts';
-
-/**
- * The kinds of statement for which the response reports a count of affected rows. Other statements
- * can change rows too, but only internally, for example when a full-text index is created or
- * flushed on commit.
- */
-const changesRows: ReadonlySet<string> = new Set(['INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
 /**
  * Runs a single SQL statement, and responds with its rows, its change counts and the resulting
@@ -21,21 +16,27 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
   if (!session.ready) yield* session.untilReady();
   const open = session.database(request.database);
   const { connection } = open;
-  const before = connection.counts().totalChanges;
+  const before = connection.counts();
   const { database, parameters, sql } = request;
   const steps = query(session, { kind: 'querySql', schema: 1, database, sql, parameters });
   if (steps !== undefined) yield* steps;
   const counts = connection.counts();
-  const { changes, lastInsertRowid, totalChanges } = counts;
+  sendRan(session, open, counts, rowsAffectedBy(sql, before, counts));
+}
+
+/** Ends the response to a statement whose rows have been sent. */
+export function sendRan(
+  session: Session,
+  open: OpenDatabase,
+  counts: Counts,
+  rowsAffected: bigint,
+): void {
   session.replies.reportState(open, counts);
   const { bound, inTransaction } = stateOf(open);
   session.reply({
     kind: 'ran',
-    lastInsertId: lastInsertRowid,
-    // Report 0 if this statement changed no rows. `changes` would be stale, because SQLite keeps
-    // the count from the most recent INSERT, UPDATE or DELETE.
-    rowsAffected:
-      totalChanges !== before && changesRows.has(mainKeyword(request.sql)) ? changes : 0n,
+    lastInsertId: counts.lastInsertRowid,
+    rowsAffected,
     inTransaction,
     bound,
     index: session.shared.machine.appliedIndex,

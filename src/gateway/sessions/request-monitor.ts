@@ -190,7 +190,7 @@ function count(times: RequestTimes, { tally, use }: OpenDatabase, durationMs: nu
 }
 
 const sqlKinds: ReadonlySet<Request['kind']> = new Set([
-  ...(['exec', 'query', 'execSql', 'script', 'querySql', 'run'] as const),
+  ...(['exec', 'query', 'execSql', 'script', 'querySql', 'run', 'batch'] as const),
 ]);
 
 function isSql(request: Request): request is SqlRequest {

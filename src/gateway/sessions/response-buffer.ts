@@ -20,6 +20,7 @@ export class ResponseBuffer {
   readonly #clock: Clock;
   readonly #limits: SessionLimits;
   #unread: TimedWait | undefined;
+  #sentBytes = 0;
 
   constructor(output: Output, clock: Clock, limits: SessionLimits) {
     this.#output = output;
@@ -37,6 +38,7 @@ export class ResponseBuffer {
    */
   send(bytes: Uint8Array): boolean {
     this.flush();
+    this.#sentBytes += bytes.length;
     return this.#output.write(bytes);
   }
 
@@ -44,7 +46,13 @@ export class ResponseBuffer {
   flush(): void {
     if (this.writer.length === 0) return;
     const bytes = this.writer.takeBytes();
+    this.#sentBytes += bytes.length;
     if (this.#output.write(bytes)) Writer.recycle(bytes);
+  }
+
+  /** The size of all responses so far, whether or not they have been sent. */
+  get writtenBytes(): number {
+    return this.#sentBytes + this.writer.length;
   }
 
   /** The number of bytes handed to the transport but not yet accepted by the network. */

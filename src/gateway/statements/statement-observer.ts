@@ -19,7 +19,7 @@ export interface StatementObserver {
   /** Called when an SQL thread has finished a job, which may have run several statements. */
   ranOnThread(executions: Executions): void;
   /** Ends a statement that has succeeded and is not the last of its request. */
-  finishEarly(): void;
+  finishEarly(rowsReturned?: number): void;
   /**
    * Ends the request's last statement, which includes the wait for the commit.
    * @param startedAt when the request began

@@ -11,6 +11,7 @@ interface Succeeded extends Readonly<Work> {
   readonly fingerprint: StatementFingerprint;
   readonly durationMs: number;
   readonly rowsChanged: number;
+  readonly rowsReturned: number;
 }
 
 /**
@@ -23,7 +24,7 @@ interface Packed {
   readonly figures: number[];
 }
 
-const figuresPerStatement = 6;
+const figuresPerStatement = 7;
 
 /** Returns the statement at `position`, which must be less than the number of fingerprints. */
 export function succeededAt({ figures, fingerprints }: Packed, position: number): Succeeded {
@@ -36,6 +37,7 @@ export function succeededAt({ figures, fingerprints }: Packed, position: number)
     sorts: figures[at + 3] as number,
     autoIndexRows: figures[at + 4] as number,
     vmSteps: figures[at + 5] as number,
+    rowsReturned: figures[at + 6] as number,
   };
 }
 
@@ -71,7 +73,7 @@ export class ExecutionLog {
   }
 
   /** Called after `end` if another statement follows. */
-  advance(connection: Connection): void {
+  advance(connection: Connection, rowsReturned = 0): void {
     const last = this.#last;
     if (last === undefined) return;
     const now = this.#now();
@@ -79,7 +81,15 @@ export class ExecutionLog {
     const { autoIndexRows, fullScanSteps, sorts, vmSteps } = last.work;
     const { figures, fingerprints } = this.#earlier;
     fingerprints.push(last.fingerprint);
-    figures.push(now - this.#startedAt, rowsChanged, fullScanSteps, sorts, autoIndexRows, vmSteps);
+    figures.push(
+      now - this.#startedAt,
+      rowsChanged,
+      fullScanSteps,
+      sorts,
+      autoIndexRows,
+      vmSteps,
+      rowsReturned,
+    );
     this.#startedAt = now;
     this.#last = undefined;
   }

@@ -104,6 +104,12 @@ export interface Job extends BoundText {
    */
   readonly runsFollowing?: boolean;
   /**
+   * Set if the job runs steps of a batch, whose texts and parameters are the job's. Its `Rows` then
+   * hold the responses to all but the last step that runs, and that step's rows. The session must hold
+   * the write lock.
+   */
+  readonly steps?: JobSteps;
+  /**
    * True if other sessions may write while the statement runs. The statement then runs on whichever
    * database version is the newest when a thread picks it up.
    */
@@ -135,6 +141,24 @@ export interface Job extends BoundText {
   readonly maxRowsBytes: number;
   /** One word of shared memory, which the main thread sets to 1 to interrupt the statement. */
   readonly stop: Int32Array;
+}
+
+export interface JobSteps {
+  /** See `Batch.steps`. */
+  readonly records: Uint8Array;
+  /** No further step starts once the responses are larger. */
+  readonly maxBytes: number;
+}
+
+/** The step of a batch that has run most recently, and has yet to be answered. */
+export interface LastStep {
+  readonly isSilent: boolean;
+  readonly rowsAffected: bigint;
+}
+
+/** How far a job got with its steps. `count` includes the last one. */
+export interface StepsRan extends LastStep {
+  readonly count: number;
 }
 
 /** A message from the main thread to an SQL thread, which runs one job at a time. */
@@ -216,6 +240,8 @@ export interface Done extends Ended {
   readonly touched: TouchedWords | undefined;
   readonly counts: Counts;
   readonly taken: Taken;
+  /** Set if the job had `steps`. */
+  readonly steps?: StepsRan | undefined;
   /** The description of the statement. Set only for `inspect` jobs. */
   readonly details: StatementDetails | undefined;
   /**

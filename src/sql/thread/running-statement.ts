@@ -4,7 +4,7 @@ import type { RowWriter } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
 import type { DatabaseView } from '../../vfs/versions/database-view.ts';
 import type { Connection, Statement, StatementDetails } from '../engine.ts';
-import type { FromSqlThread, Job, Taken } from './messages.ts';
+import type { FromSqlThread, Job, StepsRan, Taken } from './messages.ts';
 
 /** Rows are sent once this many bytes are buffered. */
 const sliceBytes = 64 * 1024;
@@ -34,6 +34,8 @@ export interface RunningStatement {
   readonly taken: Taken;
   readonly details?: StatementDetails;
   readonly failure?: DqliteError;
+  /** Set if the statement is the last step that its job runs. */
+  steps?: StepsRan;
   readonly writer: Writer;
   /** Undefined if the client did not request rows. */
   readonly rows: RowWriter | undefined;

@@ -14,6 +14,7 @@ import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
 import { isFailedConstraint, needsLockError } from '../sqlite-failures.ts';
 import { isBlankFrom } from '../statement-text.ts';
+import { BatchSteps } from './batch-steps.ts';
 import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
 import { ExecutionLog } from './executions.ts';
 import { KeptInsert } from './kept-insert.ts';
@@ -67,6 +68,8 @@ export class StatementRunner {
   readonly #executions: ExecutionLog;
   /** A read that is paused until its client has read some rows. */
   #paused: RunningStatement | undefined;
+  /** Set while the job runs steps of a batch. */
+  #batch: BatchSteps | undefined;
   /** The counters of the connection whose statement failed. */
   #failedCounts: Counts | undefined;
   /** See `Ended.defersForeignKeys`. */
@@ -102,6 +105,11 @@ export class StatementRunner {
       connection.trackPages(job.notesPages === true ? new TouchedPages() : undefined);
       if (job.seed === undefined) connection.releaseSeed();
       else connection.fixSeed(job.seed);
+      if (job.steps !== undefined)
+        return this.#runSteps(
+          new BatchSteps(job, job.steps, this.#deps.post, this.#deps.now),
+          used,
+        );
       const running = this.#start(job, used);
       if (job.kind === 'read') this.#sendRows(running);
       else this.#done(job.runsFollowing === true ? this.#runFollowing(running) : running);
@@ -124,7 +132,7 @@ export class StatementRunner {
 
   readonly #postRows = (message: FromSqlThread): void => {
     this.#checkStop();
-    this.#deps.post(message);
+    (this.#batch?.add ?? this.#deps.post)(message);
   };
 
   #useSpillFile(descriptor: number | undefined): void {
@@ -170,6 +178,44 @@ export class StatementRunner {
       last = this.#start(job, used, taken);
     }
     return last;
+  }
+
+  /** Runs steps of a batch. One with many rows ends the job, and is streamed like any other read. */
+  #runSteps(batch: BatchSteps, used: Used): void {
+    const { job } = batch;
+    const { connection } = used;
+    let running: RunningStatement;
+    let isWhole: boolean;
+    this.#batch = batch;
+    try {
+      for (;;) {
+        running = this.#start(job, used);
+        isWhole = job.kind === 'write' || this.#sendFirstRows(running);
+        if (!isWhole || connection.autocommit || !batch.continues) break;
+        running.statement.reset();
+        this.#end(job, used, running, false);
+        this.#executions.advance(connection, batch.advance(connection.counts()));
+      }
+    } catch (error) {
+      batch.flush(false);
+      throw error;
+    } finally {
+      this.#batch = undefined;
+    }
+    running.steps = batch.ran(connection.counts());
+    batch.flush(isWhole);
+    if (isWhole) this.#done(running);
+    else this.#sendRows(running);
+  }
+
+  /** Returns true if they are all of the read's rows. */
+  #sendFirstRows(running: RunningStatement): boolean {
+    try {
+      return sendSlice(running, this.#postRows) === 'done';
+    } catch (error) {
+      this.#end(running.job, running.used, running, true);
+      throw error;
+    }
   }
 
   /**
@@ -335,6 +381,7 @@ export class StatementRunner {
   #shouldStop({ stop }: Job): boolean {
     const { hasForeignCode, onProgress } = this.#deps;
     onProgress?.();
+    this.#batch?.flushIfDue();
     if (stop[0] === 1 && hasForeignCode === true) this.#stop ??= DqliteError.of('interrupted');
     return stop[0] === 1 || this.#stop !== undefined;
   }
@@ -390,6 +437,7 @@ export class StatementRunner {
       touched: connection.touched?.words,
       counts,
       taken,
+      steps: running.steps,
       details,
       state,
       failure: running.failure && this.#reasonOf(running.failure),

@@ -17,6 +17,7 @@ export async function runStatement(
   statement: Bound,
   reader: RowsReader,
 ): Promise<Ran> {
+  if (session.hasSentNext) return runBound(session, statement, reader);
   const { named, sql, values } = statement;
   const explains = firstKeyword(sql) === 'EXPLAIN';
   if (named.size === 0 && !explains) return runBound(session, statement, reader);

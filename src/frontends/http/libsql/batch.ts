@@ -36,6 +36,8 @@ export interface StepRunner {
    * Returns false if those results have already been sent to the client.
    */
   rewind(step: number): boolean;
+  /** See `Forecast`. It is 0 if the runner may skip steps. */
+  readonly roomBytes: number;
 }
 
 /**
@@ -76,7 +78,16 @@ export async function runBatch(
     outcomes[i] = 'error';
     runner.failed(i, error);
   };
+  let running = 0;
+  const statementAt = (i: number): Statement | 'skipped' => {
+    // The real outcomes replace these assumptions as the steps run.
+    outcomes[running] = 'ok';
+    if (!isDue(i)) return 'skipped';
+    outcomes[i] = 'ok';
+    return (steps[i] as Step).statement;
+  };
   const run = async (i: number): Promise<void> => {
+    running = i;
     if (!isDue(i)) return;
     try {
       await runner.run(i, (steps[i] as Step).statement);
@@ -87,13 +98,18 @@ export async function runBatch(
     }
   };
   try {
-    await runSteps(session, { count: steps.length, run, rewind: (step) => runner.rewind(step) });
+    await runSteps(session, {
+      count: steps.length,
+      run,
+      rewind: (step) => runner.rewind(step),
+      forecast: { statementAt, roomBytes: () => runner.roomBytes },
+    });
   } catch (error) {
     if (!(error instanceof TransactionLost) || session.commits === commits) throw error;
     // Report the error as the result of each remaining step instead of failing the whole batch,
     // because the client must learn which of the earlier steps were committed.
-    fail(outcomes.length - 1, error);
-    for (let i = outcomes.length; i < steps.length; i++) {
+    fail(running, error);
+    for (let i = running + 1; i < steps.length; i++) {
       if (isDue(i)) fail(i, error);
       await yieldIfSliceExpired(unknownWork);
     }

@@ -86,8 +86,12 @@ export class CursorLines implements StepRunner {
     this.#hurried.abort();
   }
 
+  get roomBytes(): number {
+    return this.#isDropped || this.#hurried.signal.aborted ? 0 : this.#options.size.roomBytes;
+  }
+
   async run(step: number, statement: Statement): Promise<void> {
-    if (this.#isDropped && onlyReads(statement.sql)) return;
+    if (this.#isDropped && onlyReads(statement.sql) && !this.#session.hasSentNext) return;
     if (this.#heldBytes > heldBytes) await this.#write('');
     const { size } = this.#options;
     size.begin(statement.sql);

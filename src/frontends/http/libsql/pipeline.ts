@@ -176,7 +176,9 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
       const sql = sqlFrom(request, texts);
       return unlessLoneBegin([{ sql }], async () => {
         size.begin('');
-        await runScript(session, sql, memory).finally(() => session.abortIfRollbackUnnoticed());
+        await runScript(session, sql, memory, size).finally(() =>
+          session.abortIfRollbackUnnoticed(),
+        );
         return '{"type":"sequence"}';
       });
     }
@@ -269,6 +271,10 @@ class BatchResult implements StepRunner {
 
   failed(step: number, error: unknown): void {
     this.#errors[step] = errorText(error, this.#options);
+  }
+
+  get roomBytes(): number {
+    return this.#options.size.roomBytes;
   }
 
   get hasFailed(): boolean {

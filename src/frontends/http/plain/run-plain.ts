@@ -111,6 +111,13 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
         response.rewind(marked);
         return true;
       },
+      forecast: {
+        statementAt(step) {
+          const action = plan?.[step] ?? step;
+          return typeof action === 'number' ? statements.at(action) : undefined;
+        },
+        roomBytes: () => size.roomBytes,
+      },
     });
     await checkCommitted(request, committed);
   } catch (error) {

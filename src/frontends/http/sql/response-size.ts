@@ -34,6 +34,11 @@ export class ResponseSize {
     this.#memory = memory;
   }
 
+  /** How much the response may still grow. */
+  get roomBytes(): number {
+    return this.#refusal === undefined ? Math.max(0, this.#limitBytes - this.#bytes) : 0;
+  }
+
   /**
    * Must be called before each statement.
    * @throws HttpError if there is no room for the rows that a write would return
