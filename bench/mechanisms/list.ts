@@ -34,7 +34,6 @@ const tlsReads = ['tls:read@64'];
 export const mechanisms: Readonly<Record<string, Mechanism>> = {
   'batched-reads': { off: without('batched-reads'), loads: reads },
   'stream-reads': { off: without('batched-reads', 'socket-handles'), loads: reads },
-  'direct-writes': { off: without('direct-writes'), loads: ['read@64', 'mix@64'] },
   'tls-handles': { off: without('tls-handles'), loads: tlsReads },
   'openssl-hooks': { off: without('openssl-hooks'), loads: tlsReads },
   'socket-handover': { off: without('socket-handover'), loads: ['insert@1'] },

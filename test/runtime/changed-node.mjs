@@ -28,7 +28,6 @@ const changes = {
       if (this.fd < 0) useUserBuffer.call(this, buffer);
     };
   },
-  'direct-writes': () => removeBinding('stream_wrap'),
   'batched-reads'() {
     const { SocketReader } = require('../../native-aio/index.js').addon;
     SocketReader.prototype.start = () => {};

@@ -1,8 +1,6 @@
-import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { assert } from '../../base/assert.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { canWriteDirectly, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
 import type { Dialing } from './peer-dial.ts';
 import type { PeerLimits } from './peer-limits.ts';
 
@@ -30,11 +28,7 @@ export class PeerOutlet {
   readonly #clock: Clock;
   readonly #events: OutletEvents;
   #watch: Timer | undefined;
-  /** Writes directly to the socket, bypassing Node's stream. Undefined if that is not possible. */
-  #writer: SocketWriter | undefined;
   #over = false;
-  #finishing = false;
-  #hasFinishedWrite = false;
   #writingSince: number | undefined;
   #done: ((error: Error | undefined) => void) | undefined;
   #whenIdle: (() => void)[] = [];
@@ -123,7 +117,6 @@ export class PeerOutlet {
 
   #open(): void {
     if (this.#over) return;
-    this.#writer = this.#directWriter();
     this.#events.opened();
     this.#check();
   }
@@ -136,47 +129,16 @@ export class PeerOutlet {
     }
     this.#writingSince = this.#clock.now();
     this.#done = done;
-    if (this.#writer === undefined) this.#writeToStream(buffers);
-    // Report the write as complete only if the stream is still writable. If it has ended or failed,
-    // nothing was written, and the stream's own events will report the failure.
-    else if (this.#writer.writeAll(buffers) && this.#stream?.writable) this.#finishNow();
-  }
-
-  #directWriter(): SocketWriter | undefined {
-    if (!(this.#stream instanceof Socket) || !canWriteDirectly(this.#stream)) return undefined;
-    return new SocketWriter(this.#stream, () => {
-      if (!this.#over) this.#finishNow();
-    });
-  }
-
-  #writeToStream(buffers: readonly Uint8Array[]): void {
     assert(this.#stream !== undefined, 'writes start once the connection is open');
     let left = buffers.length;
     this.#stream.cork();
     for (const buffer of buffers) {
-      this.#stream.write(buffer, () => {
-        left--;
-        if (left === 0 && !this.#over) this.#finishWrite(undefined);
+      this.#stream.write(buffer, (error) => {
+        // The stream's own events report a failure.
+        if (!error && --left === 0 && !this.#over) this.#finishWrite(undefined);
       });
     }
     this.#stream.uncork();
-  }
-
-  /**
-   * Completes a write that the kernel accepted synchronously. `done` may start another write that
-   * also completes synchronously, so this loops instead of recursing.
-   */
-  #finishNow(): void {
-    if (this.#finishing) {
-      this.#hasFinishedWrite = true;
-      return;
-    }
-    this.#finishing = true;
-    do {
-      this.#hasFinishedWrite = false;
-      this.#finishWrite(undefined);
-    } while (this.#hasFinishedWrite && !this.#over);
-    this.#finishing = false;
   }
 
   #finishWrite(error: Error | undefined): void {

@@ -5,9 +5,9 @@ import { Framer, type ProtocolVersion, protocolWords } from '../../protocol/fram
 import { type Request, type RequestOf, requests } from '../../protocol/requests.ts';
 import { decodeResponse, type Response } from '../../protocol/responses.ts';
 import { Writer, wordBytes } from '../../protocol/words.ts';
-import { type ConnectionWriter, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
 import type { Reading, StartReading } from '../../runtime/sockets/reading.ts';
 import { stopReading } from '../../runtime/sockets/socket-handle.ts';
+import { type ConnectionWriter, SocketWriter } from '../../runtime/sockets/socket-writer.ts';
 import { TlsWriter } from '../../runtime/sockets/tls-writes.ts';
 import { MessageBoundaries } from './message-boundaries.ts';
 

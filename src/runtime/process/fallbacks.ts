@@ -7,7 +7,6 @@ import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
  */
 export const fallbacks = {
   'socket-handles': 'sockets are read through streams',
-  'direct-writes': 'sockets are written through streams',
   'batched-reads': 'sockets are read one at a time',
   'tls-handles': 'TLS connections use streams',
   'openssl-hooks': 'TLS records are decrypted without the addon',

@@ -4,7 +4,6 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import type { NativeAddon } from '../native/addon.ts';
 import { fallBack, hasFallenBack, type PrivateInterface } from '../process/fallbacks.ts';
 import { clientReading } from './client-reading.ts';
-import { canWriteDirectly, SocketWriter } from './direct-writes.ts';
 import type { StartReading } from './reading.ts';
 import { descriptorOf } from './socket-handle.ts';
 import { readStatically } from './static-reads.ts';
@@ -34,7 +33,6 @@ export async function probeSockets(
   await probe('socket-handles', plaintext(), echoWithReader(readStatically));
   // The Raft thread wraps the handles that it receives in the way that this probe has tested.
   if (hasFallenBack('socket-handles')) fallBack('socket-handover');
-  await probe('direct-writes', plaintext(), echoWithWriter);
   if (addon) await probe('batched-reads', plaintext(), echoWithReader(startReading));
   if (!usesTls) return;
   await probe('tls-handles', await encrypted(), echoWithTls(clientReading(undefined), false));
@@ -47,18 +45,6 @@ function echoWithReader(startReading: StartReading): Echo {
     own(socket);
     return socket !== accepted && descriptorOf(socket) !== undefined;
   };
-}
-
-function echoWithWriter(accepted: Socket): boolean {
-  const writer = new SocketWriter(accepted, () => {});
-  accepted.resume().on('data', (bytes) => {
-    try {
-      writer.write(bytes);
-    } catch {
-      accepted.destroy();
-    }
-  });
-  return canWriteDirectly(accepted);
 }
 
 function echoWithTls(startReading: StartReading, usesAddon: boolean): Echo {

@@ -8,26 +8,22 @@ import type { Socket } from 'node:net';
 
 /** A single write. Node.js calls `oncomplete` when an asynchronous write finishes. */
 export interface WriteRequest {
-  /** Keeps the bytes alive until they are written. */
-  buffer?: Uint8Array | readonly Uint8Array[];
   oncomplete?: (status: number) => void;
 }
 
 interface StreamBinding {
   readonly WriteWrap: new () => WriteRequest;
   /**
-   * An array in which Node.js stores the results of the last stream operation. The two fields below
-   * are indexes into it.
+   * An array in which Node.js stores the results of the last stream operation. The field below
+   * is an index into it.
    */
   readonly streamBaseState: Int32Array;
-  readonly kLastWriteWasAsync: number;
   readonly kReadBytesOrError: number;
 }
 
 /** The internal handle of an open connection. Its methods return 0 or a negative errno. */
 export interface StreamHandle {
   writeBuffer(request: WriteRequest, bytes: Uint8Array): number;
-  writev(request: WriteRequest, chunks: readonly Uint8Array[], allAreBuffers: true): number;
 }
 
 /** Undefined if this Node.js release lacks the binding. */
@@ -42,9 +38,8 @@ function loadBinding(): StreamBinding | undefined {
   try {
     const { binding: load } = process as unknown as { binding(name: string): unknown };
     const found = load('stream_wrap') as Partial<StreamBinding>;
-    const indexes = [found.kLastWriteWasAsync, found.kReadBytesOrError];
     const isWhole = found.WriteWrap !== undefined && found.streamBaseState !== undefined;
-    return isWhole && !indexes.includes(undefined) ? (found as StreamBinding) : undefined;
+    return isWhole && found.kReadBytesOrError !== undefined ? (found as StreamBinding) : undefined;
   } catch {
     return undefined;
   }

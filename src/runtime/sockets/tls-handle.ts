@@ -28,7 +28,7 @@ export interface TlsHandle extends StreamHandle {
  * release has no such handle.
  */
 export function tlsHandleOf(socket: Socket): TlsHandle | undefined {
-  if (hasFallenBack('tls-handles') || hasFallenBack('direct-writes')) return undefined;
+  if (hasFallenBack('tls-handles')) return undefined;
   const handle = handleOf(socket) as Partial<TlsHandle> | null | undefined;
   const { useUserBuffer, readStart, readStop, onread, _parent: parent } = handle ?? {};
   const methods = [useUserBuffer, readStart, readStop, onread, parent?.close];

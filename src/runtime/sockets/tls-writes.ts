@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import type { ConnectionWriter } from './direct-writes.ts';
 import type { Reading, TlsRecords } from './reading.ts';
+import type { ConnectionWriter } from './socket-writer.ts';
 import { binding } from './stream-binding.ts';
 import { type TlsHandle, tlsHandleOf } from './tls-handle.ts';
 
@@ -45,10 +45,6 @@ export class TlsWriter implements ConnectionWriter {
 
   get bufferedBytes(): number {
     return this.#pendingBytes + this.#waitingBytes;
-  }
-
-  get isIdle(): boolean {
-    return !this.#isWriting;
   }
 
   write(bytes: Uint8Array): boolean {

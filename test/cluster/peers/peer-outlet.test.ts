@@ -59,7 +59,7 @@ function noise(length: number, seed: number): Buffer {
  * Writes until the kernel's buffer is full. Returns all bytes written, and the last write, which is
  * still pending.
  */
-function fill(outlet: PeerOutlet): { sent: Buffer[]; pending: { done: boolean } } {
+async function fill(outlet: PeerOutlet): Promise<{ sent: Buffer[]; pending: { done: boolean } }> {
   const sent: Buffer[] = [];
   for (;;) {
     const piece = noise(50_000, sent.length + 1);
@@ -69,22 +69,10 @@ function fill(outlet: PeerOutlet): { sent: Buffer[]; pending: { done: boolean } 
     outlet.write(parts, () => {
       pending.done = true;
     });
+    await turns(1);
     if (!pending.done) return { sent, pending };
   }
 }
-
-t.test('a write ends before the call returns when the kernel takes all bytes', async (t) => {
-  const peer = await listen(t);
-  const { outlet } = await dial(t, peer);
-  let done = 0;
-  outlet.write([Buffer.from('one')], () => done++);
-  t.equal(outlet.writing, false);
-  outlet.write([Buffer.from('two'), Buffer.from('three')], () => done++);
-  t.equal(outlet.writing, false);
-  t.equal(done, 2);
-  await until(() => peer.bytes().length === 11);
-  t.equal(peer.bytes().toString(), 'onetwothree');
-});
 
 t.test('3000 buffers arrive unchanged, although the kernel takes fewer in one call', async (t) => {
   const peer = await listen(t);
@@ -117,7 +105,7 @@ t.test('a buffer longer than `writeBytes` arrives unchanged', async (t) => {
 t.test('a write to a slow peer ends when the peer has read', async (t) => {
   const peer = await listen(t, '127.0.0.1', false);
   const { outlet, clock, failures } = await dial(t, peer);
-  const { sent, pending } = fill(outlet);
+  const { sent, pending } = await fill(outlet);
   t.equal(outlet.writing, true);
   clock.advance(limits.writeTimeoutMs - 1);
   await turns();
@@ -137,7 +125,7 @@ t.test('a write to a slow peer ends when the peer has read', async (t) => {
 t.test('a peer that never reads fails the outlet once, after the time limit', async (t) => {
   const peer = await listen(t, '127.0.0.1', false);
   const { outlet, stream, clock, failures } = await dial(t, peer);
-  const { pending } = fill(outlet);
+  const { pending } = await fill(outlet);
   const whole = t.rejects(outlet.writeWhole(Buffer.alloc(10)), /connection closed/);
   clock.advance(limits.writeTimeoutMs * 1.5);
   await turns();
@@ -152,7 +140,7 @@ t.test('a peer that never reads fails the outlet once, after the time limit', as
 t.test('an outlet that is destroyed during a write calls nothing any more', async (t) => {
   const peer = await listen(t, '127.0.0.1', false);
   const { outlet, failures } = await dial(t, peer);
-  const { pending } = fill(outlet);
+  const { pending } = await fill(outlet);
   outlet.destroy();
   await turns();
   t.equal(pending.done, false);

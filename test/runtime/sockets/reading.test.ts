@@ -8,8 +8,8 @@ import t, { type Test } from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { loadNativeAddon } from '../../../src/runtime/native/addon.ts';
 import { clientReading } from '../../../src/runtime/sockets/client-reading.ts';
-import { SocketWriter } from '../../../src/runtime/sockets/direct-writes.ts';
 import type { StartReading } from '../../../src/runtime/sockets/reading.ts';
+import { SocketWriter } from '../../../src/runtime/sockets/socket-writer.ts';
 import { noise, pair, until } from './socket-pair.ts';
 
 const { addon, reason } = loadNativeAddon();

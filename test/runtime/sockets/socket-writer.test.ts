@@ -1,7 +1,7 @@
 // Plan: both-nodes
 
 import t from 'tap';
-import { SocketWriter } from '../../../src/runtime/sockets/direct-writes.ts';
+import { SocketWriter } from '../../../src/runtime/sockets/socket-writer.ts';
 import { readStatically } from '../../../src/runtime/sockets/static-reads.ts';
 import { noise, pair, until } from './socket-pair.ts';
 
