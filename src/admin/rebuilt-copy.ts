@@ -1,8 +1,8 @@
-import { randomBytes } from 'node:crypto';
 import { DatabaseConnection } from '../../packages/client/src/internal.ts';
-import { Failure } from '../base/errors.ts';
+import { errorTable, Failure } from '../base/errors.ts';
 import { quotedName } from '../base/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { importScratchOf } from '../protocol/internal-files.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { LeaderAccess } from './leader-access.ts';
@@ -37,11 +37,12 @@ export async function withRebuiltCopy<Result>(
   upload: (scratch: string) => Promise<unknown>,
   work: (file: Pages) => Promise<Result>,
 ): Promise<Result> {
-  const scratch = `${database}-import-${randomBytes(4).toString('hex')}`;
+  const scratch = importScratchOf(database);
   await upload(scratch).catch((error: unknown) => {
-    if (!(error instanceof ClientError && error.code === 'refused')) throw error;
+    if (!(error instanceof ClientError && error.message === errorTable.databaseExists.message))
+      throw error;
     throw new Failure(
-      `the file's indexes use an extension, and are rebuilt in a scratch database, which was refused (${error.message}): import as a user who may create one, or load the file as SQL, with \`sqlite3 FILE .dump | dqlited sql NAME\``,
+      `another import into ${database} is running, or was killed: wait for it, or drop its scratch database with \`dqlited database drop ${scratch}\``,
     );
   });
   try {

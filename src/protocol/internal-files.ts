@@ -40,3 +40,15 @@ export function isInternalFile(name: string, { buffer, byteOffset, length }: Uin
   const pageOne = Buffer.from(buffer, byteOffset, length);
   return pageOne.readUInt32BE(userVersionOffset) > 0 && pageOne.includes(schema);
 }
+
+const importPrefix = '.dqlited-import-';
+
+/** Names the ordinary database in which an import prepares the next content of another. */
+export function importScratchOf(database: string): string {
+  return importPrefix + database;
+}
+
+/** The inverse of `importScratchOf`. Returns undefined for any other name. */
+export function importTargetOf(name: string): string | undefined {
+  return name.startsWith(importPrefix) ? name.slice(importPrefix.length) : undefined;
+}

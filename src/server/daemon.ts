@@ -346,7 +346,7 @@ export class Daemon {
       config,
       identity,
       cluster: this.#entry.archiveName,
-      replaced: this.#sql.loaded?.trial.foreign.replaced,
+      replaced: this.#sql.loaded?.trial.foreign.replaced ?? [],
       log,
       logger,
       consensus: raft.consensus,

@@ -44,10 +44,16 @@ async function examine(): Promise<void> {
       );
     }
     const { indexes } = examined;
-    const { replaced = [] } = (indexes.length > 0 ? await serverFeatures() : undefined) ?? {};
+    const { all = [], replaced = [] } =
+      (indexes.length > 0 ? await serverFeatures() : undefined) ?? {};
     const labels = (features: MissingFeature[]) =>
       features.map((one) => labelOf(one.kind, one.name));
-    const [foreign, absent] = [[...replaced, ...labels(examined.missing)], labels(missing)];
+    // The program that wrote the file may have had its own `regexp` or `sha256`.
+    const added = labels(examined.added).filter((one) => all.includes(one));
+    const [foreign, absent] = [
+      [...replaced, ...added, ...labels(examined.missing)],
+      labels(missing),
+    ];
     const foreignIndexes = indexes.filter(
       ({ needs }) =>
         needs.some((one) => foreign.includes(one)) && !needs.some((one) => absent.includes(one)),

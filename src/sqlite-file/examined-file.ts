@@ -10,6 +10,7 @@ import {
   addedFunctionNames,
   addedTableFunctionNames,
 } from '../sql-extensions/functions/added-functions.ts';
+import { withAddedFunctions } from './added-functions.ts';
 import { computedColumns, type DependentIndex, dependentIndexes, isAbout } from './index-needs.ts';
 import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { type MissingFeature, MissingFeatures } from './missing-features.ts';
@@ -122,10 +123,14 @@ export class ExaminedFile {
    * that violates a CHECK constraint does not count as corruption.
    * @param isQuick only count index entries, instead of comparing them with the rows
    * @param replaced the definitions that differ on the servers. See `labelOf`
+   * @param isOurs true if the other functions that dqlited adds are known to have built the indexes
    * @throws Failure
    */
-  check(isQuick: boolean, replaced: readonly string[] = []): string[] {
-    const { all } = this.#features;
+  check(isQuick: boolean, replaced: readonly string[] = [], isOurs = false): string[] {
+    const computed = this.added.filter(
+      ({ kind, name }) => isOurs && kind === 'function' && !replaced.includes(labelOf(kind, name)),
+    );
+    const all = this.#features.all.filter((one) => !computed.includes(one));
     const unknown = new Set([...replaced, ...all.map(({ kind, name }) => labelOf(kind, name))]);
     const lacking = (needs: readonly string[]): string[] => needs.filter((one) => unknown.has(one));
     const isUnknown = ({ needs }: { needs: readonly string[] }): boolean =>
@@ -141,7 +146,7 @@ export class ExaminedFile {
       indexes.some((index) => isAbout(finding, index)) ||
       columns.some(({ name }) => finding.endsWith(` value in ${name}`)) ||
       (virtual.length > 0 && finding.startsWith('unable to validate'));
-    const damage = this.#translatingErrors(() => {
+    const firstFinding = (): string | undefined => {
       this.#database.exec('PRAGMA ignore_check_constraints=ON');
       // Each row may cause harmless findings, which must not use up SQLite's limit on them.
       const maxFindings = indexes.length + columns.length > 0 ? 2 ** 31 - 1 : 100;
@@ -154,7 +159,11 @@ export class ExaminedFile {
       } finally {
         check.finalize();
       }
-    });
+    };
+    const names = computed.map(({ name }) => name);
+    const damage = this.#translatingErrors(() =>
+      withAddedFunctions(this.#sqlite.api, this.#database, names, firstFinding),
+    );
     if (this.#file.hasGap) throw this.#truncatedError();
     if (damage !== undefined) {
       throw new DamagedFile(

@@ -18,7 +18,10 @@ export async function findDamage(
   { isQuick = false, onSkipped, replaced }: CheckOptions = {},
 ): Promise<string | undefined> {
   try {
-    const skipped = await examine(path, (file) => file.check(isQuick, replaced));
+    // An archive of 0.7.0 does not say what is replaced.
+    const skipped = await examine(path, (file) =>
+      file.check(isQuick, replaced, replaced !== undefined),
+    );
     onSkipped?.(skipped);
     return undefined;
   } catch (error) {

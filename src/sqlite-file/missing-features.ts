@@ -91,7 +91,7 @@ export class MissingFeatures {
         work();
         return;
       } catch (error) {
-        const missing = this.#missingIn((error as Error).message, table);
+        const missing = this.#missingIn((error as Error).message, table, work);
         if (missing === undefined) return;
         // A missing function or collation is replaced with a stub and reported once. Modules and
         // tokenizers cannot be stubbed, so they are reported once for each table that needs them.
@@ -105,22 +105,35 @@ export class MissingFeatures {
     }
   }
 
-  #missingIn(message: string, table: string): Omit<MissingFeature, 'isVirtualTable'> | undefined {
+  #missingIn(
+    message: string,
+    table: string,
+    work: () => unknown,
+  ): Omit<MissingFeature, 'isVirtualTable'> | undefined {
     for (const [kind, complaint] of Object.entries(errorPatterns)) {
       const name = complaint.exec(message)?.[1];
       if (name !== undefined) return { kind: kind as MissingFeature['kind'], name, table };
     }
     // SQLite reports a missing table-valued function, such as generate_series(1, 9), as "no such
-    // table". If the schema calls that name with arguments, treat it as a missing module.
-    const name = /no such table: (?:main\.)?(\w+)$/.exec(message)?.[1];
-    if (name === undefined) return undefined;
-    const call = new RegExp(`\\b(from|join|,)\\s*${name}\\s*\\(`, 'i');
-    const texts = this.#database.selectValues('SELECT sql FROM sqlite_schema WHERE tbl_name = ?', [
-      table,
-    ]);
-    return texts.some((sql) => call.test(String(sql)))
+    // table".
+    const name = /no such table: (?:main\.)?(.+)$/s.exec(message)?.[1];
+    return name !== undefined && this.#isCalled(name, work)
       ? { kind: 'module', name, table }
       : undefined;
+  }
+
+  /** Returns true if `work` passes arguments to a missing table, which SQLite refuses for a view. */
+  #isCalled(name: string, work: () => unknown): boolean {
+    this.#database.exec('BEGIN');
+    try {
+      this.#database.exec(`CREATE VIEW main.${quotedName(name)} AS SELECT 1`);
+      work();
+      return false;
+    } catch (error) {
+      return (error as Error).message.endsWith(`'${name}' is not a function`);
+    } finally {
+      if (!this.#api.capi.sqlite3_get_autocommit(this.#database)) this.#database.exec('ROLLBACK');
+    }
   }
 
   #installStub({ kind, name }: Pick<MissingFeature, 'kind' | 'name'>): void {

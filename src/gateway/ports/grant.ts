@@ -1,3 +1,4 @@
+import { importTargetOf } from '../../protocol/internal-files.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { type DatabaseRight, type Identity, noRights, type Rights } from './access.ts';
 
@@ -23,6 +24,22 @@ export interface Grant {
   readonly key: string;
 }
 
+/**
+ * Returns the rights of a client that has access to certain databases. The scratch database of an
+ * import belongs to those who may write its target, and to no other such client.
+ */
+export function databaseRights(rightTo: Rights['rightTo']): Rights {
+  return {
+    ...noRights,
+    known: true,
+    rightTo(name) {
+      const target = importTargetOf(name);
+      if (target === undefined) return rightTo(name);
+      return rightTo(target) === 'write' ? 'write' : undefined;
+    },
+  };
+}
+
 /** The identity of a token holder. Tokens grant access to databases only, never to the cluster. */
 export class TokenIdentity implements Identity {
   readonly name: string;
@@ -46,7 +63,7 @@ export class TokenIdentity implements Identity {
       for (const name of grant[right]) byName.set(nameOfText(name), right);
     }
     const rightTo = (name: string) => byName.get(name) ?? grant.all ?? undefined;
-    this.#rights = { ...noRights, known: true, rightTo, commitsPages: () => grant.pages === true };
+    this.#rights = { ...databaseRights(rightTo), commitsPages: () => grant.pages === true };
   }
 
   get rights(): Rights {

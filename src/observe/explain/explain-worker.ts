@@ -1,6 +1,5 @@
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
-import { needsFullEngine } from '../../base/missing-sql.ts';
 import { system } from '../../runtime/native/system.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { type EngineName, hasFullEngine, loadEngine } from '../../sql-threads/engine-loader.ts';
@@ -44,15 +43,9 @@ function measure(queries: readonly string[]): readonly (readonly number[])[] {
   return receiveMessageOnPort(parentPort)?.message;
 }
 
-/** Returns the build that has the virtual tables, which no stub can stand in for. */
-function engineFor({ engine, schema }: RequoteJob, sql = ''): EngineName {
-  if (engine !== undefined) return engine;
-  const texts = [sql, ...schema.objects.map((object) => object.sql)];
-  const modules = texts.flatMap((text) => [
-    ...text.matchAll(/\b(?:using|from|join)\s+["'`[]?(\w+)/gi),
-  ]);
-  const isFull = modules.some(([, name = '']) => needsFullEngine(name)) && hasFullEngine();
-  return isFull ? 'sqlite-full' : 'sqlite-wasm';
+/** Returns the build with the most virtual tables, which no stub can stand in for. */
+function engineFor({ engine }: RequoteJob): EngineName {
+  return engine ?? (hasFullEngine() ? 'sqlite-full' : 'sqlite-wasm');
 }
 
 function outcomeOf(job: ExplainJob): ExplainOutcome {
@@ -63,7 +56,7 @@ function outcomeOf(job: ExplainJob): ExplainOutcome {
     return !lacksMemory;
   };
   try {
-    const engine = loadEngine(engineFor(job, sql), { ...limits, mayGrow })();
+    const engine = loadEngine(engineFor(job), { ...limits, mayGrow })();
     return { explanation: explain(engine, schema, sql, measure) };
   } catch (error) {
     if (lacksMemory) return { problem: 'the statement is too complex to explain', isUsage: false };

@@ -7,6 +7,7 @@ import {
   type Rights,
   serverRights,
 } from '../../gateway/ports/access.ts';
+import { databaseRights } from '../../gateway/ports/grant.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { type PasswordHash, parsePasswordHash } from './password-hash.ts';
 
@@ -126,5 +127,5 @@ function rightsTo(databases: ReadonlyMap<string, Level>): Rights {
     const level = levelOf(name);
     return level === 'pages' ? 'write' : level;
   };
-  return { ...noRights, known: true, rightTo, commitsPages: (name) => levelOf(name) === 'pages' };
+  return { ...databaseRights(rightTo), commitsPages: (name) => levelOf(name) === 'pages' };
 }

@@ -16,6 +16,7 @@ async function fileWith(name: string, content: string): Promise<string> {
   return join(directory, name);
 }
 
+const secret = 'a user value';
 const unruly = await fileWith(
   'unruly.mjs',
   `import { isMainThread } from 'node:worker_threads';
@@ -26,7 +27,7 @@ const unruly = await fileWith(
     sqlite.function('spin', () => { for (;;); });
     sqlite.collation('spinning', () => { for (;;); });
     sqlite.function('leave', () => process.exit(1));
-    sqlite.function('throw_later', () => void setImmediate(() => { hasThrown = true; throw new Error('a secret'); }));
+    sqlite.function('throw_later', () => void setImmediate(() => { hasThrown = true; throw new Error('${secret}'); }));
     sqlite.function('spin_later', () => void setImmediate(() => { for (;;); }));
     sqlite.function('has_thrown', () => BigInt(hasThrown));
   };`,
@@ -50,7 +51,7 @@ for (const threads of ['2', '0']) {
     await a.exec('COMMIT');
     t.equal(await b.ask('SELECT count(*) FROM t'), '2');
     t.match(daemon.log(), /unruly\.mjs.*Error.*unruly\.mjs:\d+/, 'the log has the place');
-    t.notMatch(daemon.log(), 'a secret');
+    t.notMatch(daemon.log(), secret);
     t.strictSame(errorLines(daemon), []);
   });
 }

@@ -5,8 +5,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
-import { temporaryDirectory } from '../../support/daemon.ts';
+import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { Subscriber } from '../../support/subscriber.ts';
+import { TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
 import { siteFor } from '../../undo/site.ts';
 
@@ -57,6 +58,51 @@ t.test('an import rebuilds the indexes that other definitions have built', async
     t.equal(await site.sql(database, "SELECT count(*) FROM t WHERE lower(name) = 'émile'"), '1');
     await t.rejects(site.sql(database, "INSERT INTO t VALUES ('Émile')"), /UNIQUE/);
   }
+});
+
+t.test('a token for one database is enough, and reaches no other', async (t) => {
+  const signer = new TokenSigner();
+  const { address } = await daemonFor(t, [...newer, ...signer.flagsWith(join(directory, 'key'))]);
+  const as = (right: string, database: string, ...args: string[]) =>
+    dqlited([
+      ...args,
+      '-s',
+      address,
+      '--auth-token',
+      signer.token({ p: { [right]: { ns: [database] } } }),
+    ]);
+  const file = await fileOf(
+    'tenant',
+    `CREATE TABLE t (name); CREATE INDEX i ON t (fold(name)); CREATE INDEX j ON t (sha256(name));
+    INSERT INTO t VALUES ${names}; PRAGMA writable_schema=ON;
+    UPDATE sqlite_schema SET sql = replace(sql, 'sha256', 'soundex')`,
+  );
+  const load = () => as('rw', 'mine', 'import', 'mine', file);
+  const leave = ['sql', '.dqlited-import-mine', 'CREATE TABLE leftover (n)'];
+  t.match(await as('rw', 'other', ...leave), { code: 1, err: /may not/ });
+  t.match(await as('ro', 'mine', 'sql', '.dqlited-import-mine', 'SELECT 1'), {
+    code: 1,
+    err: /may not/,
+  });
+  t.match(await as('rw', 'mine', ...leave), { code: 0 });
+  t.match(await load(), { code: 1, err: /`dqlited database drop \.dqlited-import-mine`/ });
+  t.match(await as('rw', 'mine', 'database', 'drop', '.dqlited-import-mine', '--yes'), { code: 0 });
+  t.match(await load(), { code: 0 });
+  t.match(await as('rw', 'mine', 'sql', 'mine', 'PRAGMA integrity_check'), { out: /\bok\b/ });
+});
+
+t.test('SQLite tells a missing table-valued function from a missing table', async (t) => {
+  const withView = async (name: string, query: string) =>
+    dqlited([
+      'import',
+      name,
+      await fileOf(name, `CREATE VIEW v AS ${query}`),
+      ...source.servers,
+      '--yes',
+    ]);
+  const called = await withView('called', 'SELECT * FROM /* words */ "completion" (1)');
+  t.match(called, { err: /needs the module completion/ });
+  t.match(await withView('dropped', "SELECT 'from gone(' FROM gone"), { code: 0 });
 });
 
 t.test('or refuses the file, and leaves nothing behind', async (t) => {
@@ -127,4 +173,22 @@ t.test('a verification names what it skips, and checks the rest', async (t) => {
     UPDATE sqlite_schema SET sql = 'CREATE INDEX plain ON v (b)' WHERE name = 'plain'`,
   );
   t.match(await verify(), { code: 1, err: /missing from index plain/ });
+});
+
+t.test('a verification computes the functions that dqlited adds', async (t) => {
+  const plain = await siteFor(t);
+  const verify = () => dqlited(['backup', 'verify', ...plain.from]);
+  await plain.commits(
+    'app',
+    `CREATE TABLE t (a, b); INSERT INTO t VALUES (1, 0), (1.0, 0), ('Äb', 0), (x'ff00', 0), (NULL, 0), ('', 0);
+    CREATE INDEX hashed ON t (sha256(a)); CREATE INDEX sounds ON t (soundex(a)) WHERE a REGEXP '1|b';
+    CREATE INDEX near ON t (vector_distance_l2(json_array(b, 1), '[3, 5]'))`,
+  );
+  const { code, err } = await verify();
+  t.strictSame([code, err.match(/skipped.*/)], [0, null]);
+  await plain.commits(
+    'app',
+    "PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = replace(sql, 'sha256(a)', 'sha256(b)')",
+  );
+  t.match(await verify(), { code: 1, err: /missing from index hashed/ });
 });
