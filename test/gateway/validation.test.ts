@@ -49,6 +49,21 @@ for (const moving of ['none', 'long']) {
     }
   });
 
+  t.test(`a plain BEGIN validates them at its first write (moving: ${moving})`, async (t) => {
+    for (const [question, change] of skews.filter(([sql]) => !sql.startsWith('CREATE'))) {
+      const { a, b } = await open({ moving });
+      const writeAfter = async (meanwhile: string): Promise<string> => {
+        await a.exec('BEGIN');
+        await a.query('SELECT id FROM t');
+        await a.query(question);
+        t.match(await b.exec(meanwhile), ok);
+        return a.exec('UPDATE t SET v = v + 1; COMMIT');
+      };
+      t.match(await writeAfter('UPDATE t SET v = v + 1'), ok, question);
+      t.equal(await writeAfter(change), locked, question);
+    }
+  });
+
   t.test(`the same questions do not conflict by themselves (moving: ${moving})`, async (t) => {
     for (const [question] of skews) {
       const { a, b } = await open({ moving });

@@ -1,10 +1,12 @@
 import { errorTable } from '../../base/error-table.ts';
+import { firstKeyword } from '../../base/sql-kinds.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import type { Settings } from '../../sql/connection-settings.ts';
 import { isWrite, type Statement } from '../../sql/engine.ts';
 import type { RepeatedText } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
+import type { Stopped } from './attempt.ts';
 import { type ExecutionContext, sessionSurvives } from './context.ts';
 import { replayHere, validateHere } from './replay-here.ts';
 import { longStatement, startOnThread } from './thread-call.ts';
@@ -13,7 +15,7 @@ import { longStatement, startOnThread } from './thread-call.ts';
  * SQLite lets a transaction write only if its snapshot is still the newest version (the head). A
  * deferred transaction that has only read can do better: if its reads give the same results on the
  * head, the client cannot tell that it did not begin there. Validation therefore does nothing but
- * exchange the snapshot. If it cannot, the write runs on the old one, and SQLite rejects it.
+ * exchange the snapshot. If it cannot, the write fails as it does in SQLite.
  */
 
 /** A thread replays a transaction before a statement, so validation has it compile this one. */
@@ -36,30 +38,56 @@ export function needsValidation(
 /**
  * Takes the write lock, and moves the transaction to the head if its reads give the same results
  * there. Otherwise the transaction stays open on its snapshot.
- * @throws DqliteError the errors of `WriteAccess.take`, or `interrupted`
+ * @throws DqliteError "database is locked", `interrupted`, or the errors of `WriteAccess.take`
  */
-export function* validateReads(context: ExecutionContext): Steps {
+export function* validateReads(context: ExecutionContext, write: Statement): Steps {
   const { connection, database, tally, transaction, writeAccess } = context;
   tally.writes = true;
   yield* writeAccess.take();
-  const { settings, version: snapshot } = connection;
+  const snapshot = connection.version;
+  if (snapshot === undefined || snapshot === database.head) return;
+  if (yield* movesToHead(context, snapshot)) return;
+  transaction.limitValidation('none');
+  // With IF EXISTS or IF NOT EXISTS, these may have nothing to write, which only SQLite can tell.
+  if (!/^(CREATE|DROP)$/.test(firstKeyword(write.sql))) writeAccess.checkUnchanged(snapshot);
+}
+
+function* movesToHead(context: ExecutionContext, snapshot: Version): Steps<boolean> {
+  const { connection, database, transaction } = context;
+  const { settings } = connection;
   const { head } = database;
-  if (snapshot === undefined || snapshot === head) return;
   if (transaction.validation === 'replay') {
     database.pin(snapshot);
     try {
       transaction.rewind();
       const replayed = connection.startOn(head, () => validateHere(context));
-      if (replayed.kind === 'repeated') return connection.applySettings(settings);
+      if (replayed.kind === 'repeated') {
+        connection.applySettings(settings);
+        return true;
+      }
       restart(context, snapshot, settings);
       if (replayed.kind === 'differs') context.onConflict(replayed.table ?? '');
-      if (replayed.kind !== 'needsThread') return transaction.limitValidation('none');
+      if (replayed.kind !== 'needsThread') return false;
     } finally {
       database.unpin(snapshot);
     }
   }
-  if (yield* repeatsOnThread(context, head)) restart(context, head, settings);
-  else transaction.limitValidation('none');
+  if (!(yield* repeatsOnThread(context, head))) return false;
+  restart(context, head, settings);
+  return true;
+}
+
+/**
+ * Makes sure that a transaction that has only read is open on the session's connection and has a
+ * snapshot, after the main thread has abandoned a read. Returns that snapshot.
+ */
+export function snapshotAfter(context: ExecutionContext, stopped: Stopped): Version {
+  const { connection, database } = context;
+  const snapshot = stopped.version ?? database.startVersion;
+  // The read may not have started, and stopping it inside a step makes SQLite roll back.
+  if (connection.version === undefined || connection.autocommit)
+    restart(context, snapshot, stopped.preconditions?.settings ?? connection.settings);
+  return snapshot;
 }
 
 /** Begins the transaction again on `version`, with its savepoints and settings but no reads. */

@@ -27,7 +27,8 @@ import { ConcurrentTransaction } from './concurrent/concurrent-transaction.ts';
 import { RemedyTracker } from './concurrent/remedy-tracker.ts';
 import type { ExecutionContext } from './context.ts';
 import { sessionSurvives } from './context.ts';
-import { needsValidation, validateReads } from './deferred-transaction.ts';
+import { needsValidation, snapshotAfter, validateReads } from './deferred-transaction.ts';
+import { readAlone, readsAlone } from './lone-read.ts';
 import { writeOnThread } from './long-write.ts';
 import { MainThread } from './main-thread.ts';
 import type { Wanted } from './moved-transaction.ts';
@@ -49,8 +50,8 @@ export type BegunRead = Attempt | PausedRead;
  * Decides where each statement of a session runs. Every statement starts on the main thread: plain
  * reads on a shared read connection, everything else on the session's own connection. A statement
  * that hits a page fault restarts once the page is loaded. A statement that runs too long restarts
- * on an SQL thread; an explicit transaction moves with it and stays there until it ends. A
- * concurrent transaction runs on the main thread until it needs the write lock.
+ * on an SQL thread; an explicit transaction that has written moves with it and stays there until it
+ * ends. A concurrent transaction runs on the main thread until it needs the write lock.
  *
  * Every statement that can affect a transaction reports its outcome to it, in `#statement` or in
  * `queryInTransaction`.
@@ -281,7 +282,8 @@ export class Executor {
       return (yield* this.#runToCompletion({ ...call, reserved }, undefined)) ?? withoutRows;
     }
     if (plan !== 'run') yield* this.#takeLock(call.statement.sql);
-    else if (needsValidation(this.#context, call.statement)) yield* validateReads(this.#context);
+    else if (needsValidation(this.#context, call.statement))
+      yield* validateReads(this.#context, call.statement);
     const thread = this.#context.transaction.thread();
     if (thread === undefined) {
       const result = yield* this.#runToCompletion(call, undefined);
@@ -403,9 +405,15 @@ export class Executor {
         return yield* this.#moveConcurrent(call.statement, stopped, wanted);
       }
       if (kind === 'local') {
-        if (analyzes) yield* context.writeAccess.takeFor(stopped.version);
+        let { version } = stopped;
+        if (wanted === 'stream' && 'statement' in call && this.#staysHere()) {
+          version = snapshotAfter(context, stopped);
+          const read = readAlone(context, call.statement, stopped, version);
+          if (yield* this.#onlyReads(read, stopped)) return sent;
+        }
+        if (analyzes) yield* context.writeAccess.takeFor(version);
         const moved = new MovedTransaction(context);
-        yield* moved.start(stopped.text.sql, stopped.version);
+        yield* moved.start(stopped.text.sql, version);
         return yield* moved.resume(stopped, wanted);
       }
       if (wanted !== 'stream') return yield* writeOnThread(context, stopped, wantsRows);
@@ -418,6 +426,13 @@ export class Executor {
     } finally {
       if (pinned !== undefined) context.database.unpin(pinned);
     }
+  }
+
+  /** Returns true if an ordinary transaction need not move to an SQL thread for a long read. */
+  #staysHere(): boolean {
+    const { transaction, writeAccess } = this.#context;
+    const isLocal = transaction.state.kind === 'local' && !transaction.replay.isFull;
+    return isLocal && !writeAccess.holdsLock && readsAlone(this.#context);
   }
 
   /**
@@ -461,7 +476,12 @@ export class Executor {
     const thread = transaction.thread();
     if (thread !== undefined) return yield* thread.inspect(text);
     if (!transaction.isOpen) return (yield* inspectOnThread(context, text)).done;
-    return yield* new MovedTransaction(context).start(sql, connection.version);
+    const { version } = connection;
+    // A write has to be validated before its transaction moves. A pragma may take effect at once.
+    const mayValidate = transaction.validation !== 'none' && version !== undefined;
+    if (this.#staysHere() && (onlyReads(sql) || (mayValidate && pragmaOf(sql) === undefined)))
+      return (yield* inspectOnThread(context, text, version)).done;
+    return yield* new MovedTransaction(context).start(sql, version);
   }
 
   *#beginConcurrent(call: OwnCall): Steps<StatementResult> {
@@ -505,7 +525,8 @@ export class Executor {
     const concurrent = this.#concurrent;
     const moved = new MovedTransaction(this.#context);
     if (wanted === 'stream' && concurrent.readsAlone) {
-      if (yield* this.#onlyReads(concurrent.readOnThread(statement, stopped), stopped)) return sent;
+      const read = readAlone(this.#context, statement, stopped, concurrent.snapshot);
+      if (yield* this.#onlyReads(read, stopped)) return sent;
     } else if (!isWrite(statement) && concurrent.prefersSnapshot) {
       yield* moved.start(stopped.text.sql, concurrent.giveUpValidation());
       return yield* moved.resume(stopped, wanted);

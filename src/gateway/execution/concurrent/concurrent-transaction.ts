@@ -6,11 +6,11 @@ import type { Concurrent } from '../../../vfs/files/main-file.ts';
 import type { Version } from '../../../vfs/versions/version.ts';
 import type { Steps } from '../../waiting/task.ts';
 import { lockedSnapshot } from '../../writes/write-access.ts';
-import type { OwnCall, Stopped } from '../attempt.ts';
+import type { OwnCall } from '../attempt.ts';
 import type { ExecutionContext } from '../context.ts';
 import { sessionSurvives } from '../context.ts';
+import { readsAlone } from '../lone-read.ts';
 import { validateHere } from '../replay-here.ts';
-import { readOnThread } from '../thread-call.ts';
 import type { Control } from '../transaction.ts';
 import { ChosenRowids } from './chosen-rowids.ts';
 
@@ -61,14 +61,9 @@ export class ConcurrentTransaction {
     return this.#file().version();
   }
 
-  /**
-   * True if the transaction has made no changes. In that case a long read can be sent to an SQL
-   * thread without moving the whole transaction, which stays on the main thread.
-   */
+  /** See `readsAlone`. False if stopping a read has made SQLite roll the transaction back. */
   get readsAlone(): boolean {
-    const { connection, transaction } = this.#context;
-    if (connection.autocommit) return false;
-    return !transaction.replay.hasWritten && connection.transactionState('any') !== 'write';
+    return !this.#context.connection.autocommit && readsAlone(this.#context);
   }
 
   /**
@@ -124,23 +119,6 @@ export class ConcurrentTransaction {
     // If SQLite chose the rowid without the write lock, concurrent transactions on the same snapshot
     // would all get the same one, and all but one of them would conflict.
     return this.#rowids.isChosenBy(statement, cursor.rest.types) ? 'reserve' : 'run';
-  }
-
-  /** Streams a long read from an SQL thread while the transaction stays on the main thread. */
-  *readOnThread(statement: Statement, stopped: Stopped): Steps {
-    const { record, transaction } = this.#context;
-    transaction.limitValidation('replayOnThread');
-    try {
-      const isWhole = yield* readOnThread(this.#context, stopped, this.snapshot, (bytes, count) =>
-        record.addRows(bytes, count, false),
-      );
-      if (isWhole) record.addRows(new Uint8Array(0), 0, true);
-      record.ran(statement, stopped.text, true);
-    } catch (error) {
-      if (sessionSurvives(this.#context, error))
-        record.failed(statement, stopped.text, true, error);
-      throw error;
-    }
   }
 
   /**
