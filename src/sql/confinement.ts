@@ -36,7 +36,6 @@ export interface ConfiningCore {
 interface ConfinedConnection extends Connection {
   readonly core: ConfiningCore;
   readonly pointer: number;
-  readonly ignoresSchemaErrors: boolean;
 }
 
 /**

@@ -554,7 +554,7 @@ export class SqliteConnection implements CoreConnection {
   }
 
   get violatesForeignKeys(): boolean {
-    return this.core.hasDeferredViolations(this.pointer);
+    return this.core.statusOf(this.pointer, 'deferredForeignKeys') !== 0;
   }
 
   rowidOf(table: string): TableRowid | undefined {
@@ -649,8 +649,14 @@ export class SqliteConnection implements CoreConnection {
   }
 
   dropPageCache(): void {
+    const { touched } = this.file;
     this.file.trackPages(new TouchedPages());
-    this.file.trackPages(undefined);
+    this.file.trackPages(touched);
+  }
+
+  shrink(): number {
+    this.holds('PRAGMA shrink_memory');
+    return this.core.statusOf(this.pointer, 'schemaUsed');
   }
 
   onProgress(shouldStop: StopCheck | undefined): void {

@@ -190,6 +190,8 @@ export interface Connection {
    * defense, the VFS denies the write lock.
    */
   readOnlyFor: string | undefined;
+  /** True if the client may have enabled `writable_schema`. */
+  readonly ignoresSchemaErrors: boolean;
   /** True if the client has enabled `PRAGMA query_only`. */
   readonly isQueryOnly: boolean;
   /**
@@ -314,6 +316,8 @@ export interface Connection {
   abandon(what: 'statement' | 'transaction'): void;
   /** Makes the next transaction read every page again. */
   dropPageCache(): void;
+  /** Frees the page cache of an idle connection, and returns the memory that its schema uses. */
+  shrink(): number;
   /** Rolls back any open transaction, and frees the connection and its statements. Never throws. */
   close(): void;
 }
@@ -444,6 +448,8 @@ export interface Statement extends ParameterSink {
    * statement after a view has changed.
    */
   readonly connectionBound: boolean;
+  /** True if the statement reads a virtual table that exposes the connection's state. */
+  readonly introspects?: boolean;
   /** True for transaction control statements, such as BEGIN, COMMIT, ROLLBACK and SAVEPOINT. */
   readonly controls: boolean;
   /** The statement's effect on the transaction or on a savepoint, if any. */

@@ -27,6 +27,11 @@ export class RepeatedStatements implements KeptStatements {
     this.#cache.giveBack(keyOf(statement.sql), statement);
   }
 
+  /** Finalizes the cached statements. */
+  clear(): void {
+    this.#cache.clear();
+  }
+
   /** Drops the cached statements. They are freed when the SQL connection closes. */
   close(): void {
     this.#cache.close();

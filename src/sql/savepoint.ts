@@ -1,6 +1,8 @@
 import type { Connection, Statement } from './engine.ts';
 import { isFailedConstraint } from './sqlite-failures.ts';
 
+const savepoints = new WeakMap<Connection, Savepoint>();
+
 /**
  * Wraps a write in a savepoint so that it can be undone. The server may reject a statement with
  * RETURNING after it has already written, for example because its rows are too large. Outside a
@@ -10,8 +12,15 @@ export class Savepoint {
   readonly #connection: Connection;
   readonly #statements = new Map<string, Statement>();
 
-  constructor(connection: Connection) {
+  private constructor(connection: Connection) {
     this.#connection = connection;
+  }
+
+  /** Returns the connection's one instance, whose statements live as long as the connection. */
+  static of(connection: Connection): Savepoint {
+    const savepoint = savepoints.get(connection) ?? new Savepoint(connection);
+    savepoints.set(connection, savepoint);
+    return savepoint;
   }
 
   /**

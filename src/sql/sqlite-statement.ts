@@ -65,6 +65,7 @@ export class SqliteStatement implements Statement {
   readonly confirms: boolean;
   readonly repeats: boolean;
   readonly explains: boolean;
+  readonly introspects: boolean;
   readonly writesTemporaryOnly: boolean;
   readonly inserts: boolean;
   readonly table: string | undefined;
@@ -132,6 +133,7 @@ export class SqliteStatement implements Statement {
     const { attaches, checksIntegrity, introspects, showsSchema } = connection.uses;
     const explains = api.sqlite3_stmt_isexplain(pointer) !== 0;
     this.explains = explains;
+    this.introspects = introspects;
     this.writesTemporaryOnly = connection.uses.writesTemporary && !connection.uses.writesMain;
     // A statement that shows the schema, including any EXPLAIN, refreshes the cached schema before
     // it runs. The exception is an EXPLAIN that the server runs internally (`uses.paused`), because

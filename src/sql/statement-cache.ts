@@ -131,6 +131,14 @@ export class StatementCache {
     else statement.finalize();
   }
 
+  /** Finalizes all statements. */
+  clear(): void {
+    for (const entry of this.#entries.values()) {
+      this.#caches.remove(entry);
+      this.evict(entry);
+    }
+  }
+
   /** Drops all statements. They are freed when the SQL connection closes. */
   close(): void {
     this.#closed = true;

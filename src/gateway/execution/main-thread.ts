@@ -38,11 +38,9 @@ const knownLong = { overruns: 2, minMs: 5 } as const;
 /** Runs statements on the main thread, as long as they are short and their pages are in memory. */
 export class MainThread {
   readonly #context: ExecutionContext;
-  readonly #savepoint: Savepoint;
 
   constructor(context: ExecutionContext) {
     this.#context = context;
-    this.#savepoint = new Savepoint(context.connection);
   }
 
   /** Returns whether the statement could be moved to an SQL thread. */
@@ -262,12 +260,13 @@ export class MainThread {
 
   #run(statement: Statement, wantsRows: boolean): Uint8Array | undefined {
     const hasColumns = statement.columnCount > 0 || statement.mayGainColumn === true;
-    if (wantsRows && hasColumns) return this.#savepoint.run(() => this.#heldRows(statement));
+    if (wantsRows && hasColumns)
+      return Savepoint.of(this.#context.connection).run(() => this.#heldRows(statement));
     // PRAGMA incremental_vacuum returns no columns, but has to be stepped once for every page that
     // it frees.
     if (wantsRows) while (statement.step());
     else if (hasColumns && isWrite(statement))
-      this.#savepoint.run(() => stepWithoutRows(statement));
+      Savepoint.of(this.#context.connection).run(() => stepWithoutRows(statement));
     else stepWithoutRows(statement);
     return undefined;
   }

@@ -84,7 +84,8 @@ export class Commits {
    * @param standsAlone if false, it may share a log entry, unless its annotation forbids that
    */
   propose(transaction: SpeculativeTransaction, command?: Uint8Array, standsAlone = true): void {
-    const { conditions, machine, onPublished, tracedAs } = this.#deps;
+    const { conditions, connection, database, machine, onPublished, tracedAs } = this.#deps;
+    if (connection.ignoresSchemaErrors) database.noteSchemaEdit();
     machine.submit(transaction, tracedAs(), command, standsAlone);
     this.hasProposed = true;
     conditions.dependOnOwn(transaction.version);

@@ -38,8 +38,8 @@ import { TextArea } from './text-area.ts';
 import { ioMethodsBytes, registerVfs } from './vfs-structs.ts';
 import { WorkMeter } from './work-meter.ts';
 
-/** SQLITE_DBSTATUS_DEFERRED_FKS */
-const deferredForeignKeys = 10;
+/** https://www.sqlite.org/c3ref/c_dbstatus_options.html */
+const connectionStatus = { schemaUsed: 2, deferredForeignKeys: 10 } as const;
 
 /**
  * Loading a valid schema takes less than one VM step per byte of the database. These further steps
@@ -73,8 +73,6 @@ export interface CoreConnection extends Connection {
   readonly shouldStop: StopCheck | undefined;
   /** While true, the authorizer denies every SELECT. */
   readonly deniesSelects: boolean;
-  /** True if the client may have enabled `writable_schema`. */
-  readonly ignoresSchemaErrors: boolean;
   /**
    * True if SQLite may have loaded only part of the schema. With `writable_schema`, it ignores an
    * interrupt during loading and carries on with the objects read so far. A write would then miss
@@ -588,11 +586,11 @@ export class SqliteCore {
     }
   }
 
-  /** Returns true if a COMMIT would currently fail because of a deferred foreign key violation. */
-  hasDeferredViolations(connection: number): boolean {
+  /** Returns the current value of a `sqlite3_db_status`. */
+  statusOf(connection: number, name: keyof typeof connectionStatus): number {
     const { api, memory } = this.build;
-    api.sqlite3_db_status(connection, deferredForeignKeys, this.#results, this.#results + 4, 0);
-    return memory.readUint32(this.#results) !== 0;
+    api.sqlite3_db_status(connection, connectionStatus[name], this.#results, this.#results + 4, 0);
+    return memory.readUint32(this.#results);
   }
 
   /** Returns SQLite's message for the last error on a connection. */

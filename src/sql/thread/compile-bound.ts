@@ -1,8 +1,9 @@
 import { DqliteError } from '../../base/errors.ts';
 import { ParameterCursor } from '../../protocol/parameters.ts';
-import type { Connection, Statement } from '../engine.ts';
+import type { Statement } from '../engine.ts';
 import { isBlankFrom } from '../statement-text.ts';
 import type { BoundText, Taken } from './messages.ts';
+import type { ThreadConnection } from './thread-connection.ts';
 
 /** The position at the start of the input. */
 export const nothingTaken: Taken = { sql: 0, types: 0, values: 0 };
@@ -13,21 +14,13 @@ export interface Compiled {
   readonly taken: Taken;
 }
 
-/**
- * Compiles the next statement in `text`, and binds as many parameters as it needs.
- * @param kept an already compiled statement for the whole of `text`, to use instead of compiling it
- * again
- */
+/** Compiles the next statement in `text`, and binds as many parameters as it needs. */
 export function compileBound(
-  connection: Connection,
+  used: ThreadConnection,
   text: BoundText,
   before = nothingTaken,
-  kept?: Statement,
 ): Compiled {
-  const { statement, tail } =
-    kept === undefined
-      ? connection.prepare(text.sql, before.sql, text.isRest)
-      : { statement: kept, tail: text.sql.length };
+  const { statement, tail } = used.prepare(text.sql, before.sql, text.isRest);
   if (statement === undefined) throw DqliteError.of('emptyStatement');
   if (text.types.length === 0 && statement.parameterCount === 0)
     return { statement, taken: { sql: tail, types: 0, values: 0 } };
@@ -38,7 +31,7 @@ export function compileBound(
   try {
     cursor.bind(statement, statement.parameterCount, isBlankFrom(text.sql, tail));
   } catch (error) {
-    statement.finalize();
+    used.giveBack(statement);
     throw error;
   }
   const types = before.types + cursor.bound.types.length;

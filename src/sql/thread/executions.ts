@@ -63,11 +63,13 @@ export class ExecutionLog {
   /** Called when a statement has been compiled. */
   begin(statement: Statement): void {
     const work = { fullScanSteps: 0, sorts: 0, autoIndexRows: 0, vmSteps: 0 };
+    // A cached statement still counts the work of replays.
+    statement.takeWork(work);
     this.#last = { fingerprint: statement.fingerprint, work };
     if (this.#earlier.fingerprints.length === 0) this.#startedAt = this.#now();
   }
 
-  /** Called when the statement has ended, before it is finalized. */
+  /** Called when the statement has ended, before it is given back. */
   end(statement: Statement): void {
     if (this.#last !== undefined) statement.takeWork(this.#last.work);
   }

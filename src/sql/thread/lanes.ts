@@ -1,6 +1,7 @@
 import type { ThreadStore } from '../../vfs/versions/database-view.ts';
 import type { ToSqlThread } from './messages.ts';
 import { StatementRunner, type StatementRunnerDependencies } from './statement-runner.ts';
+import { WarmConnections } from './warm-connections.ts';
 
 /**
  * Passes an SQL thread's messages to its runners. Each `Job.lane` has one, with its own connection
@@ -16,8 +17,13 @@ export class Lanes {
   /** The runner of the last lane that has closed, for the next one. */
   #spare: StatementRunner | undefined;
 
-  constructor(deps: Omit<StatementRunnerDependencies, 'store'>, newStore: () => ThreadStore) {
-    this.#deps = { ...deps, store: newStore() };
+  constructor(
+    deps: Omit<StatementRunnerDependencies, 'connections' | 'store'>,
+    newStore: () => ThreadStore,
+  ) {
+    const store = newStore();
+    const connections = new WarmConnections(deps.engine, deps.pages, store);
+    this.#deps = { ...deps, connections, store };
     this.#newStore = newStore;
     this.#common = new StatementRunner(this.#deps);
     this.#current = this.#common;

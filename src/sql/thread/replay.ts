@@ -130,7 +130,7 @@ function run(
     new ParameterCursor(text).bind(statement, statement.parameterCount, true);
     // Use a savepoint, as the main thread did. A savepoint makes FTS5 flush its pending changes, so
     // omitting it could change the result.
-    if (statement.columnCount > 0 && isWrite(statement)) new Savepoint(connection).run(step);
+    if (statement.columnCount > 0 && isWrite(statement)) Savepoint.of(connection).run(step);
     else step();
   } finally {
     kept.giveBack(statement);

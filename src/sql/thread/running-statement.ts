@@ -2,9 +2,9 @@ import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { RowWriter } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
-import type { DatabaseView } from '../../vfs/versions/database-view.ts';
-import type { Connection, Statement, StatementDetails } from '../engine.ts';
+import type { Statement, StatementDetails } from '../engine.ts';
 import type { FromSqlThread, Job, StepsRan, Taken } from './messages.ts';
+import type { ThreadConnection } from './thread-connection.ts';
 
 /** Rows are sent once this many bytes are buffered. */
 const sliceBytes = 64 * 1024;
@@ -16,17 +16,10 @@ const sliceBytes = 64 * 1024;
  */
 const transferBytes = 1024 * 1024;
 
-/** A connection together with its view of the database. */
-export interface Used {
-  readonly view: DatabaseView;
-  readonly connection: Connection;
-  readonly isReader: boolean;
-}
-
 /** A statement that has completed its first step. */
 export interface RunningStatement {
   readonly job: Job;
-  readonly used: Used;
+  readonly used: ThreadConnection;
   readonly statement: Statement;
   /**
    * How much of the job's SQL and parameters has been consumed, up to and including this statement.

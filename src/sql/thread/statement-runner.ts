@@ -6,9 +6,9 @@ import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
 import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
 import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
-import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view.ts';
+import type { ThreadStore } from '../../vfs/versions/database-view.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
-import { type Connection, type Counts, type Engine, isWrite, type Statement } from '../engine.ts';
+import { type Connection, type Counts, type Engine, isWrite } from '../engine.ts';
 import { sqlError } from '../own-sql.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
@@ -17,10 +17,11 @@ import { isBlankFrom } from '../statement-text.ts';
 import { BatchSteps } from './batch-steps.ts';
 import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
 import { ExecutionLog } from './executions.ts';
-import { KeptInsert } from './kept-insert.ts';
 import type { Ended, FromSqlThread, Job, Reason, RepeatedText, Taken } from './messages.ts';
 import { replayRows, replayStatement } from './replay.ts';
-import { type RunningStatement, sendSlice, sendWhole, type Used } from './running-statement.ts';
+import { type RunningStatement, sendSlice, sendWhole } from './running-statement.ts';
+import type { ThreadConnection } from './thread-connection.ts';
+import { firstSettingsOf, type WarmConnections } from './warm-connections.ts';
 
 /** The maximum number of row batches in flight to the client. */
 const slicesAhead = 2;
@@ -35,6 +36,7 @@ export interface StatementRunnerDependencies {
   readonly hasForeignCode?: boolean;
   /** Returns true if the thread should be replaced. */
   readonly isSpent?: () => boolean;
+  readonly connections: WarmConnections;
   readonly store: ThreadStore;
   readonly pages: SharedPages;
   readonly post: (message: FromSqlThread) => void;
@@ -49,22 +51,15 @@ export interface StatementRunnerDependencies {
 /** Runs the statements of an SQL thread, one at a time. */
 export class StatementRunner {
   readonly #deps: StatementRunnerDependencies;
-  /** The databases that this thread has open, keyed by `Job.database.number`. */
-  readonly #databases = new Map<number, OpenView>();
   /** The connection of the session whose explicit transaction is on this thread. */
-  #transaction: Used | undefined;
-  /** The connection that stays open between transactions. See `#sessionConnection`. */
-  #kept: Used | undefined;
-  /** The schema that the last transaction of that connection began with. */
-  #schemaCookie = 0;
-  /** There may be thousands of lanes, so they keep no spare memory. */
-  #isLane = false;
+  #transaction: ThreadConnection | undefined;
+  /** The connection of the lane's session. See `Job.keepsConnection`. */
+  #kept: ThreadConnection | undefined;
   /**
    * Why the statement was told to stop. It then fails with this error and commits nothing, whatever
    * SQLite reports, because foreign code may have ignored the error that it was given.
    */
   #stop: DqliteError | undefined;
-  readonly #keptInsert = new KeptInsert();
   readonly #executions: ExecutionLog;
   /** A read that is paused until its client has read some rows. */
   #paused: RunningStatement | undefined;
@@ -94,7 +89,6 @@ export class StatementRunner {
     this.#deps.store.memory.frames.addSpares(job.changes.spares);
     this.#takenBefore = 0;
     this.#stop = undefined;
-    this.#isLane = job.lane !== undefined;
     this.#defersForeignKeys = undefined;
     if (this.#transaction === undefined) this.#useSpillFile(job.changes.spill);
     this.#report(job.id, () => {
@@ -117,8 +111,7 @@ export class StatementRunner {
   }
 
   /** Makes a read stop if one of its functions writes, so that the session runs it as a write. */
-  #guardWrites(job: Job, { connection, isReader }: Used): void {
-    if (isReader) connection.readOnlyFor = job.readOnlyFor;
+  #guardWrites(job: Job, { connection }: ThreadConnection): void {
     const isRead = job.kind !== 'write' && job.transaction === undefined;
     connection.guardWrites(() => {
       if (isRead) this.#stop ??= needsLockError();
@@ -145,14 +138,13 @@ export class StatementRunner {
    * Starts the next statement of a job.
    * @param before the part of the job's SQL and parameters that earlier statements have consumed
    */
-  #start(job: Job, used: Used, before = nothingTaken): RunningStatement {
+  #start(job: Job, used: ThreadConnection, before = nothingTaken): RunningStatement {
     this.#takenBefore = before.sql;
     try {
       // A following statement continues with the counts that its predecessor has left.
       if (before === nothingTaken) used.connection.setCounts(job.counts);
-      const kept = this.#keptInsert.take(job.sql);
-      const running = startStatement(job, used, this.#postRows, before, kept, this.#executions);
-      if (this.#stop !== undefined) running.statement.finalize();
+      const running = startStatement(job, used, this.#postRows, before, this.#executions);
+      if (this.#stop !== undefined) used.giveBack(running.statement);
       this.#checkStop();
       return running;
     } catch (error) {
@@ -174,14 +166,14 @@ export class StatementRunner {
       if (transactionControlOf(job.sql, taken.sql) !== undefined) break;
       this.#executions.end(last.statement);
       this.#executions.advance(connection);
-      last.statement.finalize();
+      used.giveBack(last.statement);
       last = this.#start(job, used, taken);
     }
     return last;
   }
 
   /** Runs steps of a batch. One with many rows ends the job, and is streamed like any other read. */
-  #runSteps(batch: BatchSteps, used: Used): void {
+  #runSteps(batch: BatchSteps, used: ThreadConnection): void {
     const { job } = batch;
     const { connection } = used;
     let running: RunningStatement;
@@ -234,25 +226,25 @@ export class StatementRunner {
   rollBack(): void {
     const transaction = this.#transaction;
     this.#transaction = undefined;
-    this.#keptInsert.forget(this.#deps.engine.broken);
     if (transaction !== undefined) this.#release(transaction);
   }
 
   /** Closes the connections of a lane. */
   close(): void {
     this.rollBack();
-    this.#kept?.connection.close();
+    this.#kept?.close();
     this.#kept = undefined;
-    this.#databases.clear();
   }
 
-  /** Discards a connection's writes, and closes it unless it is kept. */
-  #release({ connection, view }: Used): void {
-    const isKept = connection === this.#kept?.connection;
-    if (!isKept) connection.close();
-    else if (!this.#deps.engine.broken) connection.abandon('transaction');
-    view.dropWritten();
-    if (isKept && this.#isLane) this.#deps.store.memory.frames.dropSpares();
+  /** Discards a connection's writes, and frees it for the next job. */
+  #release(used: ThreadConnection): void {
+    const { connections, engine, store } = this.#deps;
+    if (used !== this.#kept) connections.giveBack(used);
+    else if (!engine.broken) {
+      used.reset();
+      // There may be thousands of such lanes, so they keep no spare memory.
+      store.memory.frames.dropSpares();
+    }
   }
 
   #report(id: number, run: () => void): void {
@@ -307,43 +299,31 @@ export class StatementRunner {
     };
   }
 
-  #connectionFor(job: Job): Used {
+  #connectionFor(job: Job): ThreadConnection {
     if (this.#transaction !== undefined) {
-      const { connection, view } = this.#transaction;
-      if (connection.version === undefined) view.show(job.version);
+      if (this.#transaction.connection.version === undefined) this.#transaction.show(job.version);
       return this.#transaction;
     }
-    const { engine, pages, store } = this.#deps;
-    const { name, number } = job.database;
-    let open = this.#databases.get(number);
-    if (open === undefined) {
-      open = { view: new DatabaseView(name, store, pages), reader: undefined };
-      this.#databases.set(number, open);
-    }
-    open.view.show(job.version);
-    const isPlainRead =
-      job.kind === 'read' && job.transaction === undefined && job.lane === undefined;
-    if (isPlainRead && job.state !== undefined && isPlain(job.state)) {
-      // Discard the shared read connection if a statement has changed its state. This can happen
-      // when a pragma is sent here because its SQL was too long to compile on the main thread.
-      if (open.reader?.stateChanged === true) {
-        open.reader.close();
-        open.reader = undefined;
-      }
-      open.reader ??= engine.connect(open.view, 'reader');
-      Object.assign(open.reader.history, job.history);
-      open.reader.foreignKeyMode = job.state.foreignKeyMode;
-      open.reader.allowsQuotedStrings = job.state.allowsQuotedStrings;
-      return { view: open.view, connection: open.reader, isReader: true };
-    }
-    const used = this.#sessionConnection(job, open.view);
+    const { connections, store } = this.#deps;
+    this.#kept?.show(job.version);
+    // A temporary table may hide a table that the compiled statements refer to.
+    if (job.state?.temporary.length !== 0) this.#kept?.forget();
+    const used = this.#kept ?? connections.take(job, store);
+    if (job.keepsConnection === true) this.#kept = used;
     const { connection } = used;
     try {
+      connection.guardWrites(() => false);
       connection.onProgress(() => this.#shouldStop(job));
       let drift = 0n;
       restoreSession(connection, job, (text) => {
         this.#repeating = text;
-        drift = replayStatement(connection, text, job.format, drift);
+        drift = replayStatement(
+          connection,
+          text,
+          job.format,
+          drift,
+          text.isInternal ? undefined : used,
+        );
         this.#checkStop();
         this.#repeating = undefined;
       });
@@ -353,29 +333,6 @@ export class StatementRunner {
     }
     if (job.transaction !== undefined) this.#transaction = used;
     return used;
-  }
-
-  /**
-   * Keeps the connection of a session with C extensions. Short writes that come only for foreign code
-   * share one, as long as it has no settings, because opening one takes longer than they do.
-   */
-  #sessionConnection(job: Job, view: DatabaseView): Used {
-    const { engine, hasForeignCode } = this.#deps;
-    const isShared = hasForeignCode === true && job.lane === undefined && isPlain(job.state);
-    if (!isShared && job.keepsConnection !== true)
-      return { view, connection: engine.connect(view, 'session'), isReader: false };
-    let kept = this.#kept;
-    if (kept !== undefined && isShared && (kept.view !== view || !isPlain(kept.connection))) {
-      kept.connection.close();
-      this.#kept = undefined;
-      kept = undefined;
-    }
-    this.#kept = kept ?? { view, connection: engine.connect(view, 'session'), isReader: false };
-    this.#schemaCookie = view.schemaCookie;
-    // A connection that has written could still cache the pages of a discarded transaction.
-    this.#kept.connection.dropPageCache();
-    this.#kept.connection.guardWrites(() => false);
-    return this.#kept;
   }
 
   #shouldStop({ stop }: Job): boolean {
@@ -409,7 +366,7 @@ export class StatementRunner {
   }
 
   #done(running: RunningStatement): void {
-    const { connection, view } = running.used;
+    const { connection } = running.used;
     running.statement.reset();
     const counts = connection.counts();
     const ended = connection.autocommit;
@@ -424,15 +381,9 @@ export class StatementRunner {
     // The statement has succeeded, so it is too late to stop it.
     if (this.#deps.hasForeignCode === true) connection.onProgress(() => false);
     const state = ended && connection.stateChanged ? finish(connection.readState()) : undefined;
-    // The main thread may yet reject the new schema.
-    const isKept = connection === this.#kept?.connection;
-    if (ended && isKept && view.schemaCookie !== this.#schemaCookie) connection.expireStatistics();
-    const written = ended ? view.takeWritten() : undefined;
+    const written = ended ? running.used.takeWritten() : undefined;
     const { details, job, taken } = running;
-    this.#end(job, running.used, running, running.failure !== undefined);
-    this.#deps.post({
-      type: 'done',
-      id: job.id,
+    const result = {
       written,
       touched: connection.touched?.words,
       counts,
@@ -441,16 +392,22 @@ export class StatementRunner {
       details,
       state,
       failure: running.failure && this.#reasonOf(running.failure),
-      history: connection.history,
+      history: { ...connection.history },
       dropReports: connection.dropReports.splice(0),
       insertedTables: [...connection.insertedTables],
       calls: job.seed?.calls,
-      ...this.#endState(),
-    });
+    };
+    this.#end(job, running.used, running, running.failure !== undefined);
+    this.#deps.post({ type: 'done', id: job.id, ...result, ...this.#endState() });
   }
 
   /** Releases a finished statement, and its connection unless that is still needed. */
-  #end(job: Job, used: Used, running: RunningStatement | undefined, hasFailed: boolean): void {
+  #end(
+    job: Job,
+    used: ThreadConnection,
+    running: RunningStatement | undefined,
+    hasFailed: boolean,
+  ): void {
     if (this.#deps.engine.broken) return;
     if (running !== undefined) this.#executions.end(running.statement);
     const { connection } = used;
@@ -459,33 +416,20 @@ export class StatementRunner {
       this.#stop !== undefined &&
       (job.kind === 'write' || connection.counts().totalChanges !== job.counts.totalChanges);
     const continues = used === this.#transaction && !connection.autocommit && !isLost;
-    if (continues && running?.job.kind === 'write')
-      this.#keptInsert.offer(running.statement, running.job.sql);
-    else running?.statement.finalize();
+    if (running?.details !== undefined) used.keepDescribed(running.statement);
+    else if (running !== undefined) used.giveBack(running.statement);
     if (hasFailed && this.#deps.hasForeignCode === true)
       connection.abandon(continues ? 'statement' : 'transaction');
-    // The statement may have committed a new schema, which is now discarded.
-    if (isLost) connection.expireStatistics();
     connection.checkTransaction(continues ? 'local' : 'none');
-    if (used.isReader || continues) return;
+    if (continues) return;
     this.#defersForeignKeys = connection.defersForeignKeys;
     this.#transaction = undefined;
     this.#release(used);
   }
 }
 
-interface OpenView {
-  readonly view: DatabaseView;
-  /** The connection for reads. */
-  reader: Connection | undefined;
-}
-
-function isPlain(state: Pick<Connection, 'customized' | 'settings'> | undefined): boolean {
-  return state?.customized === false && state.settings.length === 0;
-}
-
 /**
- * Restores a new connection to the state that the session's connection had before the job's
+ * Restores a connection to the state that the session's connection had before the job's
  * statement.
  */
 function restoreSession(
@@ -495,9 +439,9 @@ function restoreSession(
 ): void {
   const { readOnlyFor, state, transaction = [] } = job;
   Object.assign(connection.history, job.history);
-  // Inside a transaction, apply no settings yet. They may have changed between statements, so each
-  // replayed statement applies the settings that it originally ran with.
-  const settings = transaction.length > 0 ? [] : (state?.settings ?? []);
+  // The settings of a transaction may have changed between its statements, so each replayed
+  // statement applies those that it originally ran with.
+  const settings = firstSettingsOf(job);
   if (state !== undefined) finish(connection.writeState({ ...state, settings }));
   connection.readOnlyFor = readOnlyFor;
   for (const earlier of transaction) repeat(earlier);
@@ -512,43 +456,43 @@ function restoreSession(
  */
 function startStatement(
   job: Job,
-  used: Used,
+  used: ThreadConnection,
   post: (message: FromSqlThread) => void,
   before: Taken,
-  kept: Statement | undefined,
   executions: ExecutionLog,
 ): RunningStatement {
   const { connection } = used;
-  if (job.kind === 'inspect') {
-    kept?.finalize();
-    return inspect(job, used);
-  }
-  const compiled = compileBound(connection, job, before, kept);
+  if (job.kind === 'inspect') return inspect(job, used);
+  const compiled = compileBound(used, job, before);
   const { statement, taken } = compiled;
   executions.begin(statement);
   const run = () => firstStep(job, used, compiled, post);
   try {
     if (job.rows && !isBlankFrom(job.sql, taken.sql)) throw DqliteError.of('statementTail');
     const undoable = !connection.autocommit && statement.columnCount > 0 && isWrite(statement);
-    return undoable ? new Savepoint(connection).run(run) : run();
+    return undoable ? Savepoint.of(connection).run(run) : run();
   } catch (error) {
     if (job.kind === 'write' && isFailedConstraint(error) && connection.autocommit) {
       return { ...withoutRows(job, used, compiled), failure: error };
     }
     executions.end(statement);
-    if (error instanceof DqliteError) statement.finalize();
+    if (error instanceof DqliteError) used.giveBack(statement);
     throw error;
   }
 }
 
-function withoutRows(job: Job, used: Used, { statement, taken }: Compiled): RunningStatement {
+function withoutRows(
+  job: Job,
+  used: ThreadConnection,
+  { statement, taken }: Compiled,
+): RunningStatement {
   const writer = new Writer();
   return { job, used, statement, taken, writer, rows: undefined, more: false, ahead: 0 };
 }
 
 /** Compiles and describes a statement without running it. */
-function inspect(job: Job, used: Used): RunningStatement {
-  const { statement, tail } = used.connection.prepare(job.sql, 0, job.isRest);
+function inspect(job: Job, used: ThreadConnection): RunningStatement {
+  const { statement, tail } = used.describe(job.sql, job.isRest);
   if (statement === undefined) throw DqliteError.of('emptyStatement');
   const taken = { sql: tail, types: 0, values: 0 };
   return { ...withoutRows(job, used, { statement, taken }), details: detailsOf(statement) };
@@ -556,7 +500,7 @@ function inspect(job: Job, used: Used): RunningStatement {
 
 function firstStep(
   job: Job,
-  used: Used,
+  used: ThreadConnection,
   { statement, taken }: Compiled,
   post: (message: FromSqlThread) => void,
 ): RunningStatement {

@@ -24,6 +24,7 @@ export interface SharedVersion extends Tree {
   readonly number: number;
   readonly pageCount: number;
   readonly counter: number;
+  readonly schemaCookie: number;
   readonly schemaEpoch: number;
   readonly capacity: PageCapacity;
 }
@@ -88,7 +89,8 @@ export function threadStore(
  */
 export class DatabaseView implements PagedDatabase {
   readonly name: string;
-  readonly store: ThreadStore;
+  /** Change it only while nothing has been written. */
+  store: ThreadStore;
   schemaEpoch = 0;
   writer: OpenWrite | undefined;
   readonly closed = false;
@@ -178,6 +180,11 @@ export class DatabaseView implements PagedDatabase {
     const slot = this.store.memory.take();
     this.store.memory.page(slot).set(deletedDatabasePage());
     return this.#publish(new Map([[1, slot]]), 1, true);
+  }
+
+  /** True if `takeWritten` would return something. */
+  get hasWritten(): boolean {
+    return this.#written.length > 0;
   }
 
   /**

@@ -54,6 +54,7 @@ export class Database implements PagedDatabase {
   #head: Version;
   #nextVersion = 1;
   #pages = 0;
+  #schemaEdits = 0;
   #closed = false;
   /** The large transaction that `applyPart` is currently receiving. */
   #arriving: ArrivingTransaction | undefined;
@@ -219,12 +220,23 @@ export class Database implements PagedDatabase {
 
   /**
    * Returns a version in a form that another thread can read. Keep it pinned until that thread is
-   * done with it.
+   * done with it. It has the epoch in which it was created, because the same connection may see
+   * older and newer versions in any order.
    */
   shared(version: Version): SharedVersion {
-    const { number, root, levels, pageCount, counter } = version;
-    const { schemaEpoch, capacity } = this;
-    return { number, root, levels, pageCount, counter, schemaEpoch, capacity };
+    const { number, root, levels, pageCount, counter, schemaEpoch } = version;
+    const { capacity } = this;
+    const schemaCookie = this.schemaCookieIn(version);
+    return { number, root, levels, pageCount, counter, schemaCookie, schemaEpoch, capacity };
+  }
+
+  /**
+   * Call this if the newest version may have a new schema under the old cookie. As in SQLite, open
+   * connections do not notice that. Those of SQL threads must, because they stand in for new ones.
+   */
+  noteSchemaEdit(): void {
+    this.#schemaEdits++;
+    this.#setHead(this.#head);
   }
 
   /**
@@ -425,6 +437,7 @@ export class Database implements PagedDatabase {
   #setHead(version: Version): void {
     this.store.dataPages += version.pageCount - this.#head.pageCount;
     this.#head = version;
+    version.schemaEpoch = this.schemaEpoch + this.#schemaEdits;
   }
 
   #retireAll(things: readonly number[], death: number): void {

@@ -14,6 +14,8 @@ export class Version implements Tree {
   pinCount = 0;
   /** Caches the result of `Database.schemaCookieIn`. */
   schemaCookie: number | undefined;
+  /** Versions with the same epoch and the same cookie have the same schema. See `Database.shared`. */
+  schemaEpoch = 0;
 
   constructor(number: number, { root, levels }: Tree, pageCount: number, counter: number) {
     this.number = number;

@@ -1,0 +1,129 @@
+import { LRUCache } from 'lru-cache';
+import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
+import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view.ts';
+import type { Settings } from '../connection-settings.ts';
+import type { Engine } from '../engine.ts';
+import { StatementCaches } from '../statement-cache.ts';
+import type { Job } from './messages.ts';
+import { ThreadConnection } from './thread-connection.ts';
+
+/** The memory of one thread for the schemas of idle connections, and for compiled statements. */
+export const warmBytes = { connections: 4 * 1024 * 1024, statements: 4 * 1024 * 1024 } as const;
+
+/** The approximate memory of a connection without its schema and its caches. */
+const connectionBytes = 128 * 1024;
+
+/** What a connection was opened for. */
+interface Purpose {
+  readonly key: string;
+  readonly settings: Settings;
+}
+
+/**
+ * Keeps an SQL thread's connections between jobs, because loading a schema can take longer than a
+ * long statement. A connection serves only jobs with the schema and the session state that it was
+ * opened for, and is closed as soon as either may have changed, so it cannot be stale.
+ */
+export class WarmConnections {
+  readonly #engine: Engine;
+  readonly #pages: SharedPages;
+  readonly #idleStore: ThreadStore;
+  readonly #statements = new StatementCaches(warmBytes.statements);
+  readonly #purposes = new WeakMap<ThreadConnection, Purpose>();
+  /** The last connection to be given back. It alone keeps its page cache, and a schema of any size. */
+  #newest: ThreadConnection | undefined;
+  readonly #older = new LRUCache<ThreadConnection, ThreadConnection>({
+    maxSize: warmBytes.connections,
+    dispose: (used, _, reason) => {
+      if (reason === 'evict') used.close();
+    },
+  });
+
+  constructor(engine: Engine, pages: SharedPages, idleStore: ThreadStore) {
+    this.#idleStore = idleStore;
+    this.#engine = engine;
+    this.#pages = pages;
+  }
+
+  /** Returns a connection that shows the job's version, and writes to `store`. */
+  take(job: Job, store: ThreadStore): ThreadConnection {
+    const purpose = purposeOf(job);
+    const used = purpose && this.#takeIdle(purpose.key);
+    if (used !== undefined) {
+      used.view.store = store;
+      used.show(job.version);
+      return used;
+    }
+    this.#shrinkNewest();
+    const view = new DatabaseView(job.database.name, store, this.#pages);
+    view.show(job.version);
+    const connection = this.#engine.connect(view);
+    const opened = new ThreadConnection(view, connection, job.version, this.#statements);
+    if (purpose !== undefined) this.#purposes.set(opened, purpose);
+    return opened;
+  }
+
+  /** Discards a connection's writes, and keeps or closes it. */
+  giveBack(used: ThreadConnection): void {
+    const { connection } = used;
+    const settings = this.#purposes.get(used)?.settings;
+    const mayKeep = settings !== undefined && !this.#engine.broken && !connection.hasTemporary;
+    if (mayKeep && used.isPristine) used.reset();
+    if (mayKeep && used.isPristine && connection.settings.join() === settings.join()) {
+      this.#shrinkNewest();
+      this.#newest = used;
+    } else {
+      used.close();
+      used.view.dropWritten();
+    }
+    // Do not keep the memory of a lane alive.
+    used.view.store = this.#idleStore;
+  }
+
+  #takeIdle(key: string): ThreadConnection | undefined {
+    const fits = (one: ThreadConnection): boolean => this.#purposes.get(one)?.key === key;
+    const newest = this.#newest;
+    if (newest !== undefined && fits(newest)) {
+      this.#newest = undefined;
+      return newest;
+    }
+    const older = this.#older.find(fits);
+    if (older === undefined) return undefined;
+    this.#older.delete(older);
+    this.#shrinkNewest();
+    return older;
+  }
+
+  #shrinkNewest(): void {
+    const used = this.#newest;
+    if (used === undefined) return;
+    this.#newest = undefined;
+    const size = connectionBytes + used.shrink();
+    if (!this.#older.set(used, used, { size }).has(used)) used.close();
+  }
+}
+
+/** Returns the settings with which a job's first statement runs. */
+export function firstSettingsOf({ state, transaction }: Job): Settings {
+  return transaction?.[0]?.preconditions.settings ?? state?.settings ?? [];
+}
+
+/** Returns undefined if the job needs a connection that no other session has used or will use. */
+function purposeOf(job: Job): Purpose | undefined {
+  const { database, history, keepsConnection, readOnlyFor, state, version } = job;
+  if (state === undefined || state.temporary.length > 0 || keepsConnection === true)
+    return undefined;
+  const settings = firstSettingsOf(job);
+  const schema = [
+    database.number,
+    version.schemaEpoch,
+    version.schemaCookie,
+    history?.statisticsEpoch,
+  ];
+  const rules = [state.allowsQuotedStrings, state.foreignKeyMode, state.customized];
+  // A read-only client's writes are refused when they are compiled.
+  return {
+    key: [...schema, ...rules, readOnlyFor === undefined, ...settings].join('\n'),
+    settings,
+  };
+}
