@@ -83,7 +83,6 @@ t.test(
     const note = new CommitNote(directory, nodeClock);
     for (const index of [40, 41, 42]) note.committed({ index: index as Index, term: 2 as Term });
     await note.close();
-    t.equal(await readFile(join(directory, 'committed'), 'utf8'), stored.note);
     t.strictSame(readCommitNote(directory), { index: 42, term: 2 });
     await writeFile(join(directory, 'committed'), stored.note.replace('42', '43'));
     for (const [name, index] of [

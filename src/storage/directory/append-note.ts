@@ -6,9 +6,9 @@ import { formatNote, parseNote } from './commit-note.ts';
 import { encodePositions, inodeOf, type Positions, positionsName } from './positions.ts';
 
 /**
- * A file that names a durable entry of the newest log segment, in the format of `committed`. It is
+ * A file that names a durable entry of the newest log segment, as `formatNote` writes it. It is
  * written before any entry of that segment is acknowledged, so it reveals the segment's loss without
- * the lag of `committed`. A missing, torn or stale note proves nothing, which makes it safe across
+ * the lag of the commit note. A missing, torn or stale note proves nothing, which makes it safe across
  * power failures and releases that do not maintain it.
  */
 export const appendNoteName = 'appended';

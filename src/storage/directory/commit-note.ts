@@ -18,13 +18,13 @@ import { decodeChecked, encodeChecked } from './checked-json.ts';
  */
 const copyNames = ['committed1', 'committed2'];
 const format = 1;
-/** The note as releases before 0.5.0 read and write it: two numbers of 16 digits, unchecked. */
+/** The note as releases before 0.5.0 stored it: two numbers of 16 digits, unchecked. */
 const plainName = 'committed';
 export const commitNoteNames: readonly string[] = [...copyNames, plainName];
 
 /** The minimum interval between writes of the note. */
 const pauseMs = 100;
-/** The same for all files but the first, which matter only if that one is damaged. */
+/** The same for the second copy, which matters only if the first is damaged. */
 const sparePauseMs = 1000;
 /** The files are reopened this often, which replaces any that have been removed. */
 const reopenMs = 30_000;
@@ -70,13 +70,12 @@ function textOf(path: string): string {
 /** Returns the name and contents of each file that records this committed entry. */
 export function encodeCommitNote({ index, term }: EntryName): [string, Buffer][] {
   const checked = encodeChecked(format, { index, term });
-  const plain = Buffer.from(formatNote({ index, term }));
-  return commitNoteNames.map((name) => [name, name === plainName ? plain : checked]);
+  return copyNames.map((name) => [name, checked]);
 }
 
 /** Never fails. A full or failing disk is reported when a write to the Raft log fails. */
 export async function writeCommitNote(directory: string, entry: EntryName): Promise<void> {
-  const files = new NoteFiles(directory, commitNoteNames);
+  const files = new NoteFiles(directory, copyNames);
   await files.write(entry);
   await files.close();
 }
@@ -107,7 +106,7 @@ class NoteFiles {
 
   /** Writes in place, because some file systems flush a file that is truncated and rewritten. */
   async #overwrite(name: string, note: Buffer): Promise<void> {
-    const trailer = name === plainName ? undefined : this.#trailer?.();
+    const trailer = this.#trailer?.();
     const bytes = trailer ? Buffer.concat([note, trailer]) : note;
     const file = this.#open.get(name) ?? (await openOrCreate(join(this.#directory, name)));
     this.#open.set(name, file);
@@ -129,8 +128,8 @@ export class CommitNote {
     const files = (names: string[]): NoteFiles =>
       new NoteFiles(directory, names, () => this.#trailer);
     this.#writers = [
-      new PacedWriter(files(commitNoteNames.slice(0, 1)), clock, pauseMs),
-      new PacedWriter(files(commitNoteNames.slice(1)), clock, sparePauseMs),
+      new PacedWriter(files(copyNames.slice(0, 1)), clock, pauseMs),
+      new PacedWriter(files(copyNames.slice(1)), clock, sparePauseMs),
     ];
   }
 

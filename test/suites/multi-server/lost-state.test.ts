@@ -110,10 +110,7 @@ t.test('a cluster of three', async (t) => {
     },
     'a log that --auto-recovery cuts': {
       flags: ['--auto-recovery'],
-      cause: () => {
-        damageLog(third.directory, 'FLIP-THIS');
-        rmSync(join(third.directory, 'committed'));
-      },
+      cause: () => damageLog(third.directory, 'FLIP-THIS'),
     },
     'a missing last segment': {
       flags: [],

@@ -22,7 +22,6 @@ export const storeFiles = [
   'open segment',
   'vote',
   'appended',
-  'committed',
   'committed1',
   'committed2',
   'positions',

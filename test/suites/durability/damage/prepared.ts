@@ -115,7 +115,6 @@ export async function prepare(history: History, addresses: readonly string[]): P
     'open segment': { name: openIn(image)[0], older: openIn(images[at.closed + 3])[1] },
     vote: same(metadata, first),
     appended: same('appended', first),
-    committed: same('committed', images[at.closed + 1]),
     committed1: same('committed1', images[at.closed + 1]),
     committed2: same('committed2', images[at.closed + 1]),
     positions: same('positions', first),

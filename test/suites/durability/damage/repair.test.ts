@@ -337,14 +337,14 @@ await t.test(
       const { lastIndex } = await askControl(directory, 'status', 30_000);
       await until(
         async () =>
-          Number.parseInt(readFileSync(join(directory, 'committed'), 'latin1'), 10) === lastIndex,
+          readFileSync(join(directory, 'committed2'), 'latin1').includes(`"index":${lastIndex},`),
         () => 'the note is current',
       );
       await server.kill();
       return () => writeFileSync(open, older);
     };
     await writeAndKill(await start());
-    for (const path of named(directory, /^(appended|committed|committed1)$/)) {
+    for (const path of named(directory, /^(appended|committed1)$/)) {
       writeFileSync(
         path,
         readFileSync(path, 'latin1').replace(
