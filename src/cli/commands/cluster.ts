@@ -10,11 +10,9 @@ import { ClientError } from '../../wire/client-error.ts';
 import { signalOf } from '../../wire/deadline.ts';
 import { Cluster, describeServer, type Member, setWeight } from '../../wire/queries/cluster.ts';
 import { type ConfirmOptions, confirm, yesOption } from '../confirm.ts';
-import { askLocalServer, type LocalServerOptions } from '../local-server.ts';
 import { type MemberDetails, memberTable } from '../output/member-table.ts';
 import { fieldList } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
-import { logsInStatus } from '../server-overview.ts';
 import {
   parsePath,
   parserOf,
@@ -63,16 +61,11 @@ function addReading(cluster: Command, terminal: Terminal): void {
   withJson(withServers(cluster.command('list'), readTimeoutMs))
     .description('list the members with their roles, reachability and replication lag')
     .option('--data-dir <DIR>', 'the data directory of a member on this machine', parsePath)
-    .action(async (options: ReadOptions & LocalServerOptions) => {
+    .action(async (options: ReadOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
-      const local =
-        options.dataDir === undefined
-          ? undefined
-          : await askLocalServer(options, terminal.environment, 'status');
       const cluster = new Cluster(options.servers, options.dial);
       const { leader, members } = await cluster.members(signal);
-      const reported = await cluster.logs(signal);
-      const logs = reported.length > 0 || local === undefined ? reported : logsInStatus(local);
+      const logs = await cluster.logs(signal);
       const details = await Promise.all(
         members.map(async (member) => ({
           ...(await probe(cluster, member, signal)),
