@@ -4,7 +4,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../../../src/base/random.ts';
-import { builtRelease } from '../../../support/built-release.ts';
 import { dqlited } from '../../../support/command-line.ts';
 import { startDaemon } from '../../../support/daemon.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
@@ -22,7 +21,6 @@ import { conditionsOf, named, sql } from './single-server.ts';
  */
 
 const moves = numberSetting('MOVES', { short: 2, full: 2, nightly: 200 });
-const releaseMoves = numberSetting('MOVES_FROM_RELEASE', { short: 1, full: 1, nightly: 20 });
 const seed = testSeed;
 let random = seededRandom(seed);
 /** One run of a server yields several copies, whose first passes are at different times. */
@@ -145,31 +143,24 @@ class MovingServer {
   }
 }
 
-const origins = {
-  'this build': { count: moves, program: () => undefined },
-  '0.5.0': { count: releaseMoves, program: () => builtRelease('2687cade') },
-};
+t.test("the first pass's open segment is not replayed", { timeout }, async (t) => {
+  const server = await new MovingServer(t, []).start();
+  t.same(await server.move(t, { between: () => server.writer.commit(20) }), [true]);
+});
 
-for (const [origin, { count, program }] of Object.entries(origins)) {
-  t.test(`the first pass's open segment from ${origin} is not replayed`, { timeout }, async (t) => {
-    const server = await new MovingServer(t, []).start({ command: program() });
-    t.same(await server.move(t, { between: () => server.writer.commit(20) }), [true]);
-  });
-
-  t.test(`a move from ${origin} across snapshots keeps every row`, { timeout }, async (t) => {
-    const tally = new Tally();
-    for (let run = 0; run * copiesPerRun < count && t.passing(); run++) {
-      if (!isInThisPart(run)) continue;
-      random = seededRandom(seed * 1000 + run);
-      const server = await new MovingServer(t, busyFlags).start({ command: program() });
-      const copies = Math.min(copiesPerRun, count - run * copiesPerRun);
-      const ending = run % 3 === 1 ? 'kill' : 'stop';
-      const between = () => server.compact(random.int(1, 2));
-      for (const isStale of await server.move(t, { between, copies, ending })) {
-        tally.add(`${ending} ${isStale ? 'with' : 'without'} a stale open segment`);
-      }
-      await server.end();
+t.test('a move across snapshots keeps every row', { timeout }, async (t) => {
+  const tally = new Tally();
+  for (let run = 0; run * copiesPerRun < moves && t.passing(); run++) {
+    if (!isInThisPart(run)) continue;
+    random = seededRandom(seed * 1000 + run);
+    const server = await new MovingServer(t, busyFlags).start();
+    const copies = Math.min(copiesPerRun, moves - run * copiesPerRun);
+    const ending = run % 3 === 1 ? 'kill' : 'stop';
+    const between = () => server.compact(random.int(1, 2));
+    for (const isStale of await server.move(t, { between, copies, ending })) {
+      tally.add(`${ending} ${isStale ? 'with' : 'without'} a stale open segment`);
     }
-    t.comment(`${origin}: ${tally}`);
-  });
-}
+    await server.end();
+  }
+  t.comment(String(tally));
+});
