@@ -191,8 +191,8 @@ const ownErrors = {
   },
   noPageAccess: {
     wire: 1,
-    message: 'dqlited run needs dqlited 0.3.0 or newer on every member',
-    doc: 'Upgrade or remove the member that the message names.',
+    message: 'dqlited run needs dqlited on every member',
+    doc: 'The member that the message names runs C dqlite. Upgrade or remove it.',
   },
   leased: {
     wire: 8,
@@ -206,7 +206,7 @@ const ownErrors = {
   },
   leaderTooOld: {
     wire: 1,
-    message: 'cannot relay, because the leader runs C dqlite or a dqlited older than 0.6.0',
+    message: 'cannot relay, because the leader runs C dqlite',
     doc: 'Upgrade the leader, transfer leadership, or connect to the leader directly.',
   },
   clone: {
@@ -222,8 +222,8 @@ const ownErrors = {
   },
   noLeases: {
     wire: 1,
-    message: 'dqlited run --exclusive needs dqlited 0.4.0 or newer on every member',
-    doc: 'An older server would not enforce the lease as the leader. Upgrade or remove it. It cannot be added while a database is leased.',
+    message: 'dqlited run --exclusive needs dqlited on every member',
+    doc: 'A C server would not enforce the lease as the leader. Upgrade or remove it. It cannot be added while a database is leased.',
   },
   leasesUnconfirmed: {
     wire: 5,
@@ -265,11 +265,6 @@ const ownErrors = {
     message:
       'this name is reserved for the settings of databases or the commit ledger, or for leases',
     doc: 'An OPEN request named one of the internal databases, `.dqlited-settings`, `.dqlited-commits` or `.dqlited-leases`.',
-  },
-  noDefaultSettings: {
-    wire: 1,
-    message: 'a member runs a release that would ignore default settings',
-    doc: 'Defaults for the settings of databases need 0.5.0 or later on all members.',
   },
   badSetting: {
     wire: 1,
@@ -459,7 +454,7 @@ const ownErrors = {
     wire: 13,
     message:
       'the transaction changes more than 480 MiB, and a member of the cluster does not support that: see "large transactions" in docs/operations/running.md',
-    doc: 'One of the members is a C server or an older dqlited, or has not reported its version yet. None of the transaction was stored.',
+    doc: 'One of the members is a C server, or has not reported its version yet. None of the transaction was stored.',
   },
   memoryLimit: {
     wire: 7,

@@ -26,10 +26,7 @@ export const entryFormats = { parts: 1, deltas: 2 } as const;
 /** The newest of the `entryFormats`. A server that knows a format knows all earlier ones. */
 export const knownFormats = entryFormats.deltas;
 
-/**
- * The newest archive format that this version can append to. A cluster switches to it once all
- * members support it.
- */
+/** The archive format that this version writes. */
 export const knownArchiveFormat = 2;
 
 /**
@@ -72,22 +69,8 @@ export interface Report extends MoveRules {
   readonly wasMember?: boolean | undefined;
   /** Details about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
-  /**
-   * The number of additional log entry formats that the server supports (see `knownFormats`). Older
-   * versions omit this.
-   */
+  /** The number of additional log entry formats that the server supports (see `knownFormats`). */
   readonly formats?: number | undefined;
-  /**
-   * The newest archive format that the server can append to (see `knownArchiveFormat`). Versions
-   * that support only format 1 omit this.
-   */
-  readonly archiveFormat?: number | undefined;
-  /** Whether the server supports the page requests of `dqlited run`. Older versions omit this. */
-  readonly pageAccess?: boolean | undefined;
-  /** Whether the server enforces the leases of `dqlited run --exclusive`. Older versions omit this. */
-  readonly leases?: boolean | undefined;
-  /** Whether the server applies `dqlited database set --default`. Older versions omit this. */
-  readonly defaultSettings?: boolean | undefined;
   /**
    * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
    * proposal.
@@ -239,11 +222,7 @@ export function readReport(text: string): Report {
     ...(found.wasMember === true && { wasMember: true }),
     ...(found.isPinned === true && { isPinned: true }),
     ...memoryOf(found),
-    ...(found.pageAccess === true && { pageAccess: true }),
-    ...(found.leases === true && { leases: true }),
-    ...(found.defaultSettings === true && { defaultSettings: true }),
     formats: typeof found.formats === 'number' ? found.formats : undefined,
-    archiveFormat: typeof found.archiveFormat === 'number' ? found.archiveFormat : undefined,
     refuses: optionalText(found.refuses),
     member: found.member === undefined ? undefined : memberReportOf(found.member),
   };

@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
-import { supports } from '../../protocol/capabilities.ts';
+import { hasExtensions } from '../../protocol/capabilities.ts';
 import type { Server } from '../../protocol/log.ts';
 import { moveRefusal } from '../../protocol/milestones.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -75,7 +75,7 @@ export async function changeFor(
     return { kind: 'move', id, address };
   }
   if (here.wasMember) throw DqliteError.of('serverNotFound', 'it was removed from the cluster');
-  const knowsExtensions = supports(here, 'allEntries');
+  const knowsExtensions = hasExtensions(here);
   if (former === undefined) return { kind: 'add', id, address, knowsExtensions };
   // Another member, `former`, is registered at the joining server's address. Either it has lost its
   // data and the joining server replaces it, or it has moved to a new address without announcing

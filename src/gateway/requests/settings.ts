@@ -1,11 +1,9 @@
 import { compareVersions } from '../../base/compare-versions.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { supports } from '../../protocol/capabilities.ts';
 import {
   type DatabaseSettingName,
   databaseSettingTable,
   defaultsOwner,
-  inheritedValue,
   problemOfSetting,
   settingsDatabase,
   settingsFormats,
@@ -41,7 +39,6 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
   const problem = problemOfSetting(name, value);
   if (problem !== undefined) throw DqliteError.of('badSetting', problem);
   if (isCheck) return yield* listOlderMembers(session, name as DatabaseSettingName);
-  if (format === settingsFormats.defaults && value !== inheritedValue) yield* checkMembers(session);
   yield* untilProvenLeader(session);
   if (machine.transferring) throw DqliteError.of('notLeader');
   if (machine.refusesWrites) throw DqliteError.of('diskFull');
@@ -56,20 +53,6 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
   const database = textOfName(owner);
   session.login.audit('cluster changed', { kind: 'setting', database, setting: name, value });
   respond(session, Object.entries(machine.settings.valuesOf(owner)));
-}
-
-/**
- * Checks that no running member would ignore a default, which would change how databases behave
- * whenever that member became the leader.
- * @throws DqliteError `noDefaultSettings`
- */
-function* checkMembers({ shared: { cluster, consensus, server }, task }: Session): Steps {
-  const others = consensus.latest.configuration.servers.filter(({ id }) => id !== server.id);
-  const reports = Promise.all(others.map(({ address }) => cluster.serverAt(address)));
-  for (const report of yield* resultOf(task, reports)) {
-    if (typeof report === 'object' && !supports(report, 'defaultSettings'))
-      throw DqliteError.of('noDefaultSettings', `upgrade ${report.address}`);
-  }
 }
 
 /** Responds with the running members that predate a setting. */

@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { ClusterView } from '../../gateway/ports/cluster-view.ts';
-import { supports } from '../../protocol/capabilities.ts';
+import { hasExtensions } from '../../protocol/capabilities.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 
@@ -12,7 +12,7 @@ import type { SqlStateMachine } from '../../replica/state-machine.ts';
 export function checkPageAccess(machine: SqlStateMachine, members: readonly Server[]): void {
   for (const { address, id } of members) {
     const report = machine.memberCapabilities.get(id);
-    if (report !== undefined && !supports(report, 'pageAccess'))
+    if (report !== undefined && !hasExtensions(report))
       throw DqliteError.of('noPageAccess', `upgrade ${address}`);
   }
 }
@@ -32,14 +32,13 @@ export async function checkMembers(
   await Promise.all(
     members.map(async ({ address, id }) => {
       const isKnown = reports.has(id)
-        ? supports(reports.get(id), 'leases')
+        ? hasExtensions(reports.get(id))
         : recorded.includes(String(id));
       if (isKnown) return;
       const found = await cluster.serverAt(address);
       if (found !== 'stalled' && found?.id === id) reports.set(id, found);
       if (!reports.has(id)) throw DqliteError.of('leasesUnconfirmed', address);
-      if (!supports(reports.get(id), 'leases'))
-        throw DqliteError.of('noLeases', `upgrade ${address}`);
+      if (!hasExtensions(reports.get(id))) throw DqliteError.of('noLeases', `upgrade ${address}`);
     }),
   );
 }
@@ -54,10 +53,10 @@ export async function checkNewMember(
   { address, id }: Pick<Server, 'address' | 'id'>,
 ): Promise<void> {
   const found = await cluster.serverAt(address);
-  if (found === undefined || found === 'stalled' || !supports(found, 'leases'))
+  if (found === undefined || found === 'stalled' || !hasExtensions(found))
     throw DqliteError.of(
       'noLeases',
-      `${address} is older or not running, and a database is leased`,
+      `${address} runs C dqlite or is not running, and a database is leased`,
     );
   machine.memberCapabilities.set(id, found);
 }

@@ -13,8 +13,6 @@ const reports = {
   mismatched: { ...ownCapabilities, member: { deltas: { isOn: true, mismatchIndex: 7 } } },
   'deltas off': { ...ownCapabilities, member: { deltas: { isOn: false, mismatchIndex: 0 } } },
   starting: ownCapabilities,
-  '0.2.0': { formats: 1, member: {} },
-  '0.1.0': { member: {} },
   C: undefined,
 };
 
@@ -79,8 +77,8 @@ t.test('a quiet leader stops polling until something happens', async (t) => {
 t.test('parts wait for the last member', async (t) => {
   const { after, features, servers, table } = setUp(3);
   t.notOk((await after({ 2: 'current' })).takesParts, 'one member does not answer');
-  t.notOk((await after({ 3: '0.1.0' })).takesParts, 'one member has an older version');
-  t.ok((await after({ 3: '0.2.0' })).takesParts);
+  t.notOk((await after({ 3: 'C' })).takesParts, 'one member runs C dqlite');
+  t.ok((await after({ 3: 'current' })).takesParts);
   t.ok((await after({ 2: undefined, 3: undefined })).takesParts, 'members that go down count');
   servers.push(server(4));
   table.raftStateChanged();
@@ -92,13 +90,10 @@ t.test('only a member that has responded rules out dqlited run', async (t) => {
   const check = () => checkPageAccess(features, servers);
   await after({ 2: 'current' });
   t.doesNotThrow(check);
-  for (const kind of ['C', '0.2.0']) {
-    await after({ 3: kind });
-    t.throws(check, /upgrade 3/, kind);
-  }
+  await after({ 3: 'C' });
+  t.throws(check, /upgrade 3/);
   await after({ 3: 'starting' });
   t.doesNotThrow(check);
-  t.equal(features.memberCapabilities.get(3n).leases, true);
   servers.pop();
   table.raftStateChanged();
   t.strictSame([...features.memberCapabilities.keys()], [1n, 2n], 'a former member is forgotten');
@@ -116,7 +111,7 @@ t.test('the leader writes deltas only while every member accepts them', async (t
   t.notOk(features.takesDeltas(), 'a new leader asks again first');
   t.ok((await after({})).takesDeltas(), 'it remembers a member that is down');
   t.ok((await after({ 3: 'starting' })).takesDeltas(), 'or is starting');
-  for (const kind of ['deltas off', '0.2.0', 'C']) {
+  for (const kind of ['deltas off', 'C']) {
     t.notOk((await after({ 3: kind })).takesDeltas(), kind);
     t.ok((await after({ 3: 'current' })).takesDeltas());
   }

@@ -241,12 +241,15 @@ t.test('every member must be known to enforce leases', async (t) => {
   const { memberCapabilities } = harness.store;
   memberCapabilities.clear();
   t.match(await a.claim(), /^failure 5 a member must respond once/);
-  memberCapabilities.set(1n as ServerId, { pageAccess: true });
-  t.match(await a.claim(), /^failure 1 .* 0.4.0 or newer on every member: upgrade /);
+  memberCapabilities.set(1n as ServerId, {});
+  t.match(await a.claim(), /^failure 1 .* needs dqlited on every member: upgrade /);
   memberCapabilities.set(1n as ServerId, ownCapabilities);
   t.equal(await a.claim(), 'held');
   const added = await ask(harness.connect(), 'add', { id: 9n, address: '127.0.0.1:1' });
-  t.match(show(added), /0.4.0 or newer on every member: 127.0.0.1:1 is older or not running/);
+  t.match(
+    show(added),
+    /needs dqlited on every member: 127.0.0.1:1 runs C dqlite or is not running/,
+  );
   await a.send('leaveLease');
   memberCapabilities.clear();
   t.equal(await a.claim(), 'held', 'the members are remembered');

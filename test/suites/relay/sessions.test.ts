@@ -263,7 +263,7 @@ t.test(
       async () => (await leaderKnownBy(relay.address)) !== undefined,
       () => 'the relay knows the leader',
     );
-    const tooOld = /the leader runs C dqlite or a dqlited older than 0.6.0/;
+    const tooOld = /the leader runs C dqlite/;
     await t.rejects(SqlConnection.open(relay.port, 'app'), tooOld);
     await t.rejects(through(t, [relay], dialWithNode, 2000), tooOld);
     t.equal(await new Cluster([relay.address]).leader(), leader.address);

@@ -1,10 +1,9 @@
 import type { Clock, Timer } from '../../../base/clock.ts';
 import type { ServerId } from '../../../base/ids.ts';
 import {
-  type Capability,
   type CapabilityReport,
+  hasExtensions,
   ownCapabilities,
-  supports,
 } from '../../../protocol/capabilities.ts';
 import type { Report } from '../../../protocol/report.ts';
 import type { Transition } from '../../../raft/events.ts';
@@ -13,9 +12,6 @@ import type { Transition } from '../../../raft/events.ts';
 const pollDelayMs = { first: 1000, max: 10_000 };
 /** The delay while nothing happens that could change a member's report. */
 const quietDelayMs = 60_000;
-
-/** A follower stops polling a member once it has seen all of these. */
-const tracked: readonly Capability[] = ['parts', 'pageAccess', 'leases'];
 
 /** The fields of `PageStore` through which writers learn what the members support. */
 export interface SupportedFeatures {
@@ -31,7 +27,7 @@ export interface MemberCapabilitiesDependencies {
   readonly clock: Clock;
   readonly latest: () => Pick<Transition, 'configuration' | 'state'>;
   /**
-   * Fetches a member's report. Resolves to undefined if the member is too old to have one, and
+   * Fetches a member's report. Resolves to undefined if the member is a C server, and
    * rejects if it does not respond.
    */
   readonly report: (address: string) => Promise<Report | undefined>;
@@ -90,7 +86,8 @@ export class MemberCapabilities {
   raftStateChanged(): void {
     if (this.#isStopped) return;
     this.#publishAt = 0;
-    for (const member of this.#members.values()) if (!hasAll(member)) member.askAt = 0;
+    for (const member of this.#members.values())
+      if (!hasExtensions(member.report)) member.askAt = 0;
     this.#poll();
   }
 
@@ -120,7 +117,8 @@ export class MemberCapabilities {
       const member = this.#members.get(id) ?? { askAt: 0, delayMs: 0 };
       this.#members.set(id, member);
       member.isUnconfirmed ||= isNewLeader;
-      const isWanted = this.#leads || !hasAll(member) || (acceptsDeltas && !member.acceptsDeltas);
+      const isWanted =
+        this.#leads || !hasExtensions(member.report) || (acceptsDeltas && !member.acceptsDeltas);
       // Only a leader notices a restart, and not that of a spare.
       const isQuiet =
         this.#leads && role !== 'spare' && count !== undefined && count === member.settledCount;
@@ -138,8 +136,7 @@ export class MemberCapabilities {
     const reportOf = (id: ServerId) => this.#members.get(id)?.report;
     this.#publishAt = clock.now() + pollDelayMs.max;
     features.takesParts =
-      servers.length > 0 &&
-      servers.every(({ id }) => id === self || supports(reportOf(id), 'parts'));
+      servers.length > 0 && servers.every(({ id }) => id === self || hasExtensions(reportOf(id)));
   }
 
   async #ask(id: ServerId, address: string, member: Member): Promise<void> {
@@ -167,7 +164,7 @@ export class MemberCapabilities {
     const before = member.report;
     member.report = report ?? {};
     this.#deps.features.memberCapabilities.set(id, member.report);
-    const hasChanged = tracked.some((one) => supports(before, one) !== supports(report, one));
+    const hasChanged = hasExtensions(before) !== hasExtensions(report);
     if (before === undefined || hasChanged) this.#publish();
     // A server that is still starting does not report its settings yet.
     if (report !== undefined && report.member === undefined) return;
@@ -176,8 +173,4 @@ export class MemberCapabilities {
     member.delayMs = pollDelayMs.max;
     if (this.#leads && deltas?.mismatchIndex) this.#deps.onMismatch(deltas.mismatchIndex);
   }
-}
-
-function hasAll({ report }: Member): boolean {
-  return tracked.every((capability) => supports(report, capability));
 }
