@@ -2,12 +2,13 @@ import { errorTable, Failure } from '../base/errors.ts';
 import { settingsFormats } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { ClientError } from '../wire/client-error.ts';
+import { isUnknownRequest } from '../wire/queries/cluster.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
 /** A database's settings as reported by the leader, keyed by name. */
 export type Settings = Readonly<Record<string, string>>;
 
-/** Thrown if the leader is a C server, or a release that predates the request. */
+/** Thrown if the leader is a C server. */
 export class SettingsUnknown extends Failure {}
 
 /**
@@ -28,24 +29,20 @@ export function askForSettings(
       if (change === undefined) connection.send({ kind: 'settings', ...named });
       else connection.send({ kind: 'changeSetting', ...named, ...change });
       const response = await connection.receive(leader.signal);
-      if (response.kind === 'metadata') throw unsupportedBy(connection.address);
       try {
         const { settings } = connection.expect(response, 'settings');
         return Object.fromEntries(settings.map(({ name, value }) => [name, value]));
       } catch (error) {
-        if (!(error instanceof ClientError)) throw error;
-        if (error.wire === errorTable.databaseNotFound.wire) return undefined;
-        if (error.message === errorTable.badFormatVersion.message)
-          throw unsupportedBy(connection.address, 'default');
-        const isOlder = error.message === errorTable.unrecognizedSchema.message;
-        throw isOlder ? unsupportedBy(connection.address) : error;
+        if (isUnknownRequest(error)) throw unsupportedBy(connection.address);
+        if (error instanceof ClientError && error.wire === errorTable.databaseNotFound.wire) return;
+        throw error;
       }
     }),
   );
 }
 
-function unsupportedBy(leader: string, kind = 'database'): Failure {
+function unsupportedBy(leader: string): Failure {
   return new SettingsUnknown(
-    `the leader ${leader} does not support ${kind} settings: upgrade it, or transfer leadership to another server`,
+    `the leader ${leader} does not support database settings: upgrade it, or transfer leadership to another server`,
   );
 }

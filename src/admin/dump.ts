@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { errorTable, Failure } from '../base/errors.ts';
+import { Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';
@@ -9,6 +9,7 @@ import { connectTo } from '../runtime/native/endpoints.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { Connection } from '../wire/connection.ts';
 import { errorOfSignal } from '../wire/deadline.ts';
+import { isUnknownRequest } from '../wire/queries/cluster.ts';
 import { refuseNul } from '../wire/refuse-nul.ts';
 import type { Dial } from '../wire/socket.ts';
 import { type DumpedFile, DumpInput } from './dump-input.ts';
@@ -23,7 +24,7 @@ export interface DumpedImage {
   readonly chunks: AsyncIterable<Buffer>;
   /** The digest of the chunks read so far. */
   readonly digest: PagesDigest;
-  /** Whether the server sends a digest to verify against. C servers and older releases do not. */
+  /** Whether the server sends a digest to verify against. C servers do not. */
   readonly isCompared: boolean;
 }
 
@@ -154,9 +155,7 @@ export class DumpConnection {
     try {
       return await this.#input.readResponse();
     } catch (error) {
-      const isUnknown =
-        error instanceof ClientError && error.wire === errorTable.unrecognizedSchema.wire;
-      if (isUnknown) return undefined;
+      if (isUnknownRequest(error)) return undefined;
       throw error;
     }
   }

@@ -2,9 +2,9 @@ import { errorTable, Failure, UsageError } from '../base/errors.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { Request } from '../protocol/requests.ts';
 import type { ResponseOf } from '../protocol/responses.ts';
-import { ClientError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';
 import { type Limit, pause } from '../wire/deadline.ts';
+import { isUnknownRequest } from '../wire/queries/cluster.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
 const pollMs = 100;
@@ -14,7 +14,7 @@ export type LeaseRequest = Extract<
   { kind: 'claimLease' | 'renewLease' | 'leaveLease' | 'leaseOf' | 'revokeLease' }
 >;
 
-/** Thrown if the leader is a C server, or a release that predates leases. */
+/** Thrown if the leader is a C server. */
 export class LeasesUnknown extends Failure {}
 
 /** @throws LeasesUnknown, ClientError */
@@ -26,10 +26,7 @@ export async function askAboutLease(
   try {
     return await connection.ask(request, 'lease', limit);
   } catch (error) {
-    if (!(error instanceof ClientError)) throw error;
-    const isOlder =
-      error.code === 'protocol' || error.message === errorTable.unrecognizedSchema.message;
-    if (!isOlder) throw error;
+    if (!isUnknownRequest(error)) throw error;
     throw new LeasesUnknown(`${errorTable.noLeases.message}: upgrade ${connection.address}`);
   }
 }

@@ -173,7 +173,7 @@ export class Cluster {
       if (leader.isIndirect) return await leader.ask(indirect, kind, signal);
       const limit = memberMs === undefined ? signal : AbortSignal.timeout(memberMs);
       const member = await this.#servers.connect(address, limit).catch((error) => {
-        // An older leader cannot pass the request on.
+        // A C leader cannot pass the request on.
         if (leader.route?.self === undefined || limit?.aborted) throw error;
       });
       if (member === undefined) return await leader.ask(indirect, kind, signal);
@@ -214,7 +214,7 @@ export class Cluster {
 }
 
 /**
- * Reports whether the error means that the server (a C server or an older dqlited) does not support
+ * Reports whether the error means that the server (usually a C server) does not support
  * the request. Such a server either rejects the request's schema version, or ignores it and sends a
  * different type of response.
  */
