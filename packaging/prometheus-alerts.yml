@@ -1,6 +1,4 @@
 # Prometheus alert rules. docs/operations/monitoring.md describes how to respond to each alert.
-# Some rules also read an older metric, to support servers before 0.3.0, which lack
-# dqlited_condition.
 groups:
   - name: dqlited
     rules:
@@ -62,7 +60,7 @@ groups:
           description: A lagging server does not contribute to commits. Check its disk and its network connection.
 
       - alert: DqlitedDiskFull
-        expr: dqlited_disk_full == 1 or max without (name) (dqlited_condition{name="disk_full"}) == 1
+        expr: max without (name) (dqlited_condition{name="disk_full"}) == 1
         labels:
           severity: critical
         annotations:
@@ -107,7 +105,7 @@ groups:
           description: The server repairs the damage automatically, but corruption often precedes a disk failure. Replace the disk.
 
       - alert: DqlitedArchiveLags
-        expr: max by (job) (dqlited_archive_lags or dqlited_condition{name="archive_lagging"}) > 0
+        expr: max by (job) (dqlited_condition{name="archive_lagging"}) > 0
         for: 5m
         labels:
           severity: warning

@@ -38,11 +38,6 @@ export interface LoadTarget {
 export interface Loaded {
   /** See `PagesDigest.content`. */
   readonly content: bigint;
-  /**
-   * Whether the server's digest of the pages was verified against the file's. Older releases only
-   * count the pages.
-   */
-  readonly isCompared: boolean;
   /** Whether the database already had a schema. */
   readonly hasReplaced: boolean;
 }
@@ -73,12 +68,12 @@ async function loadPages(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
       cookie = await schemaCookieOf(database, leader.signal).catch(ignoreCorruption);
       upload = new Upload(connection, file.pageCount, digest, to);
       await upload.sendAll(file.pages());
-      return { content: digest.content, isCompared: upload.isCompared, hasReplaced: cookie !== 0n };
+      return { content: digest.content, hasReplaced: cookie !== 0n };
     });
   } catch (error) {
     if (upload?.isComplete !== true || !isUncertain(error)) throw error;
     if (!(await didLoadCommit(to, cookie, digest.content, error as Error))) throw error;
-    return { content: digest.content, isCompared: true, hasReplaced: cookie !== 0n };
+    return { content: digest.content, hasReplaced: cookie !== 0n };
   }
 }
 
@@ -119,7 +114,6 @@ async function didLoadCommit(
 class Upload {
   /** Whether the last page has been sent. */
   isComplete = false;
-  isCompared = true;
   readonly #connection: Connection;
   readonly #pageCount: number;
   readonly #digest: PagesDigest;
@@ -177,12 +171,9 @@ class Upload {
   async #receiveUntil(count: number): Promise<void> {
     for (const sent of this.#inFlight.splice(0, this.#inFlight.length - count)) {
       const response = await this.#connection.receive(this.#to.leader.signal);
-      if (response.kind === 'empty') this.isCompared = false;
-      else {
-        const { digest, pageCount } = this.#connection.expect(response, 'loaded');
-        if (digest !== sent.digest || pageCount !== sent.pageCount) {
-          throw new Failure(errorTable.pagesDiffer.message);
-        }
+      const { digest, pageCount } = this.#connection.expect(response, 'loaded');
+      if (digest !== sent.digest || pageCount !== sent.pageCount) {
+        throw new Failure(errorTable.pagesDiffer.message);
       }
       this.#to.onProgress(sent.pageCount);
     }

@@ -6,11 +6,9 @@ import type { Index } from '../base/ids.ts';
 import type { SqlValue } from '../changes/diff/change.ts';
 import { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
-import { type Lineage, lineageOfCluster } from '../protocol/cluster-lineage.ts';
+import type { Lineage } from '../protocol/cluster-lineage.ts';
 import { nameOfText } from '../protocol/kinds.ts';
-import { readReport } from '../protocol/report.ts';
 import { ClientError } from '../wire/client-error.ts';
-import type { Connection } from '../wire/connection.ts';
 import { isUnknownRequest } from '../wire/queries/cluster.ts';
 import { begin, type ScriptOptions } from './undo-script.ts';
 import type { Write } from './upload.ts';
@@ -48,19 +46,13 @@ export class UndoSession {
   /** Returns undefined if the leader does not tell. */
   async lineage(): Promise<Lineage | undefined> {
     const leader = this.#leader;
-    const ask = (request: Parameters<Connection['ask']>[0]): Promise<string | undefined> =>
-      leader.withRetries(() =>
-        leader.withConnection((connection) =>
-          connection
-            .ask(request, 'report', leader.signal)
-            .then(({ report }) => report, unlessAnswered),
-        ),
-      );
-    const lineage = await ask({ kind: 'archiveName', format: 0n });
-    if (lineage !== undefined) return JSON.parse(lineage);
-    // Releases before 0.6.0 tell only administrators.
-    const report = await ask({ kind: 'inquire', format: 0n, proposal: '' });
-    return report === undefined ? undefined : lineageOfCluster(readReport(report).founding);
+    const request = { kind: 'archiveName', format: 0n } as const;
+    const response = await leader.withRetries(() =>
+      leader.withConnection((connection) =>
+        connection.ask(request, 'report', leader.signal).catch(unlessAnswered),
+      ),
+    );
+    return response && JSON.parse(response.report);
   }
 
   /** Reads the schema and settings. It needs no write permission. */

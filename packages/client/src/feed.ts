@@ -55,9 +55,7 @@ export async function* feedLines(
     const query = new URLSearchParams();
     if (cursor !== undefined) query.set('after', cursor);
     else if (initial !== undefined) query.set('initial', initial);
-    // Omit the `format` parameter for the default format, because release 0.2.0 rejects it whatever
-    // its value.
-    if (format !== undefined && format !== 'json') query.set('format', format);
+    if (format !== undefined) query.set('format', format);
     if (tables?.length === 0) throw new ClientError('misuse', 'the option `tables` names no table');
     for (const table of tables ?? []) query.append('tables', table);
     return { path: `changes?${query}` };

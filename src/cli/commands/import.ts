@@ -150,7 +150,7 @@ export async function importFile(
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
-    const { hasReplaced, isCompared } = await leader
+    const { hasReplaced } = await leader
       .withRetries(
         announcingRetries(terminal, () =>
           loadFile(file, { leader, database, replaces, onProgress }).finally(() => bar.end()),
@@ -161,7 +161,6 @@ export async function importFile(
       });
     const replacing = hasReplaced ? ', replacing its previous contents' : '';
     say(terminal, `loaded ${bytes} bytes into ${database}${replacing}`);
-    if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');
     if (!(await hasQuotedStrings(leader, database))) return;
     say(
       terminal,
