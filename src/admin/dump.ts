@@ -6,7 +6,6 @@ import { PagesDigest } from '../protocol/pages-digest.ts';
 import { type Request, requests } from '../protocol/requests.ts';
 import { Writer } from '../protocol/words.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
-import { ClientError } from '../wire/client-error.ts';
 import { Connection } from '../wire/connection.ts';
 import { errorOfSignal } from '../wire/deadline.ts';
 import { isUnknownRequest } from '../wire/queries/cluster.ts';

@@ -45,11 +45,11 @@ class MovingServer {
     t.teardown(() => this.end());
   }
 
-  async start({ command, hasArchive = true }): Promise<this> {
+  async start({ hasArchive = true } = {}): Promise<this> {
     const port = this.#process?.port ?? (await lastingPort());
     const archive = hasArchive ? ['--backup-to', this.#archive, '--backup-interval', '100ms'] : [];
     const flags = [...this.#flags, ...archive];
-    this.#process = await startDaemon({ command, directory: this.#directory, port, flags });
+    this.#process = await startDaemon({ directory: this.#directory, port, flags });
     await this.writer.connect(port);
     return this;
   }
