@@ -90,8 +90,6 @@ tests:
         values: 0x4 1x10
       - series: dqlited_condition{job="db", instance="a", name="disk_full"}
         values: 0x4 1x10
-      - series: dqlited_disk_full{job="db", instance="a"}
-        values: 0x4 1x10
     alert_rule_test:
       - eval_time: 1m
         alertname: DqlitedCertificateExpired
