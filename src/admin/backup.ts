@@ -34,7 +34,7 @@ export async function pollSnapshot(
     const address = typeof server === 'string' ? server : server.address;
     return {
       state: 'refused',
-      problem: `${address} cannot take a snapshot on request: upgrade it to dqlited 0.4.0 or later`,
+      problem: `${address} runs C dqlite, which cannot take a snapshot on request`,
     };
   }
 }

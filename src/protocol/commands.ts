@@ -199,7 +199,7 @@ export const commandTable = {
   delta: {
     type: 6,
     schemas: [0],
-    doc: 'Like `frames`, but the pages are [compressed against their previous contents](reference/archive-format.md#deltas). It never creates or deletes a database. C servers and releases before 0.4.0 do not support this command, so a leader uses it only if all members do.',
+    doc: 'Like `frames`, but the pages are [compressed against their previous contents](reference/archive-format.md#deltas). It never creates or deletes a database. C servers do not support this command, so a leader uses it only if all members do.',
     fields: { name: nameText, time: uint64, groups: deltaGroups },
   },
 } as const;

@@ -29,6 +29,6 @@ export interface MemberCompaction extends CompactionProgress {
 }
 
 /** The problem of a member that does not know the request. */
-export const cannotCompact = 'it runs C dqlite, or dqlited 0.6.0 or earlier, which cannot compact';
+export const cannotCompact = 'it runs C dqlite, which cannot compact';
 /** The problem of a member that has not applied the entry in question, and is not getting closer. */
 export const isBehind = 'it has not caught up with the leader';

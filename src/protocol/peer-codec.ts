@@ -84,18 +84,15 @@ const roundMagic = 0x6471;
 const shortLeaseMark = 2 ** 47;
 /**
  * In the round field of a response, the bit that a request uses for `shortLeaseMark` encodes
- * `hasReaders` instead. Followers that run an older release simply echo the leader's bit, so they
- * appear to have readers. That is harmless, since it only makes the leader send them every entry
- * immediately.
+ * `hasReaders` instead.
  */
 const hasReadersMark = shortLeaseMark;
 /**
  * `AppendEntries.timeoutStep` is stored in bits 44 to 46 of the round field, just below
- * `shortLeaseMark`. Followers that run a release before 0.3.0 treat these bits as part of the round
- * number, and echo them.
+ * `shortLeaseMark`.
  */
 const timeoutStepUnit = 2 ** 44;
-/** Encodes `AppendEntries.wantsStanding`. Releases before 0.4.0 echo it as part of the round. */
+/** Encodes `AppendEntries.wantsStanding`. */
 const wantsStandingMark = 2 ** 43;
 const maxRound = 2 ** 48 - 1;
 /**
@@ -155,7 +152,7 @@ export const peerTable = {
   requestVote: {
     type: 3,
     schemas: [0],
-    doc: 'A candidate asks for a vote. Flags: 1 = the leader requested this election, 2 = pre-vote, 4 = the term is drawn at random. The upper 32 bits hold the number of a [leader probe](#leader-probes), or 0. Old servers send no flags.',
+    doc: 'A candidate asks for a vote. Flags: 1 = the leader requested this election, 2 = pre-vote, 4 = the term is drawn at random. The upper 32 bits hold the number of a [leader probe](#leader-probes), or 0. Old C servers send no flags.',
     fields: {
       term: count64,
       candidate: uint64,

@@ -88,7 +88,7 @@ export interface AppendEntries {
    * time, on a scale from 1 (shortest) to `maxTimeoutStep` (longest).
    */
   readonly timeoutStep: number;
-  /** Set if the leader understands `AppendEntriesResult.standing`. Releases before 0.4.0 do not. */
+  /** Set if the leader understands `AppendEntriesResult.standing`. C servers do not. */
   readonly wantsStanding?: true | undefined;
   /** Echoes `Standing.admissionNonce` to let the follower vote (src/raft/admission.ts). */
   readonly admits?: number | undefined;

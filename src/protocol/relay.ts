@@ -20,7 +20,7 @@ export interface Route {
   readonly id: bigint;
   /** The leader's own address, or an empty string. */
   readonly address: string;
-  /** The server's own id. C servers and releases before 0.6.0 omit it, and cannot relay. */
+  /** The server's own id. C servers omit it, and cannot relay. */
   readonly self?: bigint;
   /** The name of the server's cluster, or an empty string if that is unknown. */
   readonly cluster: string;

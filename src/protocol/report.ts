@@ -45,7 +45,7 @@ export interface Report extends MoveRules {
   readonly state: 'empty' | 'founding' | 'member';
   /**
    * The cluster name. Undefined if the server has no cluster yet, or if the cluster was
-   * bootstrapped by C servers or an older version.
+   * bootstrapped by C servers.
    */
   readonly cluster?: string | undefined;
   /** How the cluster was bootstrapped, if known. */
@@ -58,7 +58,7 @@ export interface Report extends MoveRules {
   readonly newCluster?: boolean | undefined;
   /** Whether the server was started with --witness. */
   readonly isWitness?: boolean | undefined;
-  /** A random id that changes whenever the server restarts. Releases up to 0.5.0 omit this. */
+  /** A random id that changes whenever the server restarts. */
   readonly run?: string | undefined;
   /** Whether the server stays out of its cluster because it runs on a copied data directory. */
   readonly isClone?: boolean | undefined;
@@ -84,21 +84,18 @@ export interface MemberReport {
   readonly state: string;
   /** The addresses of the peers to which the last connection attempt failed. */
   readonly unreachable: readonly string[];
-  /** Why those attempts failed, by address. Releases up to 0.5.0 omit this. */
+  /** Why those attempts failed, by address. */
   readonly failures?: { readonly [address: string]: ContactFailure } | undefined;
-  /**
-   * In a leader's report, the ids of the members that it no longer hears from. Releases before 0.5.0
-   * omit this.
-   */
+  /** In a leader's report, the ids of the members that it no longer hears from. */
   readonly silent?: readonly string[] | undefined;
   /**
    * The number of committed entries by which the member trails its leader. Undefined if it is not
-   * following a leader or runs an older version.
+   * following a leader.
    */
   readonly lag?: number | undefined;
   /**
    * The latest checksum of the member's databases, which is compared between members to detect
-   * divergence. Undefined if the member has not computed one yet or runs an older version.
+   * divergence. Undefined if the member has not computed one yet.
    */
   readonly fingerprint?: DataFingerprint | undefined;
   /**
@@ -110,24 +107,23 @@ export interface MemberReport {
   readonly refusedMove?: string | undefined;
   /** Whether the member withholds its vote because it may have lost state. */
   readonly awaitsAdmission?: boolean | undefined;
-  /** Whether the reason is an outdated data directory. Releases before 0.7.0 omit this. */
+  /** Whether the reason is an outdated data directory. */
   readonly isOutdated?: boolean | undefined;
   /** The end of the member's log, and where it is stored. Releases before 0.8.0 omit this. */
   readonly log?: LogReport | undefined;
-  /** The member's current health problems. Releases before 0.3.0 omit this. */
+  /** The member's current health problems. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
   /** Whether the member is certain that it is the only writer of the archive that it sees. */
   readonly writesArchive?: boolean | undefined;
   /**
-   * Whether the member has a --backup-to, and the fingerprints of its keys. Releases up to 0.6.0 omit
-   * this, as does a member that has not opened its archive yet.
+   * Whether the member has a --backup-to, and the fingerprints of its keys. Undefined until it has
+   * opened its archive.
    */
   readonly archiving?: { readonly isOn: boolean; readonly keys: readonly string[] } | undefined;
   /** The settings that should match on all members, keyed by flag. */
   readonly settings?: { readonly [flag: string]: string } | undefined;
-  /** Releases before 0.4.0 omit this. */
   readonly deltas?: DeltaReport | undefined;
-  /** The usual latency of recent appends to the member's log. Releases before 0.5.0 omit this. */
+  /** The usual latency of recent appends to the member's log. */
   readonly appendMs?: number | undefined;
   /** On the leader, the databases that are limited by their write locks, worst first. */
   readonly contended?: readonly ContendedDatabase[] | undefined;

@@ -141,7 +141,7 @@ export const requestTable = {
   actForToken: {
     type: 1,
     schemas: [loginSchema + 1],
-    doc: "Like `actFor`, but for a client with a signed token. `grant` is JSON with the client's rights and their expiry. Older servers reject this request, so the client has no rights there.",
+    doc: "Like `actFor`, but for a client with a signed token. `grant` is JSON with the client's rights and their expiry. C servers reject this request, so the client has no rights there.",
     fields: { grant: text },
   },
   logIn: {
@@ -340,7 +340,7 @@ export const requestTable = {
   inquire: {
     type: 18,
     schemas: [extensionSchema],
-    doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. Format 1, which 0.6.0 sends, means the same. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
+    doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. Format 1 means the same. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
     fields: { format: uint64, proposal: text },
   },
   statistics: {

@@ -75,7 +75,7 @@ export function noteAdmission(core: Core, message: AppendEntries): void {
 }
 
 /**
- * C servers and releases before 0.4.0 admit nobody. Under such a leader, a follower votes again
+ * C servers admit nobody. Under such a leader, a follower votes again
  * once it has all the entries that the leader expected it to have.
  */
 export function admitIfCaughtUp(core: Core): void {

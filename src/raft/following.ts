@@ -43,7 +43,7 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
   const durable = appended ? vouched : (Math.min(vouched, log.durableIndex) as Index);
   // `hasReaders` asks the leader to send entries immediately, because local reads are waiting for
   // them. Set it only if the leader's message has the `hasShortLease` flag. A leader that omits
-  // that flag runs an older version, which would misread `hasReaders`.
+  // that flag runs C dqlite.
   const hasReaders = message.hasShortLease && core.now < core.hasReadersUntil;
   respond(core, from, 0 as Index, durable, round, message, hasReaders);
 }

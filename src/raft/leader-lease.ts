@@ -6,7 +6,7 @@ import type { Instant } from './types.ts';
 
 /**
  * Records the promise in a follower's response. It counts from when the request was sent, less a
- * margin for clock drift. C servers and releases before 0.4.0 report no promise, and none is
+ * margin for clock drift. C servers report no promise, and none is
  * assumed, because their settings are unknown.
  */
 export function notePromise(

@@ -77,7 +77,7 @@ export class Progress {
    * message into its response. C dqlite servers do not.
    */
   echoesRounds = false;
-  /** Whether the follower has sent a `Standing`, as releases from 0.4.0 on do. */
+  /** Whether the follower has sent a `Standing`, which C servers never do. */
   reportsStanding = false;
   /**
    * Whether the follower's last response lacked the round number, although earlier ones echoed it.
@@ -99,7 +99,7 @@ export class Progress {
   snapshotDeadline = never;
   /**
    * In the `snapshot` state: whether the follower sends keepalives while it receives and stores the
-   * snapshot. C dqlite servers and dqlited releases before 0.3.0 do not.
+   * snapshot. C dqlite servers do not.
    */
   sendsKeepalives = false;
   /**

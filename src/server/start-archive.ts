@@ -122,7 +122,7 @@ async function obstacleToKey(
     // C dqlite has no report, and never writes an archive.
     if (report === undefined) return undefined;
     const archiving = report.member?.archiving;
-    if (archiving === undefined) return `${address} is starting, or runs dqlited 0.6.0 or earlier`;
+    if (archiving === undefined) return `${address} is starting`;
     if (!archiving.isOn || archiving.keys[0] === key) return undefined;
     return `${address} has ${archiving.keys.length === 0 ? 'no key' : 'another first key'}`;
   };

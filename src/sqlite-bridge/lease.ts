@@ -89,7 +89,6 @@ export class Lease {
       );
       if (response === undefined) continue;
       if (response.state !== 'held' && response.state !== 'revoked') return;
-      // A leader that runs 0.4.0 refuses this format, so the lease then runs out.
       if (response.state === 'revoked') format = whileStoppingFormat;
       onResponse(response.state === 'revoked');
     }

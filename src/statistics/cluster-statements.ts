@@ -108,7 +108,6 @@ function* parsed(lines: string): Generator<MemberStatement> {
 }
 
 function reasonOf(error: unknown, signal: AbortSignal): string {
-  if (isUnknownRequest(error))
-    return 'it keeps no statistics: upgrade it to dqlited 0.4.0 or later';
+  if (isUnknownRequest(error)) return 'it runs C dqlite, which keeps no statistics';
   return signal.aborted ? `no response within ${timeoutMs} ms` : (error as Error).message;
 }

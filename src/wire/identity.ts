@@ -8,7 +8,7 @@ import type { Login } from './socket.ts';
 
 /** The facts by which a cluster is recognized. */
 export interface ClusterIdentity {
-  /** Empty for C servers, for releases before 0.6.0, and for clusters that C servers founded. */
+  /** Empty for C servers and for clusters that C servers founded. */
   readonly name: string;
   readonly members: readonly { readonly id: bigint; readonly address: string }[];
   /** A name that survives `dqlited recover`. */
@@ -78,16 +78,16 @@ function isListedBy({ members }: Sighting): (member: Sighting['members'][number]
   return (one) => members.some(({ address, id }) => id === one.id && address === one.address);
 }
 
-/** Returns undefined for C servers and releases before 0.7.0, which tell a stranger nothing. */
+/** Returns undefined for C servers, which tell a stranger nothing. */
 async function askName(
   connection: Connection,
   signal: AbortSignal | undefined,
 ): Promise<Route | undefined> {
   connection.send({ kind: 'clusterName', format: 0n });
   const response = await connection.receive(signal);
-  const isTooOld =
+  const isUnknown =
     response.kind === 'failure' && response.code === errorTable.unrecognizedSchema.wire;
-  return isTooOld || response.kind === 'metadata'
+  return isUnknown || response.kind === 'metadata'
     ? undefined
     : connection.expect(response, 'route');
 }

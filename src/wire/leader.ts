@@ -46,7 +46,7 @@ const maxRedirects = 3;
 const givenWaitMs = 250;
 
 const noAddress = 'the option `servers` needs at least one address';
-const tooOld = 'cannot relay, because it runs C dqlite or a dqlited older than 0.6.0';
+const cannotRelay = 'cannot relay, because it runs C dqlite';
 
 /**
  * How long a CLI command keeps retrying while every server refuses connections. This is long enough
@@ -230,7 +230,7 @@ async function askOne(
       const mayRelay = redirects === 0 && dial.avoidsRelays !== true;
       const canRelay = mayRelay && route.self !== undefined;
       const isMember = guard.cluster?.members.some((member) => member.address === address);
-      if (mayRelay && !canRelay && !isMember) round.relayProblems.set(address, tooOld);
+      if (mayRelay && !canRelay && !isMember) round.relayProblems.set(address, cannotRelay);
       const outcome = await followUnlessReplaced(connection, named, signal, (ended) => {
         if (!canRelay) return direct(ended);
         if (named === address) return relayed(ended);

@@ -170,7 +170,7 @@ export class SessionState {
     if (fate === 'open') return reported;
     const hasCommit = statements.some(({ control }) => commits(this.#savepoints, control));
     // Decide whether the server aborted the transaction from the original error as well as from
-    // `fate`, the result of probing the connection. Servers before release 0.3.0 report an aborted
+    // `fate`, the result of probing the connection. C servers report an aborted
     // transaction only once, in the original error, so the probe alone would miss it.
     if (fate === 'aborted' || (isAbort(error) && !hasCommit)) this.#abort(abortedBy(error));
     else {

@@ -115,7 +115,7 @@ export class WireSession implements LinkUser {
       const { described } = await session.#receive('database');
       session.#supportsBatches = (described & supportedFlag.batches) !== 0;
       if ((described & supportedFlag.toldState) !== 0) return session;
-      throw DqliteError.of('unrecognizedSchema', 'the leader runs C dqlite or an older dqlited');
+      throw DqliteError.of('unrecognizedSchema', 'the leader runs C dqlite');
     } catch (error) {
       session.close();
       throw error;
