@@ -33,6 +33,10 @@ const openFlagTable = {
     bit: 36,
     doc: 'Asks whether the server supports `batch`, and has no other effect.',
   },
+  replaces: {
+    bit: 37,
+    doc: 'The server first closes the database that the connection has open, which rolls back its transaction and discards its statements, settings and temporary tables.',
+  },
 } as const satisfies Record<string, OpenFlagRow>;
 
 /** The flags as bit masks. Combine them with `|`. */
@@ -41,6 +45,7 @@ export const openFlag = {
   describedRows: 1n << BigInt(openFlagTable.describedRows.bit),
   readsAnywhere: 1n << BigInt(openFlagTable.readsAnywhere.bit),
   toldState: 1n << BigInt(openFlagTable.toldState.bit),
+  replaces: 1n << BigInt(openFlagTable.replaces.bit),
   batches: 1n << BigInt(openFlagTable.batches.bit),
 } as const;
 

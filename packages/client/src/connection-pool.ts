@@ -2,9 +2,13 @@ import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Connection } from '../../../src/wire/connection.ts';
 import { type Deadline, pause, untilAborted } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
+import { Waiters } from './waiters.ts';
 
-/** Connects to a server and opens the database. */
-export type OpenConnection = (signal: AbortSignal | undefined) => Promise<DatabaseConnection>;
+/** Connects to a server, and opens the database if one is named. */
+export type OpenConnection = (
+  signal: AbortSignal | undefined,
+  database: string | undefined,
+) => Promise<DatabaseConnection>;
 
 /** A connection that has been idle for this long is tested before it is used. */
 export const trustedMs = 1000;
@@ -12,18 +16,18 @@ export const trustedMs = 1000;
 const slowPingMs = 300;
 
 /**
- * A pool of connections to one database. Each call has exclusive use of a connection while it runs,
- * and waiting calls are served in FIFO order. Closed connections are replaced on demand.
+ * A pool of connections. Each call has exclusive use of a connection while it runs, and waiting calls
+ * are served in FIFO order. Closed connections are replaced on demand. Once the pool is full, a call
+ * for another database takes over the connection that has been idle longest.
  */
 export class ConnectionPool {
   /** Called whenever a connection is acquired. */
   onUse: () => void = () => {};
-  readonly #openConnection: OpenConnection;
+  readonly openConnection: OpenConnection;
   readonly #limit: number;
   readonly #idle: DatabaseConnection[] = [];
   readonly #inUse = new Set<DatabaseConnection>();
-  /** The calls that are waiting for a connection to be released. */
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiters = new Waiters();
   #opening = 0;
   /** When a connection last came back closed. Whatever broke it may have broken the idle ones too. */
   #lostAt = 0;
@@ -31,7 +35,7 @@ export class ConnectionPool {
 
   /** @param limit the maximum number of open connections */
   constructor(openConnection: OpenConnection, limit: number) {
-    this.#openConnection = openConnection;
+    this.openConnection = openConnection;
     this.#limit = limit;
   }
 
@@ -77,17 +81,27 @@ export class ConnectionPool {
     );
   }
 
-  /** Returns a connection for the caller's exclusive use until it calls `release`. */
-  async acquire(deadline: Deadline | undefined): Promise<DatabaseConnection> {
+  /**
+   * Returns a connection for the caller's exclusive use until it calls `release`.
+   * @param database undefined for requests that need no open database
+   * @param session with `fresh`, the connection has no settings or tables from an earlier use
+   */
+  async acquire(
+    deadline: Deadline | undefined,
+    database: string | undefined,
+    session?: 'fresh',
+  ): Promise<DatabaseConnection> {
     for (;;) {
-      const connection = this.#takeIdle();
-      if (connection !== undefined) {
-        this.#use(connection);
-        if (!this.#isSuspect(connection)) return connection;
-        if (await this.#passesTest(connection, deadline)) return connection;
-        this.#inUse.delete(connection);
-      } else if (this.#hasRoom) return this.#use(await this.#open(deadline));
-      else await this.#oneReleased(deadline);
+      const idle = this.#takeIdle(database);
+      if (idle !== undefined) {
+        this.#use(idle);
+        const works = !this.#isSuspect(idle) || (await this.#passesTest(idle, deadline));
+        if (works && idle.database === database && session === undefined) return idle;
+        const moved = works ? await idle.reopen(database, deadline) : undefined;
+        this.#inUse.delete(idle);
+        if (moved !== undefined) return this.#use(moved);
+      } else if (this.#hasRoom) return this.#use(await this.#open(deadline, database));
+      else await this.#waiters.wait(deadline);
     }
   }
 
@@ -113,14 +127,15 @@ export class ConnectionPool {
    */
   async acquireNew(
     deadline: Deadline | undefined,
+    database: string,
     keepsIdle: boolean,
   ): Promise<DatabaseConnection> {
     for (;;) {
-      const idle = this.#takeIdle();
+      const idle = this.#takeIdle(database);
       if (idle !== undefined && keepsIdle) this.#idle.push(idle);
       else idle?.close();
-      if (this.#hasRoom) return this.#use(await this.#open(deadline));
-      await this.#oneReleased(deadline);
+      if (this.#hasRoom) return this.#use(await this.#open(deadline, database));
+      await this.#waiters.wait(deadline);
     }
   }
 
@@ -138,24 +153,26 @@ export class ConnectionPool {
     if (this.#closed) connection.close();
     if (connection.usable) this.#idle.push(connection);
     else this.#lostAt = performance.now();
-    this.#waiting.shift()?.();
+    this.#waiters.wakeOne();
   }
 
   /** Closes all connections, including those in use. */
   close(): void {
     this.#closed = true;
     for (const connection of [...this.#idle.splice(0), ...this.#inUse]) connection.close();
-    for (const wake of this.#waiting.splice(0)) wake();
+    this.#waiters.wakeAll();
   }
 
   get #hasRoom(): boolean {
     return this.#inUse.size + this.#opening < this.#limit;
   }
 
-  #takeIdle(): DatabaseConnection | undefined {
+  #takeIdle(database: string | undefined): DatabaseConnection | undefined {
     if (this.#closed) throw new ClientError('misuse', 'the client was closed');
     for (;;) {
-      const connection = this.#idle.pop();
+      const at = this.#idle.findLastIndex((idle) => idle.database === database);
+      if (at < 0 && this.#idle.length + this.#inUse.size + this.#opening < this.#limit) return;
+      const [connection] = this.#idle.splice(Math.max(at, 0), 1);
       if (connection === undefined || connection.usable) return connection;
     }
   }
@@ -180,7 +197,7 @@ export class ConnectionPool {
   async #closeIfOvertaken(connection: DatabaseConnection, answered: AbortSignal): Promise<void> {
     while (!answered.aborted) {
       const fresh = await pause(slowPingMs, answered)
-        .then(() => this.#openConnection(answered))
+        .then(() => this.openConnection(answered, connection.database))
         .catch(() => undefined);
       fresh?.close();
       if (fresh === undefined || answered.aborted) continue;
@@ -197,32 +214,18 @@ export class ConnectionPool {
     return connection;
   }
 
-  async #open(deadline: Deadline | undefined): Promise<DatabaseConnection> {
+  async #open(
+    deadline: Deadline | undefined,
+    database: string | undefined,
+  ): Promise<DatabaseConnection> {
     this.#opening += 1;
     try {
-      return await this.#openConnection(deadline?.signal);
+      return await this.openConnection(deadline?.signal, database);
     } catch (error) {
-      this.#waiting.shift()?.();
+      this.#waiters.wakeOne();
       throw error;
     } finally {
       this.#opening -= 1;
-    }
-  }
-
-  async #oneReleased(deadline: Deadline | undefined): Promise<void> {
-    let wake = (): void => {};
-    const released = new Promise<void>((resolve) => {
-      wake = resolve;
-    });
-    this.#waiting.push(wake);
-    try {
-      await untilAborted(released, deadline);
-    } catch (error) {
-      const at = this.#waiting.indexOf(wake);
-      // This call was aborted just as it was woken, so pass the wakeup on to the next waiter.
-      if (at < 0) this.#waiting.shift()?.();
-      else this.#waiting.splice(at, 1);
-      throw error;
     }
   }
 }

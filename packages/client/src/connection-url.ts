@@ -1,7 +1,7 @@
 import { ClientError } from '../../../src/wire/client-error.ts';
 import { readTlsFiles } from '../../../src/wire/tls.ts';
 import type { TlsOptions } from '../../../src/wire/tls-options.ts';
-import type { ConnectOptions } from './options.ts';
+import type { ClusterOptions, ConnectOptions } from './options.ts';
 
 const urlForm = 'dqlite://HOST:PORT,HOST:PORT/DATABASE';
 
@@ -27,8 +27,21 @@ const readers: {
  * @throws ClientError `misuse` if the URL is invalid
  */
 export function toOptions(url: string, options: Partial<ConnectOptions>): ConnectOptions {
+  const { database, ...given } = parseUrl(url);
+  if (database === '') throw new ClientError('misuse', `a database URL has the form ${urlForm}`);
+  return { database, ...given, ...options };
+}
+
+/** Like `toOptions`, for a URL without a database. */
+export function clusterOptionsOf(url: string, options: Partial<ClusterOptions>): ClusterOptions {
+  const { database, ...given } = parseUrl(url);
+  if (database !== '') throw new ClientError('misuse', 'the URL of a cluster names no database');
+  return { ...given, ...options };
+}
+
+function parseUrl(url: string): ConnectOptions {
   // The built-in `URL` class cannot parse a list of hosts.
-  const match = /^dqlite:\/\/(?:([^@/?]*)@)?([^/?]+)\/([^/?]+)(?:\?(.*))?$/.exec(url);
+  const match = /^dqlite:\/\/(?:([^@/?]*)@)?([^/?]+)(?:\/([^/?]*))?(?:\?(.*))?$/.exec(url);
   if (match === null) throw new ClientError('misuse', `a database URL has the form ${urlForm}`);
   const [, login, hosts = '', database = '', query = ''] = match;
   const given: Record<string, unknown> = {};
@@ -53,7 +66,6 @@ export function toOptions(url: string, options: Partial<ConnectOptions>): Connec
     servers: hosts.split(','),
     database: decodeURIComponent(database),
     ...given,
-    ...options,
   };
 }
 

@@ -56,13 +56,17 @@ export interface OpenOptions {
 export class DatabaseConnection {
   /** False for C dqlite, and for releases before 0.8.0. */
   readonly supportsBatches: boolean;
+  /** Undefined for a connection that only manages databases. */
+  readonly database: string | undefined;
   readonly #connection: Connection;
-  readonly #hasDeclaredTypes: boolean;
+  readonly #options: OpenOptions;
   /** An LRU cache of prepared statement ids, keyed by SQL text. The most recently used is last. */
   readonly #statements = new Map<string, number>();
   #statementBytes = 0;
   #busy = false;
   #isShared = false;
+  /** Whether `reopen` has passed the connection on to another session. */
+  #isReplaced = false;
   #usedAt = performance.now();
 
   /**
@@ -71,32 +75,71 @@ export class DatabaseConnection {
    */
   static async open(
     connection: Connection,
-    database: string,
-    signal?: AbortSignal,
-    { declaredTypes, reads, textsWithNul }: OpenOptions = {},
+    database: string | undefined,
+    signal?: Limit,
+    options: OpenOptions = {},
+    moreFlags = 0n,
   ): Promise<DatabaseConnection> {
+    if (database === undefined) return new DatabaseConnection(connection, database, options, 0);
+    const { declaredTypes, reads, textsWithNul } = options;
     const filename = nameOfText(database);
     const plain = openFlag.plainValues | (textsWithNul === true ? openFlag.describedRows : 0n);
     const values = declaredTypes === true ? openFlag.describedRows : plain;
     const flags = values | openFlag.batches | (reads === undefined ? 0n : openFlag.readsAnywhere);
     try {
-      const request = { kind: 'open', filename, flags, vfs: '' } as const;
+      const request = { kind: 'open', filename, flags: flags | moreFlags, vfs: '' } as const;
       const { described } = await connection.ask(request, 'database', signal);
       const { maxStalenessMs = 0 } = reads ?? {};
       if (maxStalenessMs > 0) {
         await connection.ask({ kind: 'accept', maxStalenessMs, atLeast: 0 }, 'empty', signal);
       }
-      return new DatabaseConnection(connection, declaredTypes === true, described);
+      return new DatabaseConnection(connection, database, options, described);
     } catch (error) {
       connection.close();
       throw error;
     }
   }
 
-  private constructor(connection: Connection, hasDeclaredTypes: boolean, supported: number) {
+  private constructor(
+    connection: Connection,
+    database: string | undefined,
+    options: OpenOptions,
+    supported: number,
+  ) {
     this.supportsBatches = (supported & supportedFlag.batches) !== 0;
     this.#connection = connection;
-    this.#hasDeclaredTypes = hasDeclaredTypes;
+    this.database = database;
+    this.#options = options;
+  }
+
+  /**
+   * Ends this session and starts a new one on the same connection, which saves leader discovery, the
+   * TLS handshake and the login. If that is impossible, as with a server older than 0.8.0, this closes
+   * the connection and returns undefined.
+   */
+  async reopen(
+    database: string | undefined,
+    limit: Limit,
+  ): Promise<DatabaseConnection | undefined> {
+    this.#isReplaced = true;
+    if (database === undefined) return void this.close();
+    const { replaces } = openFlag;
+    return DatabaseConnection.open(
+      this.#connection,
+      database,
+      limit,
+      this.#options,
+      replaces,
+    ).catch(() => undefined);
+  }
+
+  /** Sends a request that is not SQL, and returns its single response. */
+  ask<K extends Response['kind']>(
+    request: Request,
+    kind: K,
+    limit?: Limit,
+  ): Promise<ResponseOf<K>> {
+    return this.#single(request, kind, limit);
   }
 
   /**
@@ -152,7 +195,7 @@ export class DatabaseConnection {
 
   /** False once the connection is closed. */
   get usable(): boolean {
-    return !this.#connection.closed;
+    return !this.#connection.closed && !this.#isReplaced;
   }
 
   /** Runs all statements in `sql`, none of which may return rows. */
@@ -338,11 +381,13 @@ export class DatabaseConnection {
   #rowsOf(response: Response): RowBatch {
     if (response.kind !== 'describedRows') return this.#connection.expect(response, 'rows').batch;
     const { batch: described } = response;
-    if (this.#hasDeclaredTypes) return withDeclaredTypes(described);
+    if (this.#options.declaredTypes === true) return withDeclaredTypes(described);
     return { ...described, columns: described.columns.map(({ name }) => name) };
   }
 
   #send(request: Request): void {
+    // The request would reach another database.
+    if (this.#isReplaced) throw new ClientError('misuse', 'the connection was closed');
     if (this.#busy && !this.#isShared) {
       const advice = 'await it, or read all of its rows';
       throw new ClientError('misuse', `the previous statement is still running: ${advice}`);

@@ -2,20 +2,17 @@ import { EventEmitter } from 'node:events';
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { BusyError, ClientError, SqlError } from '../../../src/wire/client-error.ts';
 import { Deadline, earlierOf } from '../../../src/wire/deadline.ts';
-import { ServerList } from '../../../src/wire/leader.ts';
-import { type Dial, dialWithLogin, dialWithNode, whenReady } from '../../../src/wire/socket.ts';
-import { dialWithTls } from '../../../src/wire/tls.ts';
 import { Batch } from './batch.ts';
 import type { AnyTables, Commit, CommitPart } from './commit.ts';
-import { ConnectionPool } from './connection-pool.ts';
 import { toOptions } from './connection-url.ts';
 import { DeadlineRollback } from './deadline-rollback.ts';
 import { type Effects, effectsOfText } from './effects.ts';
 import { commitsOf, partsOf } from './feed.ts';
 import { type FirstRows, type RowBatch, takeBatches, whenEnded } from './first-rows.ts';
+import { Links } from './links.ts';
 import { liveRows } from './live-results.ts';
 import { OneSession } from './one-session.ts';
-import { onAnyServer, onLeader } from './open-connection.ts';
+import { onAnyServer } from './open-connection.ts';
 import type {
   CallOptions,
   ChangesOptions,
@@ -26,6 +23,7 @@ import type {
 } from './options.ts';
 import { Outcomes, type WriteId } from './outcomes.ts';
 import { bound } from './parameters.ts';
+import type { Pool } from './pool-share.ts';
 import { type Call, Queries } from './queries.ts';
 import { Readers } from './readers.ts';
 import { ReservedSession } from './reserved-session.ts';
@@ -35,14 +33,11 @@ import { inTransaction, type Outcome, withoutWrites } from './run-transaction.ts
 import { SeparateCalls } from './separate-calls.ts';
 import { SharedReads } from './shared-reads.ts';
 import type { Loan, Sharing } from './sharing.ts';
-import { SilenceMonitor } from './silence-monitor.ts';
 import type { Sql } from './sql.ts';
 import type { Statement } from './statement.ts';
-import { Subscriptions } from './subscriptions.ts';
 import type { Transaction } from './transaction.ts';
 import type { Parameters } from './values.ts';
 
-const defaultTimeoutMs = 30_000;
 const defaultConnections = 4;
 /** SQLite's result codes for a full disk and for an out-of-range parameter index. */
 const sqliteFull = 13;
@@ -75,9 +70,12 @@ export async function connect(
  * until the deadline. A request that may have been executed is never retried.
  */
 export class Database extends Queries {
-  readonly #pool: ConnectionPool;
+  readonly #name: string;
+  readonly #links: Links;
+  /** Whether the links belong to a `Cluster`. */
+  readonly #isShared: boolean;
+  readonly #pool: Pool;
   readonly #sharing: Sharing;
-  readonly #silence: SilenceMonitor;
   /**
    * The pool of read-only connections, which may be to any server in the cluster. Undefined if all
    * reads go to the leader.
@@ -85,11 +83,9 @@ export class Database extends Queries {
   readonly #readers: Readers | undefined;
   /**
    * Pipelines concurrent reads on one connection to the leader. Undefined if reads are spread
-   * across all servers instead (`readFrom: 'all'`).
+   * across all servers instead (`readFrom: 'all'`), or the pool is shared.
    */
   readonly #sharedReads: SharedReads | undefined;
-  readonly #subscriptions: Subscriptions;
-  readonly #timeoutMs: number;
   readonly #events = new EventEmitter<DatabaseEvents>();
   /**
    * Finds out whether a write was executed when its response is lost. Undefined unless the
@@ -97,42 +93,29 @@ export class Database extends Queries {
    */
   readonly #outcomes: Outcomes | undefined;
 
-  constructor(options: ConnectOptions) {
+  constructor(options: ConnectOptions);
+  /** @internal */
+  constructor(options: ConnectOptions, shared: { links: Links; pool: Pool });
+  constructor(options: ConnectOptions, shared?: { links: Links; pool: Pool }) {
     super({ integers: options.integers ?? 'mixed', declaredTypes: options.declaredTypes === true });
     const { declaredTypes } = this.reading;
-    const { connections = defaultConnections, database, inProcess } = options;
-    const { authToken, tls } = options;
-    const { password = '', user } =
-      authToken === undefined ? options : { user: '', password: authToken };
-    const remote = tls === undefined ? dialWithNode : dialWithTls(dialWithNode, tls);
-    const nearest: Dial = (endpoint, how) => {
-      const socket = inProcess?.(endpoint);
-      return socket === undefined ? remote(endpoint, how) : whenReady(socket, how.signal);
-    };
-    const any = inProcess === undefined ? remote : nearest;
-    const dial = user === undefined ? any : dialWithLogin(any, { user, password });
-    const servers = new ServerList(options.servers, dial);
+    const { connections = defaultConnections, database } = options;
+    if (typeof database !== 'string') throw new ClientError('misuse', 'a database needs a name');
     const newLeader = (address: string) => void this.#events.emit('leader', address);
-    const openConnection = onLeader(servers, database, { declaredTypes }, newLeader);
-    this.#pool = new ConnectionPool(openConnection, connections);
-    this.#sharing = connections === 1 ? new OneSession() : new SeparateCalls();
-    this.#silence = SilenceMonitor.ofLeader(this.#pool, servers);
-    if (options.readFrom !== 'all') this.#sharedReads = new SharedReads(openConnection);
-    else {
-      const reads = { maxStalenessMs: options.maxStalenessMs ?? 0 };
-      const openReader = onAnyServer(servers, database, { declaredTypes, reads });
-      this.#readers = new Readers(openReader, connections, servers);
-    }
-    this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
-    // Start at a random server, so that clients spread their subscriptions across the cluster.
-    const first = Math.floor(Math.random() * options.servers.length);
-    this.#subscriptions = new Subscriptions({
-      addresses: () => servers.inTurn(first),
-      database,
-      dial: servers.dial,
-      timeoutMs: this.#timeoutMs,
-    });
+    this.#name = database;
+    this.#links = shared?.links ?? new Links(options, connections, newLeader);
+    this.#isShared = shared !== undefined;
+    const { pool, servers } = this.#links;
+    this.#pool = shared?.pool ?? pool;
+    this.#sharing = connections === 1 && !this.#isShared ? new OneSession() : new SeparateCalls();
     this.#outcomes = options.exactlyOnce === true ? new Outcomes() : undefined;
+    // Connections of its own would exceed the bound of a shared pool.
+    if (this.#isShared) return;
+    if (options.readFrom === 'all') {
+      const reads = { maxStalenessMs: options.maxStalenessMs ?? 0 };
+      const openReader = onAnyServer(servers, { declaredTypes, reads });
+      this.#readers = new Readers(openReader, connections, servers);
+    } else this.#sharedReads = new SharedReads((signal) => pool.openConnection(signal, database));
   }
 
   /** Registers an event listener. See `DatabaseEvents`. */
@@ -155,7 +138,7 @@ export class Database extends Queries {
 
   /** Resolves once the database has been opened on the leader. */
   async check(options: CallOptions = {}): Promise<void> {
-    const connection = await this.#pool.acquire(this.#deadline(options));
+    const connection = await this.#pool.acquire(this.#deadline(options), this.#name);
     this.#pool.release(connection);
   }
 
@@ -251,6 +234,7 @@ export class Database extends Queries {
     const whole = Deadline.of(options);
     const connection = await this.#pool.acquireNew(
       this.#deadline(options),
+      this.#name,
       !this.#sharing.areInterchangeable,
     );
     try {
@@ -282,7 +266,8 @@ export class Database extends Queries {
     options: SubscriptionOptions = {},
   ): AsyncGenerator<T[], void> {
     const statement = bound(sql, parameters);
-    return this.#subscriptions.start(
+    return this.#links.subscriptions.start(
+      this.#name,
       options,
       (source) => liveRows(source, statement, this.reading) as AsyncIterable<T[]>,
     );
@@ -296,7 +281,8 @@ export class Database extends Queries {
   changes<Tables extends object = AnyTables>(
     options: ChangesOptions = {},
   ): AsyncGenerator<Commit<Tables>, void> {
-    return this.#subscriptions.start(
+    return this.#links.subscriptions.start(
+      this.#name,
       options,
       (source) => commitsOf(source, options, this.reading) as AsyncIterable<Commit<Tables>>,
     );
@@ -309,7 +295,8 @@ export class Database extends Queries {
   changesInParts<Tables extends object = AnyTables>(
     options: ChangesOptions = {},
   ): AsyncGenerator<CommitPart<Tables>, void> {
-    return this.#subscriptions.start(
+    return this.#links.subscriptions.start(
+      this.#name,
       options,
       (source) => partsOf(source, options, this.reading) as AsyncIterable<CommitPart<Tables>>,
     );
@@ -317,9 +304,7 @@ export class Database extends Queries {
 
   /** Closes all connections. Calls in flight fail, and loops over `live` and `changes` end. */
   close(): void {
-    this.#subscriptions.close();
-    this.#pool.close();
-    this.#silence.stop();
+    if (!this.#isShared) this.#links.close();
     this.#readers?.close();
     this.#sharedReads?.close();
   }
@@ -434,7 +419,7 @@ export class Database extends Queries {
     mayRepeat = () => true,
   ): Promise<T> {
     for (let attempt = 1; ; attempt++) {
-      const connection = await this.#pool.acquire(deadline);
+      const connection = await this.#pool.acquire(deadline, this.#name);
       let loan: Loan | undefined;
       let failure: unknown;
       try {
@@ -476,8 +461,8 @@ export class Database extends Queries {
       // Without a pool of read connections, avoid an `await` before `#pool.acquire`. The connection
       // is then acquired synchronously, so the next call already sees that the pool is busy, which
       // is what makes it consider pipelining.
-      const reader = readers && (await readers.acquire(deadline));
-      const connection = reader ?? (await this.#pool.acquire(deadline));
+      const reader = readers && (await readers.acquire(deadline, this.#name));
+      const connection = reader ?? (await this.#pool.acquire(deadline, this.#name));
       const pool = reader === undefined ? this.#pool : this.#readers;
       const startedAt = performance.now();
       let loan: Loan | undefined;
@@ -501,7 +486,7 @@ export class Database extends Queries {
     }
   }
 
-  #deadline({ signal, timeoutMs = this.#timeoutMs }: CallOptions): Deadline | undefined {
+  #deadline({ signal, timeoutMs = this.#links.timeoutMs }: CallOptions): Deadline | undefined {
     return Deadline.of({ signal, timeoutMs });
   }
 }

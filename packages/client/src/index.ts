@@ -15,6 +15,7 @@ export {
   SubscriptionError,
 } from '../../../src/wire/client-error.ts';
 export type { TlsOptions } from '../../../src/wire/tls-options.ts';
+export { Cluster, connectCluster } from './cluster.ts';
 export type {
   AnyTables,
   Change,
@@ -31,6 +32,7 @@ export { type LibsqlClient, libsqlClient } from './libsql-client.ts';
 export type {
   CallOptions,
   ChangesOptions,
+  ClusterOptions,
   ConnectOptions,
   DatabaseEvents,
   SubscriptionOptions,
@@ -38,6 +40,7 @@ export type {
 } from './options.ts';
 export type { ReservedSession } from './reserved-session.ts';
 export type { Row, Rows } from './rows.ts';
+export { signToken, type TokenOptions } from './sign-token.ts';
 export { type Sql, type SqlPart, sql } from './sql.ts';
 export type { RunResult, Statement } from './statement.ts';
 export type { Transaction } from './transaction.ts';

@@ -19,12 +19,11 @@ const openMs = 2000;
  */
 export function onLeader(
   servers: ServerList,
-  database: string,
   options: OpenOptions,
   onNew: (address: string) => void,
 ): OpenConnection {
   let leader: string | undefined;
-  return async (signal) => {
+  return async (signal, database) => {
     const opened = await openAtLeader(servers, database, options, signal);
     if (leader !== opened.address) onNew(opened.address);
     leader = opened.address;
@@ -38,7 +37,7 @@ export function onLeader(
  */
 async function openAtLeader(
   servers: ServerList,
-  database: string,
+  database: string | undefined,
   options: OpenOptions,
   signal: AbortSignal | undefined,
 ): Promise<DatabaseConnection> {
@@ -55,12 +54,8 @@ async function openAtLeader(
 }
 
 /** Returns a function that opens read connections, each to a random server. */
-export function onAnyServer(
-  servers: ServerList,
-  database: string,
-  options: OpenOptions,
-): OpenConnection {
-  return async (signal) => {
+export function onAnyServer(servers: ServerList, options: OpenOptions): OpenConnection {
+  return async (signal, database) => {
     const limit = eitherOf(signal, AbortSignal.timeout(openMs));
     const connection = await connectToAny(servers, limit);
     return DatabaseConnection.open(connection, database, limit, options);

@@ -64,6 +64,16 @@ export interface ConnectOptions {
   readonly inProcess?: ((endpoint: Endpoint) => Socket | undefined) | undefined;
 }
 
+/** Options for `connectCluster`. */
+export interface ClusterOptions
+  extends Omit<ConnectOptions, 'database' | 'readFrom' | 'maxStalenessMs'> {
+  /**
+   * The size of the connection pool that all databases share. Each may use a quarter of it, or 4
+   * connections if that is more. Default: 32.
+   */
+  readonly connections?: number;
+}
+
 /** The events that a `Database` emits. */
 export interface DatabaseEvents {
   /** Emitted when the client connects to a new leader, including the first. */

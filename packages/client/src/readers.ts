@@ -25,10 +25,13 @@ export class Readers {
    * Returns a read connection, or undefined if the read must go to the leader.
    * @throws ClientError if the call has timed out or been aborted, or the client is closed
    */
-  async acquire(deadline: Deadline | undefined): Promise<DatabaseConnection | undefined> {
+  async acquire(
+    deadline: Deadline | undefined,
+    database: string,
+  ): Promise<DatabaseConnection | undefined> {
     if (performance.now() < this.#pausedUntil) return undefined;
     try {
-      return await this.#pool.acquire(deadline);
+      return await this.#pool.acquire(deadline, database);
     } catch (error) {
       const isOver = error instanceof ClientError && error.code === 'misuse';
       if (isOver || deadline?.hasPassed === true) throw error;

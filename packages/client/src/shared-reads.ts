@@ -2,7 +2,6 @@ import { textCache } from '../../../src/base/text-cache.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { SqlError } from '../../../src/wire/client-error.ts';
 import { Alarm, type Deadline } from '../../../src/wire/deadline.ts';
-import type { OpenConnection } from './connection-pool.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { FirstRows } from './first-rows.ts';
 
@@ -28,7 +27,7 @@ const quickTextsBytes = 256 * 1024;
  * are retried through the pool, which is safe because they are read-only.
  */
 export class SharedReads {
-  readonly #openConnection: OpenConnection;
+  readonly #openConnection: (signal: AbortSignal) => Promise<DatabaseConnection>;
   /** The SQL of the queries that were quick. */
   readonly #quick = textCache<true>(quickTextsBytes);
   readonly #alarm = new Alarm(() => this.#connection?.close());
@@ -37,7 +36,7 @@ export class SharedReads {
   #isClosed = false;
   #inFlight = 0;
 
-  constructor(openConnection: OpenConnection) {
+  constructor(openConnection: (signal: AbortSignal) => Promise<DatabaseConnection>) {
     this.#openConnection = openConnection;
   }
 

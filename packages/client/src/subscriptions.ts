@@ -3,13 +3,13 @@ import { errorOfSignal } from '../../../src/wire/deadline.ts';
 import type { SubscriptionOptions } from './options.ts';
 import type { Source } from './subscription.ts';
 
-/** Tracks the active subscriptions of a `Database`. */
+/** Tracks the active subscriptions of a client. */
 export class Subscriptions {
-  readonly #source: Omit<Source, 'signal'>;
+  readonly #source: Omit<Source, 'database' | 'signal'>;
   readonly #running = new Set<AbortController>();
   #isClosed = false;
 
-  constructor(source: Omit<Source, 'signal'>) {
+  constructor(source: Omit<Source, 'database' | 'signal'>) {
     this.#source = source;
   }
 
@@ -18,11 +18,12 @@ export class Subscriptions {
    * without an error when the database is closed.
    */
   start<T>(
+    database: string,
     options: SubscriptionOptions,
     produce: (source: Source) => AsyncIterable<T>,
   ): AsyncGenerator<T, void> {
     const ending = new AbortController();
-    const items = this.#run(options, ending, produce);
+    const items = this.#run(database, options, ending, produce);
     const finish = items.return.bind(items);
     // Abort first, because a generator's `return` waits for the pending item, which may never
     // arrive.
@@ -39,6 +40,7 @@ export class Subscriptions {
   }
 
   async *#run<T>(
+    database: string,
     { signal, timeoutMs = this.#source.timeoutMs }: SubscriptionOptions,
     ending: AbortController,
     produce: (source: Source) => AsyncIterable<T>,
@@ -49,7 +51,7 @@ export class Subscriptions {
     this.#running.add(ending);
     try {
       signal?.throwIfAborted();
-      yield* produce({ ...this.#source, signal: ending.signal, timeoutMs });
+      yield* produce({ ...this.#source, database, signal: ending.signal, timeoutMs });
     } catch (error) {
       if (signal?.aborted === true) throw errorOfSignal(signal);
       if (!ending.signal.aborted) throw error;

@@ -137,7 +137,7 @@ export class Session implements MemoryHolder, Requester {
     try {
       checkDatabase(identity, open.name);
     } catch (error) {
-      this.#dropDatabase()?.close();
+      this.closeDatabase();
       throw error;
     }
     open.restrict(readerOf(identity, open.name));
@@ -179,6 +179,11 @@ export class Session implements MemoryHolder, Requester {
       accepted: () => this.accepted,
       cancelled: () => this.input.cancelled(),
     });
+  }
+
+  /** Closes the session's database, if it has one, and rolls back its transaction. */
+  closeDatabase(): void {
+    this.#dropDatabase()?.close();
   }
 
   /**
@@ -426,7 +431,7 @@ export class Session implements MemoryHolder, Requester {
       }
       // The rollback failed, so close the SQL connection, which also discards the transaction.
       errorOf(error, open, this.shared.engine);
-      this.#dropDatabase()?.close();
+      this.closeDatabase();
     }
   }
 }

@@ -1,0 +1,107 @@
+import { textCache } from '../../../src/base/text-cache.ts';
+import { Deadline } from '../../../src/wire/deadline.ts';
+import { clusterOptionsOf } from './connection-url.ts';
+import { Database } from './database.ts';
+import type { DatabaseConnection } from './database-connection.ts';
+import { Links } from './links.ts';
+import type { CallOptions, ClusterOptions } from './options.ts';
+import { PoolShare } from './pool-share.ts';
+import { isLeaderGone, notExecuted, pauseAfter, shouldRetry } from './retry.ts';
+
+const defaultConnections = 32;
+/** One database may use this share of the connections, or the minimum if that is more. */
+const perDatabase = { share: 1 / 4, min: 4 } as const;
+/** The memory for the `Database` objects that are kept for reuse. An evicted one keeps working. */
+const keptDatabases = { totalBytes: 16 * 1024 ** 2, bytesEach: 1500 } as const;
+
+/**
+ * Connects to the leader of a cluster, for an application that uses many databases.
+ * @param where a URL such as `dqlite://10.0.0.1:9001,10.0.0.2:9001`, or an options object
+ * @param options additional options, if `where` is a URL
+ */
+export async function connectCluster(
+  where: string | ClusterOptions,
+  options: Partial<ClusterOptions> = {},
+): Promise<Cluster> {
+  const cluster = new Cluster(typeof where === 'string' ? clusterOptionsOf(where, options) : where);
+  try {
+    await cluster.check();
+    return cluster;
+  } catch (error) {
+    cluster.close();
+    throw error;
+  }
+}
+
+/** A client for any number of a cluster's databases, which share one pool of connections. */
+export class Cluster {
+  readonly #options: ClusterOptions;
+  readonly #links: Links;
+  readonly #connectionsEach: number;
+  readonly #databases = textCache<Database>(
+    keptDatabases.totalBytes,
+    () => keptDatabases.bytesEach,
+  );
+
+  constructor(options: ClusterOptions) {
+    const { connections = defaultConnections } = options;
+    this.#options = options;
+    this.#links = new Links(options, connections);
+    this.#connectionsEach = Math.max(perDatabase.min, Math.floor(connections * perDatabase.share));
+  }
+
+  /**
+   * Returns a database, without any request. It holds no connection of its own, so closing it does
+   * nothing.
+   */
+  database(name: string): Database {
+    let database = this.#databases.get(name);
+    if (database === undefined) {
+      const pool = new PoolShare(this.#links.pool, this.#connectionsEach);
+      database = new Database({ ...this.#options, database: name }, { links: this.#links, pool });
+      this.#databases.set(name, database);
+    }
+    return database;
+  }
+
+  /** Resolves once the leader has accepted a connection. */
+  check(options: CallOptions = {}): Promise<void> {
+    return this.#onLeader(options, 'repeatable', async () => {});
+  }
+
+  /** Closes all connections. Calls in flight fail, and loops over `live` and `changes` end. */
+  close(): void {
+    this.#links.close();
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+  }
+
+  /** Calls `send` on the leader, and again on the next one if that is safe. */
+  async #onLeader<T>(
+    { signal, timeoutMs = this.#links.timeoutMs }: CallOptions,
+    safety: 'repeatable' | 'once',
+    send: (connection: DatabaseConnection, deadline: Deadline | undefined) => Promise<T>,
+  ): Promise<T> {
+    const deadline = Deadline.of({ signal, timeoutMs });
+    const { pool } = this.#links;
+    for (let attempt = 1; ; attempt++) {
+      const connection = await pool.acquire(deadline, undefined);
+      let failure: unknown;
+      try {
+        return await send(connection, deadline);
+      } catch (error) {
+        failure = safety === 'repeatable' ? notExecuted(error) : error;
+      } finally {
+        pool.release(connection, isLeaderGone(failure));
+      }
+      if (!shouldRetry(failure)) throw failure;
+      await pauseAfter(attempt, failure, deadline);
+    }
+  }
+}
