@@ -11,6 +11,7 @@ import { addDemoCommand } from './commands/demo.ts';
 import { addDoctorCommand } from './commands/doctor.ts';
 import { addDumpCommand } from './commands/dump.ts';
 import { addExplainCommand } from './commands/explain.ts';
+import { addFollowCommand } from './commands/follow.ts';
 import { addHealthCommand } from './commands/health.ts';
 import { addHistoryCommand } from './commands/history.ts';
 import { addImportCommand } from './commands/import.ts';
@@ -42,6 +43,7 @@ export function createProgram(terminal: Terminal, version: string): Command {
   program.commandsGroup('Work with data:');
   addSqlCommand(program, terminal);
   addRunCommand(program, terminal);
+  addFollowCommand(program, terminal);
   addWatchCommand(program, terminal);
   addImportCommand(program, terminal);
   addDumpCommand(program, terminal);

@@ -158,12 +158,10 @@ export type Operations = {
   [Q in keyof Table]: Table[Q] extends OperationRow<infer G, infer R> ? Run<G, R> : never;
 };
 
-/**
- * The status of a client, which is either an SQL session or a subscription. A subscription is a
- * live query if `sql` is set, and a change feed otherwise.
- */
+/** The status of a client, which is either an SQL session or a subscription. */
 export type ClientStatus = Omit<SessionStatus, 'doing'> & {
   readonly doing: SessionStatus['doing'] | 'subscription';
+  readonly subscription?: keyof SubscriptionCounts;
 };
 
 /** The outcome of resetting the statement statistics. */
@@ -176,11 +174,12 @@ export type StatementReset = Pick<StatementReport, 'unanswered'> & {
 export type Killed = Interruption | 'subscription';
 
 /**
- * For each kind of subscription (change feeds and live queries), how many are open and how many
- * lines of output have been sent to subscribers.
+ * For each kind of subscription, how many are open and how many lines of output have been sent to
+ * subscribers.
  */
 export type SubscriptionCounts = {
   readonly changes: { readonly open: number; readonly lines: number };
+  readonly follow: { readonly open: number; readonly lines: number };
   readonly live: {
     readonly open: number;
     readonly lines: number;

@@ -108,7 +108,10 @@ export class Applier {
     const { entry, ticket } = applied;
     // A new term has begun, so the previous leader can no longer complete a transaction that it
     // split across several entries. Every server discards such transactions at this same entry.
-    if (entry.term !== this.#term) this.#deps.catalog.dropParts();
+    if (entry.term !== this.#term) {
+      this.#deps.catalog.dropParts();
+      this.#deps.commits.termEnded(this.newestEntry);
+    }
     if (entry.type === 'command') {
       if (ticket === undefined) this.#remote.take(applied);
       else {

@@ -31,6 +31,8 @@ export interface CommitSubscriber {
    * are not reported.
    */
   replaced?(entry: EntryName): void;
+  /** Called with the last entry of a term, before the first entry of the next one is applied. */
+  termEnded?(last: EntryName): void;
   /**
    * Called when the databases reflect exactly the entries up to `index`, so that their state can be
    * compared across servers. It is only called for indexes that are multiples of `dataFingerprintStep`,
@@ -78,6 +80,10 @@ export class CommitStream {
 
   replaced(entry: EntryName): void {
     for (const subscriber of this.#subscribers) subscriber.replaced?.(entry);
+  }
+
+  termEnded(last: EntryName): void {
+    for (const subscriber of this.#subscribers) subscriber.termEnded?.(last);
   }
 
   reached(index: Index): void {

@@ -186,6 +186,7 @@ export class FrontEnds {
       credentials: () => tls?.credentials,
       gateway,
       feeds: this.#modules.replication.feeds,
+      revisions: this.#modules.replication.revisions,
       logger,
       operations,
       invitations,

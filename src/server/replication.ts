@@ -4,6 +4,7 @@ import { labelOf } from '../base/missing-sql.ts';
 import { type StoppableClock, stoppableClock } from '../base/stoppable-clock.ts';
 import type { Trace } from '../base/trace.ts';
 import { Feeds } from '../changes/feed/feeds.ts';
+import { Revisions } from '../changes/pages/revisions.ts';
 import {
   contradictionText,
   markContradiction,
@@ -46,6 +47,7 @@ export interface Replication {
   readonly machine: SqlStateMachine;
   readonly machineClock: StoppableClock;
   readonly feeds: Feeds;
+  readonly revisions: Revisions;
   readonly pageServer: PageServer;
   readonly names: MemberNames;
   readonly raft: RaftThread;
@@ -115,6 +117,11 @@ export async function createReplication(
     freeDiskBytes: () => freeSpaceOf(directory.path)?.freeBytes,
     trace: trace.sql,
   });
+  const revisions = new Revisions(
+    machine,
+    () => members().filter(({ role }) => role === 'voter').length,
+  );
+  machine.commits.subscribe(revisions);
   const feeds = await Feeds.open({
     directory: directory.path,
     retention: { keepMs: config.changesKeep, maxBytes: config.changesMaxSize },
@@ -174,6 +181,7 @@ export async function createReplication(
     machine,
     machineClock,
     feeds,
+    revisions,
     pageServer: new PageServer(machine, machineClock),
     names,
     raft,

@@ -1,9 +1,9 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 import type { DatabaseFile } from '../archive/restore/database-files.ts';
 import type { ReplayedCommit } from '../archive/restore/replay.ts';
-import { writeAll } from '../archive/restore/write-all.ts';
 import type { Pages, Wait } from '../changes/diff/pages.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { writeAll } from '../runtime/process/write-all.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
 import { decodeReuseNote, type TableReuse } from './recording/reuse-note.ts';
 

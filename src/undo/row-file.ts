@@ -1,6 +1,6 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import { writeAll } from '../archive/restore/write-all.ts';
 import { RawText, type SqlValue } from '../changes/diff/change.ts';
+import { writeAll } from '../runtime/process/write-all.ts';
 import { bytesOf } from './literals.ts';
 
 const writeBytes = 1024 ** 2;

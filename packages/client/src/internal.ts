@@ -9,5 +9,5 @@ export { type LiveTable, resultLines, resultTables } from './live-results.ts';
 export type { ChangesOptions } from './options.ts';
 export { notExecuted, partlyExecuted, shouldRetry } from './retry.ts';
 export { SessionState } from './session-state.ts';
-export { basicAuthorization, type Source } from './subscription.ts';
+export { basicAuthorization, connected, linesOf, type Source } from './subscription.ts';
 export { rollBack } from './transaction-probe.ts';

@@ -12,6 +12,7 @@ import { type DeltaGroup, type Page, pageBytes } from '../../protocol/commands.t
 import { DeltaArena } from '../../protocol/delta-arena.ts';
 import { type Checksum, expandDelta } from '../../protocol/page-delta.ts';
 import { loadNativeAddon } from '../../runtime/native/addon.ts';
+import { writeAll } from '../../runtime/process/write-all.ts';
 import { fastestCrc } from '../../storage/disk/fastest-crc.ts';
 import { claimedPageCount, isDeletion } from '../../vfs/page-one.ts';
 import { type DatabaseDigest, digestOf } from '../format/page-digests.ts';
@@ -20,7 +21,6 @@ import { blankFreePages, finishFile } from './finish-file.ts';
 import { PartsFile } from './parts-file.ts';
 import type { ReplayedDatabase } from './replay.ts';
 import type { RestoreSpace } from './restore-space.ts';
-import { writeAll } from './write-all.ts';
 
 const chunkBytes = 256 * pageBytes;
 /** A restore may run beside a server, so its cache takes only a small share of the memory. */

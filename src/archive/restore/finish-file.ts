@@ -1,7 +1,7 @@
 import { fsyncSync, readSync } from 'node:fs';
 import { pageBytes } from '../../protocol/commands.ts';
+import { writeAll } from '../../runtime/process/write-all.ts';
 import { blankPage, unusedPages } from '../../vfs/free-pages.ts';
-import { writeAll } from './write-all.ts';
 
 /** Overwrites the deleted values in the free pages of an open database file. */
 export function blankFreePages(file: number, pageCount: number): void {

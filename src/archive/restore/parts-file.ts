@@ -1,6 +1,6 @@
 import { closeSync, openSync, readSync, rmSync } from 'node:fs';
 import { type Page, pageBytes } from '../../protocol/commands.ts';
-import { writeAll } from './write-all.ts';
+import { writeAll } from '../../runtime/process/write-all.ts';
 
 /** The number of pages per read. */
 const pagesAtOnce = 256;

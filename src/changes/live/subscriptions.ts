@@ -1,7 +1,7 @@
 import type { Shared } from '../../gateway/sessions/shared.ts';
 import type { ClientStatus, SubscriptionCounts } from '../../observe/operations.ts';
 
-/** `changes` for a database's change feed, or `live` for a live query. */
+/** `changes` for a database's change feed, `live` for a live query, or `follow` for its pages. */
 export type SubscriptionKind = keyof SubscriptionCounts;
 
 /** A streaming response that stays open until the client or the server closes it. */
@@ -36,6 +36,7 @@ export class Subscriptions {
   readonly shared: SubscriptionsDependencies['shared'];
   readonly counts = {
     changes: { open: 0, lines: 0 },
+    follow: { open: 0, lines: 0 },
     live: { open: 0, lines: 0, runs: 0, running: 0, waiting: 0, memoryBytes: 0 },
   };
   readonly #nextId: () => number;
@@ -77,6 +78,7 @@ export class Subscriptions {
       user: subscription.user,
       database: subscription.database,
       doing: 'subscription',
+      subscription: subscription.kind,
       forMs: Math.round(clock.now() - since),
       waitsFor: subscription.waitsForClient ? 'its client' : 'changes',
       isRunning: false,

@@ -129,7 +129,8 @@ export function sessionsTable(sessions: readonly ClientStatus[], sqlLength = 60)
   ]);
 }
 
-function textOf({ doing, sql }: ClientStatus): string {
+function textOf({ doing, sql, subscription }: ClientStatus): string {
+  if (subscription === 'follow') return '(dqlited follow)';
   if (doing === 'transaction') return '(a transaction is open)';
   if (doing === 'relay') return '(relayed to the leader)';
   const text = sql?.replaceAll(/\s+/g, ' ');

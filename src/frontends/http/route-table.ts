@@ -3,6 +3,7 @@ import type { Feeds } from '../../changes/feed/feeds.ts';
 import { LiveQueries } from '../../changes/live/live-queries.ts';
 import { maxResultBytes } from '../../changes/live/live-query.ts';
 import type { Subscriptions } from '../../changes/live/subscriptions.ts';
+import type { Revisions } from '../../changes/pages/revisions.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import type { Operations } from '../../observe/operations.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
@@ -34,6 +35,7 @@ import { responseTooLarge } from './sql/response-size.ts';
 import { changesRoutes } from './subscriptions/changes-routes.ts';
 import { withRetryableErrorsAsEvents } from './subscriptions/event-source.ts';
 import { liveRoutes } from './subscriptions/live-routes.ts';
+import { pagesRoute } from './subscriptions/pages-route.ts';
 import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 
 /** The server modules available to route handlers. */
@@ -45,6 +47,7 @@ export interface ServerView {
   /** Returns the certificates that `dial` presents. */
   readonly credentials: () => object | undefined;
   readonly feeds: Feeds;
+  readonly revisions: Revisions;
   readonly gateway: Gateway;
   readonly logger: Logger;
   readonly operations: Operations;
@@ -105,6 +108,7 @@ export function routeTable(
   const forSubscriptions = [
     ...liveRoutes({ queries, sessions, subscriptions }),
     ...changesRoutes({ feeds: server.feeds, shared: gateway.shared, subscriptions }),
+    pagesRoute({ ...server, shared: gateway.shared }),
   ];
   const mayRedirect = config.httpOnMainPort && !config.databaseByHost;
   const witness = { gateway, mayRedirect, waitMs: leaderWaitMs };

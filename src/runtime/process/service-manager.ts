@@ -29,7 +29,7 @@ const notifyTimeoutMs = 5000;
 export function serviceManager(
   variables: NotifyVariables,
   isAlive: () => boolean,
-  logger: Logger,
+  logger: Pick<Logger, 'warn'>,
 ): ServiceManager {
   if (!variables.NOTIFY_SOCKET) return { ready() {}, stopping() {}, close() {} };
   let isMissing = false;

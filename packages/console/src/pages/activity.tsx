@@ -111,10 +111,11 @@ async function end({ id }: Session): Promise<void> {
   }
 }
 
-function Doing({ session: { doing, sql } }: { session: Session }) {
+function Doing({ session: { doing, sql, subscription } }: { session: Session }) {
   if (doing === 'transaction') return <em>open transaction</em>;
   if (doing === 'relay') return <em>relayed to the leader</em>;
-  if (doing === 'subscription' && sql === undefined) return <em>change feed</em>;
+  if (subscription === 'follow') return <em>dqlited follow</em>;
+  if (subscription === 'changes') return <em>change feed</em>;
   return sql === undefined ? <>–</> : <code class="text">{sql}</code>;
 }
 

@@ -1,11 +1,11 @@
 import { closeSync, openSync, readSync, truncateSync } from 'node:fs';
 import { blankFreePages, finishFile } from '../../../archive/restore/finish-file.ts';
 import { PartsFile } from '../../../archive/restore/parts-file.ts';
-import { writeAll } from '../../../archive/restore/write-all.ts';
 import { WireError } from '../../../base/errors.ts';
 import type { Index } from '../../../base/ids.ts';
 import { type DeltaGroup, type Page, pageBytes } from '../../../protocol/commands.ts';
 import { type Checksum, expandDelta } from '../../../protocol/page-delta.ts';
+import { writeAll } from '../../../runtime/process/write-all.ts';
 import { claimedPageCount, isDeletion } from '../../../vfs/page-one.ts';
 
 /**

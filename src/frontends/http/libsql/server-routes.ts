@@ -4,7 +4,7 @@ import type { Route } from '../route.ts';
 import { mountUnderDatabases } from './libsql-routes.ts';
 
 const noReplicas =
-  'dqlited keeps no replicas in files (syncUrl): connect to its URL, or run the embedded server of dqlited/server in your program';
+  'dqlited does not support syncUrl: connect to its URL, and run `dqlited follow NAME FILE` for a local file to read from';
 
 /** The gRPC status for a method that the server doesn't implement. */
 const grpcUnimplemented = '12';
