@@ -46,7 +46,7 @@ const imports = {
   admin: 'formats protocol vfs runtime/native client wire wire/queries',
   'archive/store': '',
   'archive/format': 'archive/store protocol storage',
-  'archive/restore': 'archive/format protocol replica runtime/native storage vfs',
+  'archive/restore': 'runtime/process archive/format protocol replica runtime/native storage vfs',
   'archive/lease': 'archive/format archive/store',
   'archive/writer':
     'archive/format archive/lease archive/restore archive/store protocol raft vfs/checkpoint',
@@ -76,7 +76,8 @@ const imports = {
   'observe/explain': 'protocol runtime/native sql sql-threads',
   'sqlite-bridge': 'protocol runtime/native admin wire wire/queries',
   undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process wire wire/queries',
-  cli: 'undo sql changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
+  follow: 'protocol vfs client wire admin/offline runtime/native runtime/process',
+  cli: 'follow undo sql changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
   'cluster/forming': 'runtime/native protocol storage settings runtime/process wire wire/queries',
   'cluster/scrub':
     'protocol runtime/rpc runtime/process runtime/native storage vfs replica observe wire wire/queries',
@@ -96,10 +97,11 @@ const imports = {
   'observe/metrics': 'gateway/ports runtime/process cluster/consensus observe',
   'runtime/slices': 'formats',
   'frontends/forwarding': 'protocol gateway/ports gateway formats runtime/slices wire',
+  'changes/pages': 'protocol vfs replica',
   'changes/live':
     'protocol vfs replica gateway/ports gateway/sessions frontends/forwarding formats runtime/slices observe',
   'frontends/http':
-    'observe/explain sqlite-file changes/diff changes/feed sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway admin formats security/certificates settings observe frontends/dqlite security/access security/tls wire',
+    'observe/explain sqlite-file changes/diff changes/feed changes/pages sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway admin formats security/certificates settings observe frontends/dqlite security/access security/tls wire',
   kysely: '',
   'archive/thread':
     'protocol runtime/rpc runtime/native vfs replica archive/format archive/restore archive/lease archive/writer runtime/process observe cluster/raft-thread',

@@ -111,7 +111,7 @@ export async function onPostgres(workload: Workload): Promise<Subject> {
  * Repeats a subject's operation for at least `ms`, and returns the CPU time that the client and the
  * servers took for one, in microseconds. Returns NaN if the interface cannot run the operation.
  */
-export async function costUs({ workload, link, servers }: Subject, ms: number): Promise<number> {
+async function costUs({ workload, link, servers }: Subject, ms: number): Promise<number> {
   const usedUs = (): number => {
     const { user, system } = process.cpuUsage();
     return servers.reduce((total, id) => total + preciseCpuTimeUs(id), user + system);

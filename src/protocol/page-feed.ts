@@ -1,5 +1,5 @@
 // The lines of `GET /db/NAME/pages`, from which `dqlited follow` builds its file. See
-// docs/wire-protocol.md.
+// docs/reference/changes.md.
 
 /** The size of a revision, which travels as hexadecimal digits. */
 export const revisionBytes = 16;

@@ -1,4 +1,4 @@
-"""A consumer that knows nothing but docs/guides/exact-copy.md, and its judge.
+"""A consumer that knows nothing but docs/reference/changes.md, and its judge.
 
 Usage: consumer.py FOLDER, with a JSON list of readers as input. A reader has `file`, with the lines of its typed feed, and `tables` or null.
 Whenever a commit inserts the number N into the table `checkpoints`, the copy must equal FOLDER/N.db. Prints how many comparisons were made.
