@@ -7,7 +7,8 @@ const shortRunBytes = 24;
 
 /**
  * Decodes an LZ4 block into `window`, from offset `start` to exactly its end. The bytes before
- * `start` are the dictionary. Committed entries depend on this function, so it needs no native code.
+ * `start` are the dictionary. lz4-napi 2.10.0 cannot decode in place: with it, a restore that replays
+ * 80 000 single-row inserts takes 1.36 s of CPU time instead of 1.15 s.
  * @throws WireError if the block is malformed, or has another length
  */
 export function decodeLz4Block(block: Uint8Array, window: Uint8Array, start: number): void {

@@ -25,7 +25,10 @@ async function lookUpOnThread(host: string): Promise<readonly string[] | undefin
   return answer.split(' ');
 }
 
-/** Resolves to undefined if `getent` is missing or may not be started. */
+/**
+ * Lets a command without the addon exit while DNS ignores one of its servers' names. Resolves to
+ * undefined if `getent` is missing or may not be started.
+ */
 async function lookUpWithGetent(host: string): Promise<readonly string[] | undefined> {
   if (process.platform !== 'linux' || !/^\w[\w.-]*$/.test(host)) return undefined;
   let output = '';

@@ -16,8 +16,9 @@ const maxFileBytes = 1024 * 1024;
 
 /**
  * Returns the local time zone as the C library finds it. Node.js only looks for a zone's name, so it
- * misses a mounted /etc/localtime and POSIX rules. The zone is read once, and later threads inherit
- * it, so that a statement gives the same result on each.
+ * misses a mounted /etc/localtime and POSIX rules. temporal-polyfill, timezonecomplete, @tubular/time
+ * and zoneinfo also read a POSIX rule as UTC, and posixtz reads nothing else. The zone is read once,
+ * and later threads inherit it, so that a statement gives the same result on each.
  */
 export function localZone(): ZoneRules {
   // biome-ignore lint/style/noProcessEnv: TZ and TZDIR belong to the system, not to the settings

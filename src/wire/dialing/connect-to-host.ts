@@ -7,7 +7,8 @@ export const attemptDelayMs = 200;
 
 /**
  * Connects to whichever address of `host` accepts first. The attempts overlap, so a silent address
- * costs `attemptDelayMs`, and a distant one still gets all the time that `signal` allows.
+ * costs `attemptDelayMs`, and a distant one still gets all the time that `signal` allows. Node's
+ * `autoSelectFamily` would abandon each attempt when it starts the next.
  * @param connect starts connecting to one IP address
  * @throws DialError when all addresses have failed, or `signal` aborts
  */
