@@ -34,7 +34,7 @@ export class FeedDirectory implements SegmentDirectory {
   readonly onFailure: SegmentDirectory['onFailure'];
   readonly #directory: string;
   readonly #path: string;
-  readonly #queues: Promise<void>[] = [];
+  readonly #queues = Array.from({ length: queueCount }, () => new SerialQueue());
   #lastFile = 0;
   #hasFeeds = false;
   readonly #saves = new SerialQueue();
@@ -55,14 +55,12 @@ export class FeedDirectory implements SegmentDirectory {
   }
 
   inOrder(file: number, work: () => Promise<void>): Promise<void> {
-    const done = (this.#queues[file % queueCount] ?? Promise.resolve()).then(work);
-    this.#queues[file % queueCount] = done;
-    return done;
+    return (this.#queues[file % queueCount] as SerialQueue).run(work);
   }
 
   /** Resolves once the file operations that have been queued so far are complete. */
   async settled(): Promise<void> {
-    await Promise.allSettled(this.#queues);
+    await Promise.all(this.#queues.map((queue) => queue.idle()));
   }
 
   /**

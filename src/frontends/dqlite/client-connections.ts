@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Timer } from '../../base/clock.ts';
 import { checkEvery, nodeClock } from '../../runtime/process/node-clock.ts';
 import { ClientConnection, type ClientConnectionDependencies } from './client-connection.ts';
@@ -97,6 +98,6 @@ export class ClientConnections {
 /** @param deadline a `performance.now` timestamp */
 async function until(condition: () => boolean, deadline: number): Promise<void> {
   while (!condition() && performance.now() < deadline) {
-    await new Promise((resolve) => setTimeout(resolve, pollMs));
+    await pause(pollMs);
   }
 }

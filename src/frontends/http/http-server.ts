@@ -1,5 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 import type { Timer } from '../../base/clock.ts';
 import { errorTable } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -156,7 +157,7 @@ export class HttpServer {
     const isBusy = ({ requests, webSocket }: Connection) =>
       requests.current !== undefined || webSocket?.isBusy === true;
     while ([...this.#connections.values()].some(isBusy) && performance.now() < deadline) {
-      await new Promise((resolve) => setTimeout(resolve, pollMs));
+      await pause(pollMs);
     }
     this.#timer.cancel();
     for (const [socket, { requests }] of this.#connections) {

@@ -5,7 +5,7 @@
 import { costOf } from './plan-cost.ts';
 import type { SchemaObject } from './schema.ts';
 import type { SchemaCopy } from './schema-copy.ts';
-import { isLiteral, type Token, tokensOf } from './tokens.ts';
+import { flatTokensOf, isLiteral, type Token } from './tokens.ts';
 
 /** A statement in which some parameters have been replaced by values. */
 export interface Assumed {
@@ -36,14 +36,14 @@ export function withAssumedValues(
 
 /** Replaces each parameter that stands where the index has a literal. */
 function withLiteralsOf(definition: string, sql: string): string {
-  const index = tokensOf(definition);
+  const index = flatTokensOf(definition);
   const literals = new Map(
     index.flatMap((token, at) =>
       isLiteral(token) ? [[contextOf(index, at), token.text] as const] : [],
     ),
   );
   if (literals.size === 0) return sql;
-  const tokens = tokensOf(sql);
+  const tokens = flatTokensOf(sql);
   return tokens.reduceRight((text, { kind, start, text: parameter }, at) => {
     const literal = kind === 'parameter' ? literals.get(contextOf(tokens, at)) : undefined;
     return literal === undefined

@@ -11,7 +11,7 @@ import { objectsFor, type Schema, type SchemaObject } from './schema.ts';
 import { createIndexSql, type Index, SchemaCopy } from './schema-copy.ts';
 import { probeOf, selectivityOf } from './selectivity.ts';
 import type { Measure } from './stubs.ts';
-import { isLiteral, type Token, tokensOf } from './tokens.ts';
+import { flatTokensOf, isLiteral, type Token } from './tokens.ts';
 
 /**
  * The statements that have no query plan. They are not even compiled, because a PRAGMA takes effect
@@ -38,7 +38,7 @@ export function explain(
   const keyword = mainKeyword(given);
   const nothing = { plan: [], indexes: [], planWithIndexes: null, notes: [] };
   if (unplanned.test(keyword)) return { ...nothing, summary: `${keyword} has no query plan.` };
-  const tokens = tokensOf(given);
+  const tokens = flatTokensOf(given);
   const objects = objectsFor(tokens, schema, keyword !== 'SELECT');
   // The plan of an insert lists a scan of each child table, which runs only while a foreign key is
   // violated. An index would not speed it up.
@@ -52,7 +52,7 @@ export function explain(
     return { ...nothing, summary: 'The statement searches no table.' };
   const { indexes: assumed, sql } = withAssumedValues(copy, given, objects);
   const plan = copy.plan(sql);
-  const allTokens = [...tokensOf(sql), ...bodies.flatMap((object) => tokensOf(object.sql))];
+  const allTokens = [...flatTokensOf(sql), ...bodies.flatMap((object) => flatTokensOf(object.sql))];
   const candidates = copy
     .tablesOf(sql)
     .map((table) => candidatesOf(table, allTokens, (name) => copy.spelled(name)));
@@ -71,7 +71,7 @@ export function explain(
     ...(isFine
       ? []
       : notesOn(
-          tokensOf(sql),
+          flatTokensOf(sql),
           objects.filter(({ name }) => !assumed.includes(name)),
         )),
   ];
@@ -189,7 +189,7 @@ function notesOn(tokens: readonly Token[], objects: readonly SchemaObject[]): st
   const names = new Set(tokens.map(({ name }) => name));
   for (const { name, sql, table, type } of objects) {
     if (type !== 'index' || !names.has(foldedName(table))) continue;
-    if (tokensOf(sql).some(isLiteral)) {
+    if (flatTokensOf(sql).some(isLiteral)) {
       notes.push(`The index ${name} applies only to certain values. ${advice}`);
     }
   }

@@ -1,7 +1,7 @@
 import { internalHint } from '../../base/sql-hints.ts';
 import { foldedName } from '../../base/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
-import { type Token, tokensOf } from './tokens.ts';
+import { flatTokensOf, type Token } from './tokens.ts';
 
 /** A row of `sqlite_schema`. */
 export interface SchemaObject {
@@ -82,7 +82,7 @@ export function objectsFor(
     for (const object of byName.get(name ?? '') ?? []) {
       if (found.has(object)) continue;
       found.add(object);
-      const tokens = tokensOf(object.sql);
+      const tokens = flatTokensOf(object.sql);
       for (const [at, token] of tokens.entries()) {
         if (writes || tokens[at - 1]?.word !== 'REFERENCES') names.add(token.name);
       }
@@ -94,7 +94,7 @@ export function objectsFor(
 }
 
 function parentsOf({ sql }: SchemaObject): string[] {
-  const tokens = tokensOf(sql);
+  const tokens = flatTokensOf(sql);
   return tokens.flatMap(({ name }, i) =>
     tokens[i - 1]?.word === 'REFERENCES' ? (name ?? []) : [],
   );

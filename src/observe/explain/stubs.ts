@@ -2,7 +2,7 @@ import { foldedName, quotedName, quotedText } from '../../base/sql-names.ts';
 import { outOfMemory } from '../../sql/connection-errors.ts';
 import type { CoreConnection } from '../../sql/engines/core.ts';
 import { instantiate } from '../../sql/engines/small-modules.ts';
-import { tokensOf } from './tokens.ts';
+import { flatTokensOf } from './tokens.ts';
 
 /** Runs queries on the real database that return one row of numbers each, or none if they fail. */
 export type Measure = (queries: readonly string[]) => readonly (readonly number[])[];
@@ -51,7 +51,8 @@ export class Stubs {
     const { extensions: api, memory } = core.build;
     if (name === '' || api === undefined || this.names.has(label)) return false;
     if (this.#addFromServer(name, label, collation !== undefined)) return true;
-    if (!definitions.some((sql) => tokensOf(sql).some((one) => one.name === name))) return false;
+    if (!definitions.some((sql) => flatTokensOf(sql).some((one) => one.name === name)))
+      return false;
     this.names.add(label);
     const { call = 0, compare = 0 } = core.build.install(instantiate('stubs', {}));
     const text = memory.cString(name);

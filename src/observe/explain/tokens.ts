@@ -12,7 +12,8 @@ export interface Token {
   readonly name: string | undefined;
 }
 
-export function tokensOf(sql: string): Token[] {
+/** Unlike `tokensOf`, keeps parentheses as tokens and literals as they are written. */
+export function flatTokensOf(sql: string): Token[] {
   const lexer = new SqlLexer(sql);
   const tokens: Token[] = [];
   while (lexer.next()) {

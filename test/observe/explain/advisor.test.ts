@@ -8,7 +8,7 @@ import { explain } from '../../../src/observe/explain/explain.ts';
 import { type Explanation, planLines } from '../../../src/observe/explain/explanation.ts';
 import { readSchema, type Schema } from '../../../src/observe/explain/schema.ts';
 import { SchemaCopy } from '../../../src/observe/explain/schema-copy.ts';
-import { tokensOf } from '../../../src/observe/explain/tokens.ts';
+import { flatTokensOf } from '../../../src/observe/explain/tokens.ts';
 import { loadEngine } from '../../../src/sql-threads/engine-loader.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
@@ -319,7 +319,7 @@ t.test('the search does not grow with the columns that an ORM lists', async (t) 
   const sql = `SELECT ${columns.map((name) => `w.${name} AS wide_${name}`).join()} FROM wide w
     WHERE w.c150 = ? ORDER BY wide_c160`;
   const [table] = new SchemaCopy(engine, schema, true).tablesOf(sql);
-  t.ok(table && candidatesOf(table, tokensOf(sql), String).terms.length <= 12);
+  t.ok(table && candidatesOf(table, flatTokensOf(sql), String).terms.length <= 12);
   t.match(creates(explain(engine, schema, sql)), / ON wide \(c150, c160\);$/);
 });
 

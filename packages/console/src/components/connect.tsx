@@ -1,3 +1,4 @@
+import { shellWord } from '../../../../src/base/shell-word.ts';
 import type { Status } from '../api.ts';
 import { Copyable } from './copyable.tsx';
 import { Dialog } from './dialog.tsx';
@@ -49,8 +50,4 @@ function waysTo(database: string, { servers, address, leader, tls }: Status): [s
     ['Python', `dqlitedbapi.connect("${leader?.address ?? address}", database=${inCode})`],
     ['Go', `store.Set(ctx, []client.NodeInfo{${nodes}})\ndb, err := sql.Open("dqlite", ${inCode})`],
   ];
-}
-
-function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
