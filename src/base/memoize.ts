@@ -1,3 +1,5 @@
+import { LRUCache } from 'lru-cache';
+
 /** Bounds on the number of cached results of a function, and on the length of each argument. */
 const maxEntries = 1000;
 const maxKeyLength = 200;
@@ -9,13 +11,12 @@ const maxKeyLength = 200;
 export function memoize<Result extends {}>(
   compute: (key: string) => Result,
 ): (key: string) => Result {
-  const results = new Map<string, Result>();
+  const results = new LRUCache<string, Result>({ max: maxEntries });
   return (key) => {
     if (key.length > maxKeyLength) return compute(key);
     let result = results.get(key);
     if (result === undefined) {
       result = compute(key);
-      if (results.size >= maxEntries) results.clear();
       results.set(key, result);
     }
     return result;

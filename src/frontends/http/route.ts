@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { Exchange, Names } from './exchange.ts';
 
 /** The methods that a route can have. HEAD is handled like GET, without the body. */
@@ -61,7 +62,7 @@ export class Router<R extends RoutePattern = Route> {
   /** The rows, grouped by the number of segments in their path. */
   readonly #rows = new Map<number, Row<R>[]>();
   /** Caches the last match of each path, since clients request the same few paths over and over. */
-  readonly #found = new Map<string, Match<R>>();
+  readonly #found = new LRUCache<string, Match<R>>({ max: maxRemembered });
   /** The first segments that are reserved, and so cannot name a database. */
   readonly #taken = new Set<string>();
 
@@ -85,7 +86,6 @@ export class Router<R extends RoutePattern = Route> {
     if (known?.route.method === method) return known;
     const found = this.#search(method, path);
     if ('route' in found && path.length < maxRememberedLength) {
-      if (this.#found.size >= maxRemembered) this.#found.clear();
       this.#found.set(path, found);
     }
     return found;
