@@ -1,5 +1,5 @@
 import { isIP, type Socket } from 'node:net';
-import { memoize } from '../../base/memoize.ts';
+import { LRUCache } from 'lru-cache';
 import { HttpError } from './http-error.ts';
 import type { RequestHead } from './request-head.ts';
 import type { SafeResponse } from './safe-response.ts';
@@ -43,7 +43,7 @@ export function refuseForeignPages(request: RequestHead, site: Site): void {
       'this server does not accept requests from other web pages: see --http-origin',
     );
   }
-  const { isPublicName, name } = parseHost(host);
+  const { isPublicName, name } = hosts.memo(host);
   const fits = (known: string): boolean =>
     known.startsWith('*.') ? name.endsWith(known.slice(1)) : name === known;
   if (isPublicName && !site.hosts.some(fits) && !isEncrypted(request.socket)) {
@@ -73,15 +73,20 @@ export function admitListedPage(response: SafeResponse, site: Site): boolean {
 
 /** Returns the host name or IP address from the `Host` header, in lowercase. */
 export function hostNameOf({ headers: { host = '' } }: RequestHead): string {
-  return parseHost(host).name;
+  return hosts.memo(host).name;
 }
 
-const parseHost = memoize((host) => {
-  const name = host
-    .replace(/\.?(:\d+)?$/, '')
-    .replace(/^\[|\]$/g, '')
-    .toLowerCase();
-  return { name, isPublicName: name !== '' && isIP(name) === 0 && !privateName.test(name) };
+/** The parsed values of the `Host` header, which are few unless a client makes them up. */
+const hosts = new LRUCache<string, { name: string; isPublicName: boolean }>({
+  maxSize: 16 * 1024,
+  sizeCalculation: (_, host) => host.length + 1,
+  memoMethod(host) {
+    const name = host
+      .replace(/\.?(:\d+)?$/, '')
+      .replace(/^\[|\]$/g, '')
+      .toLowerCase();
+    return { name, isPublicName: name !== '' && isIP(name) === 0 && !privateName.test(name) };
+  },
 });
 
 /** Returns true if the socket uses TLS. */
