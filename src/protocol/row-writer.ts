@@ -50,8 +50,14 @@ export interface RowSource {
   columnBytes(column: number): Uint8Array;
 }
 
-/** Once a ROWS message reaches this size, the next row starts a new message. */
+/** The usual `RowShape.messageBytes`, which is also C dqlite's. */
 export const rowBatchBytes = 4096;
+
+/**
+ * Every message repeats the column names. If those are long, it grows to this multiple of their
+ * size, but holds no more than about `maxRowsBytes` of rows.
+ */
+const wideMessage = { timesNames: 16, maxRowsBytes: 48 * 1024 } as const;
 
 /** SQLite's storage classes, numbered as by `sqlite3_column_type`. */
 export const storageClass = { integer: 1, float: 2, text: 3, blob: 4, null: 5 } as const;
@@ -79,6 +85,8 @@ export class RowShape {
    * SQLite storage class c is at index 8n + c.
    */
   readonly codes: Uint8Array;
+  /** Once a message reaches this size, the next row starts a new one. */
+  readonly messageBytes: number;
   /** The schema number for the message header. */
   readonly schema: number;
   /** The wire type for a string with an embedded NUL. */
@@ -123,6 +131,9 @@ export class RowShape {
       if (format === 'nullable') this.codes[8 * column + storageClass.null] = valueCode.null;
     }
     this.preamble = preamble.takeBytes();
+    const { length } = this.preamble;
+    const wideBytes = Math.min(wideMessage.timesNames * length, length + wideMessage.maxRowsBytes);
+    this.messageBytes = Math.max(rowBatchBytes, wideBytes);
   }
 
   /** Returns the shape of the same columns in another format. */
@@ -171,7 +182,7 @@ export class RowWriter {
 
   /** Returns true if the next row must go into a new message. */
   #full(): boolean {
-    return this.#rowCount > 0 && this.#to.length - this.#openStart() >= rowBatchBytes;
+    return this.#rowCount > 0 && this.#to.length - this.#openStart() >= this.#shape.messageBytes;
   }
 
   /** Begins a message. */
@@ -193,7 +204,9 @@ export class RowWriter {
   rows(onRow: boolean): 'part' | 'done' {
     let first = onRow;
     for (;;) {
-      const limitBytes = rowBatchBytes - (this.#to.length - this.#openStart());
+      const roomBytes = this.#shape.messageBytes - (this.#to.length - this.#openStart());
+      // The packer has room for only this much and one more row.
+      const limitBytes = Math.min(roomBytes, rowBatchBytes);
       const { rowCount, end } = this.#source.packRows(this.#shape, first, limitBytes, this.#to);
       this.#rowCount += rowCount;
       if (end === 'done') return 'done';

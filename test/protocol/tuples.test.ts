@@ -354,14 +354,19 @@ t.test(
   },
 );
 
-t.test(
-  'a message has at least one row, even if the column names are longer than 4096 bytes',
-  (t) => {
-    const source = new Rows(['x'.repeat(2 * rowBatchBytes)]);
-    t.equal(messages(source, [[1n], [2n]]).length, 3);
-    t.end();
-  },
-);
+t.test('long column names are repeated less often', (t) => {
+  const countOf = (names: string[], rowCount: number): number => {
+    const row = names.map(() => 1n);
+    return messages(
+      new Rows(...names.map((name) => [name] as const)),
+      new Array(rowCount).fill(row),
+    ).length;
+  };
+  t.equal(countOf(['x'.repeat(2 * rowBatchBytes)], 2), 1);
+  const wide = Array.from({ length: 200 }, (_, i) => `column_${i}`);
+  t.equal(countOf(wide, 2000), 69);
+  t.end();
+});
 
 t.test('a message with rows can be discarded before it is sent', (t) => {
   const to = new Writer(64);

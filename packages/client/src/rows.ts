@@ -153,9 +153,9 @@ function objectOf<T extends object>(
   values: readonly Value[],
   reading: Reading,
 ): T {
-  const row: Row = {};
+  const { names, row } = emptyRow(columns);
   for (let i = 0; i < values.length; i++) {
-    setColumn(row, columns[i] ?? '', fromWire(values[i] as Value, reading));
+    setColumn(row, names[i] ?? '', fromWire(values[i] as Value, reading));
   }
   return row as T;
 }
@@ -187,9 +187,28 @@ export async function tableOf(
  * @internal
  */
 export function named(columns: readonly string[], values: readonly ColumnValue[]): Row {
-  const row: Row = {};
-  for (const [i, value] of values.entries()) setColumn(row, columns[i] ?? '', value);
+  const { names, row } = emptyRow(columns);
+  for (let i = 0; i < values.length; i++) setColumn(row, names[i] ?? '', values[i] as ColumnValue);
   return row;
+}
+
+/** V8 turns an object into a hash table once about this many properties have been added by key. */
+const maxAddedColumns = 16;
+
+/** The columns of the latest wide result, and a row of NULLs with those columns. */
+let wide = { given: [] as readonly string[], names: [] as readonly string[], template: {} as Row };
+
+/** Returns an object to fill, and names equal to `columns` that V8 has already used as keys. */
+function emptyRow(columns: readonly string[]): { names: readonly string[]; row: Row } {
+  if (columns.length <= maxAddedColumns) return { names: columns, row: {} };
+  if (columns !== wide.given) {
+    const { names } = wide;
+    if (columns.length !== names.length || columns.some((name, i) => name !== names[i])) {
+      const template = Object.fromEntries(columns.map((name) => [name, null]));
+      wide = { given: columns, names: [...columns], template };
+    } else wide.given = columns;
+  }
+  return { names: wide.names, row: { ...wide.template } };
 }
 
 function setColumn(row: Row, name: string, value: ColumnValue): void {
