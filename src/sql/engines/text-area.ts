@@ -9,8 +9,9 @@ export class TextArea {
   readonly #area: number;
   /** The address of the last oversized value. It is freed when the next one is placed. */
   #large = 0;
-  #placed: Uint8Array | undefined;
-  #placedAt = 0;
+  /** The bytes that `#area` and `#large` hold. */
+  #inArea: Uint8Array | undefined;
+  #inLarge: Uint8Array | undefined;
 
   constructor(memory: WasmMemory) {
     this.#memory = memory;
@@ -21,23 +22,26 @@ export class TextArea {
    * Copies `bytes` and a terminating NUL, and returns the address of the byte at `offset`, or 0 if
    * memory is exhausted. The copy is valid until the next call.
    *
-   * Multi-statement SQL takes one call per statement, with increasing offsets. Only the first call
-   * copies it.
+   * Multi-statement SQL takes one call per statement, with increasing offsets. It is not copied for
+   * each, even if it is long and short values are bound in between.
    */
   place(bytes: Uint8Array, offset: number): number {
-    if (offset > 0 && bytes === this.#placed) return this.#placedAt + offset;
-    this.#placed = undefined;
-    const start = bytes.length <= areaBytes ? this.#area : this.#allocateLarge(bytes.length + 1);
+    const isLarge = bytes.length > areaBytes;
+    if (offset > 0 && bytes === (isLarge ? this.#inLarge : this.#inArea))
+      return (isLarge ? this.#large : this.#area) + offset;
+    const start = isLarge ? this.#allocateLarge(bytes.length + 1) : this.#area;
     if (start === 0) return 0;
     const target = this.#memory.bytes;
     target.set(bytes, start);
     target[start + bytes.length] = 0;
-    this.#placed = bytes;
-    this.#placedAt = start;
+    // Keep no reference to a large value, which would pin its whole request.
+    if (isLarge) this.#inLarge = offset > 0 ? bytes : undefined;
+    else this.#inArea = bytes;
     return start + offset;
   }
 
   #allocateLarge(sizeBytes: number): number {
+    this.#inLarge = undefined;
     if (this.#large !== 0) this.#memory.free(this.#large);
     this.#large = this.#memory.allocate(sizeBytes);
     return this.#large;
