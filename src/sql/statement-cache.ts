@@ -6,9 +6,10 @@ import type { Statement } from './engine.ts';
  * Only statements that start with one of these keywords are cached. The rest are either rare, or
  * are pragmas that dqlited implements outside SQLite.
  */
-const keptWords = 'SELECT INSERT UPDATE DELETE REPLACE WITH VALUES BEGIN COMMIT END ROLLBACK'.split(
-  ' ',
-);
+const keptWords =
+  'SELECT INSERT UPDATE DELETE REPLACE WITH VALUES BEGIN COMMIT END ROLLBACK SAVEPOINT RELEASE'.split(
+    ' ',
+  );
 
 /** The approximate memory of the JavaScript objects behind one cached statement. */
 const overheadBytes = 1024;

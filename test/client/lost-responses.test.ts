@@ -79,6 +79,19 @@ for (const [name, write] of Object.entries(writes)) {
   });
 }
 
+t.test('a batch keeps its rows when the response to its COMMIT is lost', async (t) => {
+  for (const what of ['answer', 'request'] as const) {
+    loss = what;
+    const results = await database.batch([
+      `INSERT INTO notes (text) VALUES ('rows, ${what}') RETURNING text`,
+      `SELECT count(*) AS n FROM notes WHERE text = 'rows, ${what}'`,
+    ]);
+    t.equal(loss, undefined);
+    t.strictSame(results, [[{ text: `rows, ${what}` }], [{ n: 1 }]]);
+    t.equal(await countOf(`rows, ${what}`), 1);
+  }
+});
+
 t.test('a request that arrives after it was given up has no effect', async (t) => {
   loss = 'late';
   await writes.batch('late');

@@ -116,6 +116,35 @@ t.test('a batch takes effect as a whole', async (t) => {
   }
 });
 
+t.test('a batch returns the rows of each statement', async (t) => {
+  const results = await database.batch([
+    sql`INSERT INTO notes (id, text) VALUES (${1}, ${'a'})`,
+    'PRAGMA defer_foreign_keys = ON',
+    sql`INSERT INTO notes (id, text) VALUES (${2}, ${'b'}) RETURNING id`,
+    'SELECT id FROM notes WHERE 0',
+    '-- nothing',
+    'SELECT text FROM notes ORDER BY id',
+  ]);
+  t.strictSame(results, [[], [], [{ id: 2 }], [], [], [{ text: 'a' }, { text: 'b' }]]);
+  t.strictSame(await database.batch([]), []);
+  await database.transaction(async (tx) => {
+    await tx.exec('DELETE FROM notes');
+    const counts = await database.batch(['SELECT count(*) AS n FROM notes'], { timeoutMs: 4000 });
+    t.strictSame(counts, [[{ n: 2 }]], 'a batch of queries needs no lock');
+  });
+});
+
+t.test('wide rows are ordinary objects', async (t) => {
+  for (const prefix of ['a', 'b']) {
+    const names = ['__proto__', ...Array.from({ length: 200 }, (_, i) => prefix + i)];
+    const columns = names.map((name, i) => `value + ${i} AS ${name}`);
+    const ids = Array.from({ length: 100 }, (_, i) => i);
+    const rows = await database.query(`SELECT ${columns} FROM json_each('[${ids}]')`).all();
+    const expected = ids.map((id) => names.map((name, i) => [name, id + i]));
+    t.strictSame(rows.map(Object.entries), expected);
+  }
+});
+
 t.test('a savepoint rolls back only its own work', async (t) => {
   const inserted = await database.transaction(async (tx) => {
     const insert = tx.prepare('INSERT INTO notes (text) VALUES (?)');

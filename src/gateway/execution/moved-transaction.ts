@@ -233,12 +233,13 @@ export class MovedTransaction implements TransactionThread {
 
   *#sendRows(call: ThreadCall): Steps<Done | undefined> {
     const { running } = call;
-    const done = yield* call.sendRows();
+    let done = yield* call.sendRows();
     // After an INTERRUPT, wait for the statement to finish, because the next one cannot start until
     // then.
     while (running.unfinished) {
       try {
-        yield* call.next();
+        const message = yield* call.next();
+        if (message.type === 'done') done = message;
       } catch (error) {
         if (running.unfinished || !(error instanceof DqliteError)) throw error;
       }

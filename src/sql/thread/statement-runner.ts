@@ -148,10 +148,15 @@ export class StatementRunner {
       this.#checkStop();
       return running;
     } catch (error) {
-      if (!this.#deps.engine.broken) this.#failedCounts = used.connection.counts();
-      this.#end(job, used, undefined, true);
+      this.#fail(job, used, undefined);
       throw error;
     }
+  }
+
+  /** Ends a statement that has failed. Earlier statements of its job may have changed the counts. */
+  #fail(job: Job, used: ThreadConnection, running: RunningStatement | undefined): void {
+    if (!this.#deps.engine.broken) this.#failedCounts = used.connection.counts();
+    this.#end(job, used, running, true);
   }
 
   /** Runs the subsequent statements in the job's SQL, for as long as the transaction stays open. */
@@ -205,7 +210,7 @@ export class StatementRunner {
     try {
       return sendSlice(running, this.#postRows) === 'done';
     } catch (error) {
-      this.#end(running.job, running.used, running, true);
+      this.#fail(running.job, running.used, running);
       throw error;
     }
   }
@@ -359,7 +364,7 @@ export class StatementRunner {
       // waiting for the remaining rows.
       if (end === 'part') throw DqliteError.of('interrupted');
     } catch (error) {
-      this.#end(running.job, running.used, running, true);
+      this.#fail(running.job, running.used, running);
       throw error;
     }
     this.#done(running);

@@ -1,0 +1,260 @@
+// Plan: long
+
+/** Compares batches with the same statements sent one at a time, and counts their requests. */
+import t from 'tap';
+import { connect } from '../../../packages/client/src/index.ts';
+import { Sql } from '../../../packages/client/src/sql.ts';
+import { type Random, seededRandom } from '../../../src/base/random.ts';
+import { type BatchStatement, batchTables, randomStatement } from '../../support/batches.ts';
+import { daemonFor } from '../../support/daemon.ts';
+import { ask, LibsqlStream, post, statement } from '../../support/libsql.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
+import { TestCluster } from '../../support/test-cluster.ts';
+import { HranaSocket } from '../../support/web-client.ts';
+
+const rounds = numberSetting('BATCHES', { short: 3, full: 5, nightly: 200 });
+
+const cluster = await TestCluster.of(t, 3);
+const leader = (await cluster.leader()).address;
+const follower = cluster.addresses.find((address) => address !== leader) ?? '';
+
+// biome-ignore lint/suspicious/noExplicitAny: the protocol's JSON
+type Json = any;
+
+const ok = (step: number) => ({ type: 'ok', step });
+const not = (cond: Json) => ({ type: 'not', cond });
+const stepOf = ({ args, sql }: BatchStatement, condition?: Json) => ({
+  stmt: statement(sql, ...args),
+  condition,
+});
+const bare = (sql: string): BatchStatement => ({ sql, args: [] });
+
+let databases = 0;
+async function newDatabase(address = leader): Promise<string> {
+  const name = `d${++databases}`;
+  await post(`http://${address}/${name}`, batchTables);
+  return name;
+}
+
+/** Reduces a step's result or error to what does not depend on the time. */
+function outcomeOf(result: Json, error: Json): Json {
+  if (error) return error.message;
+  return result && [result.rows, result.affected_row_count, result.last_insert_rowid];
+}
+
+function outcomesOf({ result }: Json): Json[] {
+  return result.step_results.map((one: Json, i: number) => outcomeOf(one, result.step_errors[i]));
+}
+
+const libsqlBatches: Record<string, (place: string, steps: Json[]) => Promise<Json[]>> = {
+  async pipeline(place, steps) {
+    const requests = [{ type: 'batch', batch: { steps } }, { type: 'close' }];
+    return outcomesOf((await new LibsqlStream(`http://${place}`).send(...requests))[0]);
+  },
+  async WebSocket(place, steps) {
+    const client = await HranaSocket.withStream(`ws://${place}`);
+    const response = await client.request({ type: 'batch', stream_id: 1, batch: { steps } });
+    await client.request({ type: 'close_stream', stream_id: 1 });
+    client.socket.close();
+    return outcomesOf(response);
+  },
+  async cursor(place, steps) {
+    const { body } = await post(`http://${place}/v3/cursor`, { baton: null, batch: { steps } });
+    const outcomes: Json[] = steps.map(() => null);
+    let current = { step: 0, rows: [] as Json[] };
+    for (const line of body.trim().split('\n')) {
+      const entry = JSON.parse(line);
+      if (entry.type === 'step_begin') current = { step: entry.step, rows: [] };
+      if (entry.type === 'row') current.rows.push(entry.row);
+      if (entry.type === 'step_end')
+        outcomes[current.step] = outcomeOf({ ...current, ...entry }, null);
+      if (entry.type === 'step_error') outcomes[entry.step] = outcomeOf(null, entry.error);
+    }
+    return outcomes;
+  },
+};
+
+/** The reference, which evaluates the conditions here. */
+async function oneAtATime(place: string, steps: Json[]): Promise<Json[]> {
+  const stream = new LibsqlStream(`http://${place}`);
+  const outcomes: Json[] = [];
+  let isAutocommit = true;
+  const holds = ({ cond, step, type }: Json): boolean => {
+    if (type === 'not') return !holds(cond);
+    if (type === 'is_autocommit') return isAutocommit;
+    return type === 'ok' ? Array.isArray(outcomes[step]) : typeof outcomes[step] === 'string';
+  };
+  for (const { condition, stmt } of steps) {
+    if (condition !== undefined && !holds(condition)) outcomes.push(null);
+    else {
+      const [ran, state] = await stream.send({ type: 'execute', stmt }, { type: 'get_autocommit' });
+      outcomes.push(outcomeOf(ran.result, ran.result ? null : ran));
+      isAutocommit = state.is_autocommit;
+    }
+  }
+  await stream.send({ type: 'close' });
+  return outcomes;
+}
+
+function randomSteps(random: Random): Json[] {
+  const steps = Array.from({ length: 50 }, (_, i) => {
+    const step = random.int(Math.max(0, i - 2), i + 1);
+    const failed = { type: 'error', step };
+    const conditions = [
+      ok(step),
+      not(ok(step)),
+      failed,
+      not(failed),
+      not({ type: 'is_autocommit' }),
+    ];
+    return stepOf(randomStatement(random), conditions[random.int(0, 9)]);
+  });
+  const begin = ['BEGIN', 'BEGIN IMMEDIATE', 'SAVEPOINT s'][random.int(0, 2)] ?? '';
+  const ending = ['COMMIT', 'SELECT * FROM items'].map((sql) => stepOf(bare(sql)));
+  return [stepOf(bare(begin)), ...steps, ...ending];
+}
+
+t.test("libSQL's batches have the results of their steps", async (t) => {
+  const reference = await newDatabase();
+  const subjects = [];
+  for (const [name, run] of Object.entries(libsqlBatches)) {
+    for (const address of [leader, follower])
+      subjects.push({ name, run, place: `${address}/${await newDatabase()}` });
+  }
+  for (let round = 0; round < rounds; round++) {
+    const steps = randomSteps(seededRandom(testSeed + round));
+    const expected = await oneAtATime(`${leader}/${reference}`, steps);
+    for (const { name, place, run } of subjects)
+      t.strictSame(await run(place, steps), expected, name);
+  }
+});
+
+/** Chains the statements as `@libsql/client` does. */
+function chained(statements: readonly BatchStatement[]): Json[] {
+  const all = [bare('BEGIN IMMEDIATE'), ...statements, bare('COMMIT')];
+  const steps = all.map((one, i) => stepOf(one, i === 0 ? undefined : ok(i - 1)));
+  return [...steps, stepOf(bare('ROLLBACK'), not(ok(all.length - 1)))];
+}
+
+const libsqlRows = (outcomes: Json[]): Json =>
+  outcomes.find((one) => typeof one === 'string') ??
+  outcomes
+    .slice(1, -2)
+    .map(([rows]) => rows.map((row: Json) => row.map(({ value }: Json) => `${value ?? null}`)));
+
+const plainRows = (results: Json[]): Json =>
+  results.map((rows) =>
+    Array.isArray(rows) ? rows.map((row) => Object.values(row).map(String)) : [],
+  );
+
+/** Each runs statements atomically, and returns their rows as strings, or the error message. */
+const atomicBatches: Record<string, (name: string, all: BatchStatement[]) => Promise<Json>> = {
+  async client(name, all) {
+    const database = await connect(`dqlite://${leader}/${name}`);
+    const statements = all.map(({ args, sql }) => new Sql(sql, args));
+    const result = await database.batch(statements).then(plainRows, ({ message }) => message);
+    database.close();
+    return result;
+  },
+  async 'plain HTTP'(name, all) {
+    const response = JSON.parse((await post(`http://${follower}/${name}`, all)).body);
+    return response.message ?? plainRows(response);
+  },
+  async libSQL(name, all) {
+    return libsqlRows((await libsqlBatches.pipeline?.(`${follower}/${name}`, chained(all))) ?? []);
+  },
+};
+
+t.test('an atomic batch returns all rows, or its first error', async (t) => {
+  const reference = await newDatabase();
+  const subjects = [];
+  for (const [way, run] of Object.entries(atomicBatches))
+    subjects.push({ way, run, name: await newDatabase() });
+  for (let round = 0; round < 2 * rounds; round++) {
+    const random = seededRandom(testSeed + round);
+    // The interfaces have their own rules for these.
+    const isSpecial = ({ args, sql }: BatchStatement) =>
+      /SAVEPOINT|^SELECT 1;/.test(sql) || (sql.includes('?') && args.length === 0);
+    const some = Array.from({ length: 15 }, () => randomStatement(random));
+    const all = [...some.filter((one) => !isSpecial(one)), bare('SELECT * FROM items')].filter(
+      ({ sql }) => !sql.includes('changes()'),
+    );
+    const expected = libsqlRows(await oneAtATime(`${leader}/${reference}`, chained(all)));
+    for (const { name, run, way } of subjects) {
+      const found = await run(name, all);
+      if (typeof expected === 'string') t.match(found, expected, way);
+      else t.strictSame(found, expected, way);
+    }
+  }
+});
+
+async function requestsOn(name: string): Promise<number> {
+  const metrics = await (await fetch(`http://${leader}/metrics`)).text();
+  const lines = metrics.matchAll(/^dqlited_database_requests_total\{(.*)\} (\d+)/gm);
+  const counts = [...lines].filter(([, labels]) => labels?.includes(`"${name}"`));
+  return counts.reduce((sum, [, , count]) => sum + Number(count), 0);
+}
+
+const inserts = (count: number): BatchStatement[] =>
+  Array.from({ length: count }, (_, n) => ({ sql: 'INSERT INTO items (n) VALUES (?)', args: [n] }));
+
+for (const [way, run] of Object.entries(atomicBatches)) {
+  t.test(`${way} reaches the leader with a few requests`, async (t) => {
+    const name = await newDatabase();
+    const mixed = inserts(600).flatMap((insert) => [
+      bare('SAVEPOINT s'),
+      insert,
+      { sql: 'SELECT id FROM items WHERE n = ?', args: insert.args },
+      bare('RELEASE s'),
+    ]);
+    for (const [all, expected, maxRequests] of [
+      [[...inserts(35_000), ...inserts(1)], /UNIQUE constraint failed/, 8],
+      [mixed, { 2398: [['600']] }, 3],
+    ] as const) {
+      const before = await requestsOn(name);
+      t.match(await run(name, [...all]), expected);
+      const requests = (await requestsOn(name)) - before;
+      t.ok(requests > 0 && requests <= maxRequests, `${requests} requests`);
+    }
+  });
+}
+
+t.test('named arguments and scripts take a few requests too', async (t) => {
+  const name = await newDatabase();
+  const named = inserts(500).map(({ args: [n] }) => ({
+    sql: 'INSERT INTO items (n) VALUES (:n)',
+    args: { n },
+  }));
+  const script = 'INSERT INTO log SELECT max(n) FROM items;'.repeat(500);
+  const before = await requestsOn(name);
+  t.match(await post(`http://${follower}/${name}`, named), { status: 200 });
+  t.match(await ask(`http://${follower}/${name}`, script), { status: 200 });
+  const stream = new LibsqlStream(`http://${follower}/${name}`);
+  await stream.send({ type: 'sequence', sql: `BEGIN; ${script} COMMIT` });
+  t.equal((await requestsOn(name)) - before, 9);
+  t.match(await stream.execute('SELECT sum(n) FROM log'), { rows: [[{ value: '499000' }]] });
+});
+
+t.test('a step that meets a limit fails alone, and its dependents do not run', async (t) => {
+  const flags = ['--max-message-size', '1MiB', '--statement-timeout', '500ms'];
+  const { address } = await daemonFor(t, flags);
+  const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
+  // The long sum moves the transaction to an SQL thread.
+  for (const start of ['SELECT 1', `${endless} SELECT sum(x) FROM (SELECT x FROM c LIMIT 1e5)`]) {
+    for (const [sql, message] of [
+      [`${endless} SELECT x FROM c`, /response is too large/],
+      [`${endless} SELECT count(*) FROM c`, /--statement-timeout/],
+    ] as const) {
+      const [first, second, third, fourth] = inserts(4).map((one) => stepOf(one));
+      const steps = [
+        ...['BEGIN IMMEDIATE', start].map((one) => stepOf(bare(one))),
+        ...[first, second, stepOf(bare(sql)), { ...third, condition: ok(4) }, fourth],
+        ...['COMMIT', 'SELECT group_concat(n) FROM items'].map((one) => stepOf(bare(one))),
+      ];
+      const place = `${address}/${await newDatabase(address)}`;
+      const outcomes = (await libsqlBatches.pipeline?.(place, steps)) ?? [];
+      t.match(outcomes.slice(3, 7), [[[], 1, '2'], message, null, [[], 1, '3']]);
+      t.match(outcomes.at(-1), [[[{ value: '0,1,3' }]]]);
+    }
+  }
+});
