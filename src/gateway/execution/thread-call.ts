@@ -5,8 +5,10 @@ import { addPlanned } from '../../sql/connection-history.ts';
 import type { ConnectionState, InSteps } from '../../sql/engine.ts';
 import type { BoundText, Done, Ended, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
 import type { LongStatement, ThreadStatement } from '../../sql/thread/sql-threads.ts';
+import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
+import { lockedSnapshot } from '../writes/write-access.ts';
 import type { StatementResult, Stopped } from './attempt.ts';
 import { type ExecutionContext, type Requester, sessionSurvives } from './context.ts';
 import { ThreadDeadline } from './thread-deadline.ts';
@@ -19,7 +21,7 @@ export interface ThreadResult extends StatementResult {
 /** The options that control how an SQL thread runs a statement. */
 export type ThreadRun = Pick<
   LongStatement,
-  'kind' | 'rows' | 'runsFollowing' | 'steps' | 'isOptimistic' | 'notesPages'
+  'kind' | 'rows' | 'runsFollowing' | 'steps' | 'isOptimistic' | 'notesPages' | 'keepsWrites'
 >;
 
 /**
@@ -102,7 +104,12 @@ export function* readOnThread(
 ): Steps<boolean> {
   const { conditions, connection, database } = context;
   const { touched } = connection;
-  const how = { kind: 'read', rows: true, notesPages: touched !== undefined } as const;
+  // A second run, as a write, would find the state in which the first has left the session's C
+  // extensions. Live queries, which track their pages, and transactions must not commit here.
+  const mayCommit = touched === undefined && !context.transaction.isOpen;
+  const keepsWrites = mayCommit && context.sqlThreads?.keepsSessions === true;
+  const notesPages = keepsWrites || touched !== undefined;
+  const how = { kind: 'read', rows: true, notesPages, keepsWrites } as const;
   let done: Done | undefined;
   conditions.dependOn(version.number);
   database.pin(version);
@@ -224,6 +231,7 @@ export class ThreadCall {
         // The last rows end the request for the client, so they must end it for the session too.
         // Any wait after them could fail a statement that the client has seen succeed.
         const end = message.isLast ? yield* this.next() : undefined;
+        if (end?.type === 'done') yield* this.#acceptRead(end);
         tally.rowsSent += message.rowCount;
         if (!conditions.mayRespond) yield* conditions.untilMet();
         onRows?.(message.bytes, message.rowCount);
@@ -240,6 +248,22 @@ export class ThreadCall {
       return undefined;
     } finally {
       this.running.interrupt();
+    }
+  }
+
+  /** Commits what a read has written, unless another writer has changed a page that it used. */
+  *#acceptRead(done: Done): Steps {
+    const { database, sqlThreads, tally, writeAccess } = this.#context;
+    if (done.written === undefined || sqlThreads?.keepsSessions !== true) return;
+    tally.writes = true;
+    try {
+      yield* writeAccess.take();
+      const touched = new TouchedPages(done.touched);
+      if (touched.firstChangedIn(database.store, database.head, this.running.version.number) !== 0)
+        throw lockedSnapshot();
+      yield* this.accept(done);
+    } finally {
+      writeAccess.release();
     }
   }
 

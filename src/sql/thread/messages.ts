@@ -114,6 +114,8 @@ export interface Job extends BoundText {
    * database version is the newest when a thread picks it up.
    */
   readonly isOptimistic?: boolean;
+  /** True for a read whose functions may write, because the session will validate their pages. */
+  readonly keepsWrites?: boolean;
   /** Asks the thread to report which pages the statement touched. */
   readonly notesPages?: boolean;
   /**

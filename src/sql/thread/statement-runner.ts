@@ -112,7 +112,7 @@ export class StatementRunner {
 
   /** Makes a read stop if one of its functions writes, so that the session runs it as a write. */
   #guardWrites(job: Job, { connection }: ThreadConnection): void {
-    const isRead = job.kind !== 'write' && job.transaction === undefined;
+    const isRead = job.kind !== 'write' && job.transaction === undefined && !job.keepsWrites;
     connection.guardWrites(() => {
       if (isRead) this.#stop ??= needsLockError();
       return isRead;

@@ -4,7 +4,9 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
+import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
 import { build, needsCompiler } from './c-build.ts';
 import { endless, long, sessionOn } from './sessions.ts';
@@ -90,6 +92,24 @@ t.test('a server with two threads', needsCompiler, async (t) => {
       await a.exec('COMMIT');
     }
     t.equal(await (await sessionOn(t, daemon)).ask('SELECT count(*) FROM written'), '3');
+  });
+
+  await t.test('such a query runs once', async (t) => {
+    const [a, b] = [await sessionOn(t, daemon), await sessionOn(t, daemon)];
+    const counted = "SELECT kept(kept() + 1), careless('INSERT INTO once VALUES (5) RETURNING n')";
+    await a.exec('CREATE TABLE once (n)');
+    t.equal(await a.ask(counted), '1,5');
+    await b.exec('BEGIN IMMEDIATE; INSERT INTO once VALUES (7)');
+    const refused = t.rejects(a.ask(counted), /database is locked/);
+    const sessions = ['sessions', '--json', '-s', daemon.address];
+    await until(
+      async () => /"the write lock"/.test((await dqlited(sessions)).out),
+      () => 'the query waits for the lock',
+    );
+    await b.exec('COMMIT');
+    await refused;
+    await b.exec('INSERT INTO once VALUES (9)');
+    t.equal(await a.ask('SELECT kept(), group_concat(n) FROM once'), '2,5,7,9');
   });
 
   await t.test("the entry point reads the session's database", async (t) => {
