@@ -17,6 +17,8 @@ export interface ListedDatabase {
    */
   readonly writtenMs: number | undefined;
   readonly tables: number;
+  /** A fingerprint of the schema, if it was requested and the server can provide it. */
+  readonly schema: string | undefined;
 }
 
 /**
@@ -36,15 +38,20 @@ export async function listDatabases(
 export async function listDatabasesOn(
   connection: Connection,
   signal: AbortSignal | undefined,
+  withSchemas = false,
 ): Promise<readonly ListedDatabase[]> {
-  connection.send({ kind: 'list', format: 2n });
-  const { databases } = connection.expect(await connection.receive(signal), 'databasesWithTables');
+  connection.send({ kind: 'list', format: withSchemas ? 3n : 2n });
+  const response = await connection.receive(signal);
+  if (withSchemas && response.kind === 'databases') return listDatabasesOn(connection, signal);
+  const kind = withSchemas ? 'databasesWithSchemas' : 'databasesWithTables';
+  const { databases } = connection.expect(response, kind);
   const listed = databases.map((database) => ({
     name: textOfName(database.name),
     exactName: database.name,
     sizeBytes: database.sizeBytes,
     writtenMs: database.writtenMs === 0 ? undefined : database.writtenMs,
     tables: database.tables,
+    schema: ('schema' in database && String(database.schema)) || undefined,
   }));
   return listed.sort((a, b) => (a.name < b.name ? -1 : 1));
 }

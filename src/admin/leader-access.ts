@@ -61,14 +61,14 @@ export class LeaderAccess {
   }
 
   /** Lists the databases, as of every write that was acknowledged before this call. */
-  listDatabases(): Promise<readonly ListedDatabase[]> {
+  listDatabases(withSchemas = false): Promise<readonly ListedDatabase[]> {
     return this.withConnection(async (connection) => {
       // See `DumpConnection.confirmLeader`.
       connection.send({ kind: 'newestEntry', after: 0 });
       const response = await connection.receive(this.signal);
       if (response.kind === 'failure' && response.code !== errorTable.unrecognizedSchema.wire)
         throw ClientError.ofFailure(response.code, response.message);
-      return listDatabasesOn(connection, this.signal);
+      return listDatabasesOn(connection, this.signal, withSchemas);
     });
   }
 

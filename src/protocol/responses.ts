@@ -199,6 +199,22 @@ export const responseTable = {
       ),
     },
   },
+  databasesWithSchemas: {
+    type: 9,
+    schemas: [extensionSchema + 3],
+    doc: 'Answers LIST with format 3. `schema` is a fingerprint of the schema, or empty if that cannot be read.',
+    fields: {
+      databases: listOf(
+        structOf({
+          name: nameText,
+          sizeBytes: count64,
+          writtenMs: count64,
+          tables: count64,
+          schema: text,
+        }),
+      ),
+    },
+  },
   checkedFiles: {
     type: 9,
     schemas: [extensionSchema + 2],

@@ -17,6 +17,7 @@ import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { serveFeedPiece } from './feed-request.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
+import { schemaFingerprintOf } from './schema-fingerprint.ts';
 import type { StartedSql } from './start-sql.ts';
 import { StoredStringsFinder } from './stored-strings.ts';
 
@@ -43,6 +44,7 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     handlers: featureHandlers(modules),
     leases: replication.pageServer,
     storedStrings: new StoredStringsFinder(deps, replication.machine),
+    schemaFingerprintOf,
     observe: modules.statistics.observe,
     machine: replication.machine,
     consensus: replication.raft.consensus,

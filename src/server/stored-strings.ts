@@ -1,10 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { finish } from '../base/finish.ts';
 import type { Term } from '../base/ids.ts';
-import { DatabaseFile } from '../changes/diff/database-file.ts';
-import { DamagedDatabaseError } from '../changes/diff/pages.ts';
-import { readSchema } from '../changes/diff/schema.ts';
-import { noQueries } from '../changes/diff/table-definition.ts';
 import type { StoredStrings } from '../gateway/ports/stored-strings.ts';
 import type { SchemaObject } from '../observe/explain/schema.ts';
 import {
@@ -14,10 +9,10 @@ import {
 } from '../observe/explain/single-quoted.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
-import { peekAt } from '../replica/freed-pages.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { storedSchemaOf } from './stored-schema.ts';
 
 const setting = 'double-quoted-strings';
 /** A long migration spends at most this share of its time on rereading the schema. */
@@ -179,21 +174,8 @@ export class StoredStringsFinder implements StoredStrings {
 
 /** Returns a database's schema if a view or trigger contains a double quote. */
 function objectsIfQuoted(database: Database): SchemaObject[] | undefined {
-  const { head } = database;
-  if (database.closed || head.pageCount === 0) return undefined;
-  const copyPages = ([number = 0]: readonly number[], target: Uint8Array): undefined => {
-    const page = peekAt(database, number, head);
-    if (page === undefined) throw new DamagedDatabaseError(`it has no page ${number}`);
-    target.set(page);
-  };
-  try {
-    const pages = { version: head.number, pageCount: head.pageCount, copyPages };
-    const entries = finish(readSchema(finish(DatabaseFile.open(pages)), noQueries));
-    if (!entries.some((one) => isResolvedOnUse(one) && mayHaveQuotedStrings(one))) return undefined;
-    return entries.map(({ name, sql, table, type }) => ({ type, name, table, sql }));
-  } catch (error) {
-    // A schema that cannot be read fails each of the client's statements with the cause.
-    if (error instanceof DamagedDatabaseError) return undefined;
-    throw error;
-  }
+  // A schema that cannot be read fails each of the client's statements with the cause.
+  const entries = storedSchemaOf(database, database.head) ?? [];
+  if (!entries.some((one) => isResolvedOnUse(one) && mayHaveQuotedStrings(one))) return undefined;
+  return entries.map(({ name, sql, table, type }) => ({ type, name, table, sql }));
 }

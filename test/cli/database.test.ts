@@ -43,7 +43,7 @@ t.test('the list shows size, tables and last write', async (t) => {
   ]);
   t.match(
     (await run('database', 'list')).out,
-    /^NAME +SIZE +TABLES +LAST WRITE\na\/b +0\.01 MB +1 /,
+    /^NAME +SIZE +TABLES +SCHEMA +LAST WRITE\na\/b +0\.01 MB +1 /,
   );
 });
 

@@ -4,16 +4,18 @@ import type { Archive } from '../../archive/format/archive.ts';
 import type { ArchiveLocation } from '../../archive/format/archive-location.ts';
 import { findArchive } from '../../archive/format/find-archive.ts';
 import { markEncrypted } from '../../archive/format/known-archive.ts';
-import { textOf } from '../../archive/format/names.ts';
+import { numberOf, textOf } from '../../archive/format/names.ts';
 import {
   cacheBytesWithin,
   type DatabaseFiles,
   withDatabaseFiles,
 } from '../../archive/restore/database-files.ts';
+import type { Databases } from '../../archive/restore/replay.ts';
 import { beginsLater, type Restored, restore } from '../../archive/restore/restore.ts';
 import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore/restore-plan.ts';
 import { RestoreSpace } from '../../archive/restore/restore-space.ts';
 import { UsageError } from '../../base/errors.ts';
+import { shellWord } from '../../base/shell-word.ts';
 import { noKey } from '../../protocol/backup.ts';
 import { isInternalName } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
@@ -27,6 +29,7 @@ import { placeSqliteFile, targetOf } from './whole-file.ts';
 
 /** The maximum number of databases that an error message lists. */
 const maxListedNames = 20;
+const maxSearchedDigests = 100;
 
 /** Selects the archive and the point in time to restore. */
 export interface RestoreRequest extends Omit<RestoreTarget, 'nowMs'> {
@@ -46,9 +49,9 @@ export async function restoreToFile(
 ): Promise<Restored> {
   const path = await targetOf(file);
   const workspace = { parent: dirname(path), advice: 'name a file on another disk', database };
-  return withRestored(workspace, request, async (files, restored) => {
-    placeSqliteFile(await finishedFile(files, database, restored), path);
-    return restored;
+  return withRestored(workspace, request, async (result) => {
+    placeSqliteFile(await finishedFile(result, database), path);
+    return result.restored;
   });
 }
 
@@ -59,9 +62,9 @@ export function withRestoredFile(
   use: (path: string) => Promise<void>,
 ): Promise<Restored> {
   const workspace = { parent: tmpdir(), advice: 'name another directory in TMPDIR', database };
-  return withRestored(workspace, request, async (files, restored) => {
-    await use(await finishedFile(files, database, restored));
-    return restored;
+  return withRestored(workspace, request, async (result) => {
+    await use(await finishedFile(result, database));
+    return result.restored;
   });
 }
 
@@ -69,11 +72,9 @@ export function withRestoredFile(
  * Turns a restored database into a standalone file, and returns its path.
  * @throws UsageError if the database did not exist
  */
-async function finishedFile(
-  files: DatabaseFiles,
-  database: string,
-  { earliestMs }: Restored,
-): Promise<string> {
+async function finishedFile(result: Result, database: string): Promise<string> {
+  const { files, restored } = result;
+  const { earliestMs } = restored;
   if (earliestMs !== undefined) throw new UsageError(beginsLater(earliestMs));
   const name = nameOfText(database);
   const found = files.existing.get(name);
@@ -81,12 +82,46 @@ async function finishedFile(
     found.finish();
     return found.path;
   }
+  // The last commit of a database that is gone was its drop.
+  if (result.lastCommitMs !== undefined && found === undefined) {
+    const time = textOf(result.lastCommitMs);
+    throw new UsageError(
+      `the database "${database}" was dropped at ${time}: to restore its last state, pass --at ${time}`,
+    );
+  }
+  const seenMs = isInternalName(name) ? undefined : await lastSeenMs(result, name);
+  if (seenMs !== undefined) {
+    const time = textOf(seenMs + 1);
+    throw new UsageError(
+      `the database "${database}" was dropped after ${time}: pass that time as --at, or find the drop with \`dqlited history ${shellWord(database)} --since ${time}\``,
+    );
+  }
   const others = files.skipped.filter((other) => !isInternalName(other));
   const listed = others.splice(0, maxListedNames).map(textOfName).join(', ') || 'none';
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   throw new UsageError(
-    `there was no database "${database}" at that time; the databases were: ${listed}${more}`,
+    `there was no database "${database}" at that time; the databases were: ${listed}${more}; if it was dropped, choose an earlier time with --at`,
   );
+}
+
+/** Returns the time of the newest digests before the restored state that include a database. */
+async function lastSeenMs(
+  { archive, restored }: Result,
+  name: string,
+): Promise<number | undefined> {
+  for (const timeline of (await archive.timelines()).reverse()) {
+    if (numberOf(timeline.name) > restored.timeline) continue;
+    const marks = (await timeline.digestMarks()).filter(
+      ({ timeMs }) => timeMs <= (restored.timeMs ?? 0),
+    );
+    // A misspelled name must not make this read the digests of a whole month.
+    const stride = Math.ceil(marks.length / maxSearchedDigests);
+    for (const mark of marks.reverse().filter((_, at) => at % stride === 0)) {
+      const digests = await timeline.readDigests(mark).catch(() => undefined);
+      if (digests?.databases.some((one) => one.name === name)) return mark.timeMs;
+    }
+  }
+  return undefined;
 }
 
 /**
@@ -104,7 +139,7 @@ export async function restoreToDirectory(
   await createDirectory(path);
   await mustBeFresh(path);
   const workspace = { parent: path, advice: 'name a directory on another disk' };
-  return withRestored(workspace, request, async (files, restored, archive) => {
+  return withRestored(workspace, request, async ({ archive, files, restored }) => {
     const databaseCount = files.existing.size;
     const key = (await (await archive.newestTimeline()).keyInUse()) ?? noKey;
     if (key !== noKey) await markEncrypted(path);
@@ -122,11 +157,20 @@ interface Workspace {
   readonly database?: string;
 }
 
+/** What a restore has produced. */
+interface Result {
+  readonly archive: Archive;
+  readonly files: DatabaseFiles;
+  readonly restored: Restored;
+  /** The time of the last replayed commit in the one database that was asked for. */
+  readonly lastCommitMs: number | undefined;
+}
+
 /** Restores databases to temporary files, which exist until `use` resolves. */
 async function withRestored<T>(
   { advice, database, parent }: Workspace,
   { cluster, location, ...restoreOptions }: RestoreRequest,
-  use: (files: DatabaseFiles, restored: Restored, archive: Archive) => Promise<T>,
+  use: (result: Result) => Promise<T>,
 ): Promise<T> {
   const { beforeMs } = restoreOptions;
   if (beforeMs !== undefined && beforeMs > Date.now() + catchUpTimeoutMs) {
@@ -139,13 +183,17 @@ async function withRestored<T>(
   const space = new RestoreSpace(parent, advice, (directory) =>
     restoreOptions.force ? undefined : freeSpaceOf(directory)?.freeBytes,
   );
-  const work = async (files: DatabaseFiles): Promise<T> =>
-    use(
-      files,
-      await restore(archive, { ...restoreOptions, nowMs: Date.now() }, files, nodeClock),
-      archive,
-    );
   const only = database === undefined ? undefined : nameOfText(database);
+  const work = async (files: DatabaseFiles): Promise<T> => {
+    let lastCommitMs: number | undefined;
+    const observe: Databases['observe'] = ({ name, timeMs }, apply) => {
+      apply();
+      if (name === only) lastCommitMs = timeMs;
+    };
+    const target = { ...restoreOptions, nowMs: Date.now() };
+    const restored = await restore(archive, target, Object.assign(files, { observe }), nodeClock);
+    return use({ archive, files, restored, lastCommitMs });
+  };
   try {
     return await withDatabaseFiles(join(parent, '.restoring-'), work, {
       only,

@@ -92,9 +92,12 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
 
 function addList(group: Command, terminal: Terminal): void {
   withJson(withServers(group.command('list'), readTimeoutMs))
-    .description('list the databases with their size, table count and last write')
+    .description(
+      'list the databases with their size, table count, schema fingerprint and last write',
+    )
     .action(async (options: ServersOptions & { readonly json?: boolean }) => {
-      const listed = await databases(options).list();
+      const leader = leaderOf(options);
+      const listed = await leader.withRetries(() => leader.listDatabases(true));
       await print(terminal, options.json ? `${toJson(listed.map(asJson))}\n` : tableOf(listed));
     });
 }
@@ -200,19 +203,20 @@ function textOfSettings(all: Settings, only: string | undefined, asJson: boolean
   return `${asJson ? toJson(all[only]) : all[only]}\n`;
 }
 
-function asJson({ name, sizeBytes, tables, writtenMs }: ListedDatabase) {
+function asJson({ name, schema, sizeBytes, tables, writtenMs }: ListedDatabase) {
   const lastWrite = writtenMs === undefined ? null : new Date(writtenMs).toISOString();
-  return { name, sizeBytes, tables, lastWrite };
+  return { name, sizeBytes, tables, schema: schema ?? null, lastWrite };
 }
 
 function tableOf(databases: readonly ListedDatabase[]): string {
-  const rows = databases.map(({ name, sizeBytes, tables, writtenMs }) => [
+  const rows = databases.map(({ name, schema, sizeBytes, tables, writtenMs }) => [
     name,
     `${(sizeBytes / 1e6).toFixed(sizeBytes < 1e7 ? 2 : 0)} MB`,
     String(tables),
+    schema ?? 'unknown',
     writtenMs === undefined ? 'before the leader started' : new Date(writtenMs).toISOString(),
   ]);
-  return textTable(['NAME', 'SIZE', 'TABLES', 'LAST WRITE'], rows);
+  return textTable(['NAME', 'SIZE', 'TABLES', 'SCHEMA', 'LAST WRITE'], rows);
 }
 
 function leaderOf({ servers, dial, timeout }: ServersOptions): LeaderAccess {

@@ -8,15 +8,17 @@ import type { Steps } from '../waiting/task.ts';
 import { waitForTurn } from '../waiting/waits.ts';
 
 const formatWithTables = 2n;
+const formatWithSchemas = 3n;
 
 /** How long the listing runs before it yields to other sessions. */
 const timeSliceMs = 2;
 
 /** Lists the databases that have committed data. */
 export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
-  const { clock, machine } = session.shared;
+  const { clock, machine, schemaFingerprintOf } = session.shared;
   const { rights } = session.identity;
-  const withTables = format === formatWithTables;
+  const withSchemas = format === formatWithSchemas;
+  const withTables = withSchemas || format === formatWithTables;
   const databases = [];
   let sliceBeganAt = clock.now();
   for (const name of machine.visibleReplicas().keys()) {
@@ -34,7 +36,9 @@ export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
       sizeBytes: database.committedPageCount * pageBytes,
       writtenMs: lastWriteMs,
       tables: withTables ? countTables((page) => peekAt(database, page, database.committed)) : 0,
+      schema: (withSchemas && schemaFingerprintOf?.(database)) || '',
     });
   }
-  session.reply({ kind: withTables ? 'databasesWithTables' : 'databases', databases });
+  if (withSchemas) session.reply({ kind: 'databasesWithSchemas', databases });
+  else session.reply({ kind: withTables ? 'databasesWithTables' : 'databases', databases });
 }

@@ -43,6 +43,7 @@ export interface SharedDependencies {
   readonly sqlThreads?: SqlThreads | undefined;
   readonly leases?: WriteLeases;
   readonly storedStrings?: StoredStrings;
+  readonly schemaFingerprintOf?: (database: Replica['database']) => string;
   /** Called when a session opens a database. */
   readonly observe?: (replica: Replica, connection: Connection) => StatementObserver | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
@@ -104,6 +105,7 @@ export class Shared {
   readonly sqlThreads: SqlThreads | undefined;
   readonly leases: WriteLeases | undefined;
   readonly storedStrings: StoredStrings | undefined;
+  readonly schemaFingerprintOf: ((database: Replica['database']) => string) | undefined;
   readonly observe: SharedDependencies['observe'];
   readonly onSlowStatement: SharedDependencies['onSlowStatement'];
   readonly onDropped: SharedDependencies['onDropped'];
@@ -143,6 +145,7 @@ export class Shared {
     this.sqlThreads = deps.sqlThreads;
     this.leases = deps.leases;
     this.storedStrings = deps.storedStrings;
+    this.schemaFingerprintOf = deps.schemaFingerprintOf;
     this.observe = deps.observe;
     this.onSlowStatement = deps.onSlowStatement;
     this.onDropped = deps.onDropped;
