@@ -15,6 +15,7 @@ import { addFollowCommand } from './commands/follow.ts';
 import { addHealthCommand } from './commands/health.ts';
 import { addHistoryCommand } from './commands/history.ts';
 import { addImportCommand } from './commands/import.ts';
+import { addMigrateCommand } from './commands/migrate.ts';
 import { addRecoverCommand } from './commands/recover.ts';
 import { addRestoreCommand } from './commands/restore.ts';
 import { addRunCommand } from './commands/run.ts';
@@ -42,6 +43,7 @@ export function createProgram(terminal: Terminal, version: string): Command {
 
   program.commandsGroup('Work with data:');
   addSqlCommand(program, terminal);
+  addMigrateCommand(program, terminal);
   addRunCommand(program, terminal);
   addFollowCommand(program, terminal);
   addWatchCommand(program, terminal);

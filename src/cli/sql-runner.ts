@@ -34,6 +34,9 @@ export interface Progress {
   readonly error: unknown;
 }
 
+/** Opens the runner's database on the leader. */
+type Open = (signal: AbortSignal | undefined) => Promise<DatabaseConnection>;
+
 const retryPauseMs = 100;
 
 /**
@@ -43,12 +46,14 @@ const retryPauseMs = 100;
  */
 export class SqlRunner {
   readonly database: string;
-  readonly #servers: ServerList;
+  readonly #open: Open;
   readonly #state = new SessionState();
   #connection: DatabaseConnection | undefined;
 
-  constructor(servers: readonly string[], database: string, dial: Dial = connectTo) {
-    this.#servers = new ServerList(servers, dial);
+  /** @param servers their addresses, or a function that provides the connections */
+  constructor(servers: readonly string[] | Open, database: string, dial: Dial = connectTo) {
+    this.#open =
+      typeof servers === 'function' ? servers : opener(new ServerList(servers, dial), database);
     this.database = database;
   }
 
@@ -68,12 +73,7 @@ export class SqlRunner {
   /** Connects to the leader and opens the database, unless already connected. */
   async connect(signal: AbortSignal | undefined): Promise<DatabaseConnection> {
     if (this.#connection?.usable === true) return this.#connection;
-    const leader = await connectToLeader(this.#servers, signal, refusedForMs);
-    const connection = await DatabaseConnection.open(leader, this.database, signal, {
-      textsWithNul: true,
-    }).catch((error) => {
-      throw notExecuted(error);
-    });
+    const connection = await this.#open(signal);
     this.#connection = connection;
     await this.#state.moveTo(connection, signal);
     return connection;
@@ -97,7 +97,7 @@ export class SqlRunner {
 
   /** Runs one of the CLI's own statements, and calls `take` with each row. */
   async query(
-    sql: string,
+    sql: SqlText,
     take: (row: readonly Value[]) => Promise<void> | void,
     signal: AbortSignal | undefined,
   ): Promise<void> {
@@ -213,6 +213,17 @@ export class SqlRunner {
       await pause(retryPauseMs, signal);
     }
   }
+}
+
+function opener(servers: ServerList, database: string): Open {
+  return async (signal) => {
+    const leader = await connectToLeader(servers, signal, refusedForMs);
+    return DatabaseConnection.open(leader, database, signal, { textsWithNul: true }).catch(
+      (error) => {
+        throw notExecuted(error);
+      },
+    );
+  };
 }
 
 /** Runs a query, prints its rows, and returns their count. */

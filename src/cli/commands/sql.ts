@@ -11,6 +11,7 @@ import { signalOf } from '../../wire/deadline.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
+import { runOnEach } from '../sql/each.ts';
 import { runShell } from '../sql/shell.ts';
 import { isShellCommand, runShellCommand, shellScript } from '../sql/shell-commands.ts';
 import { ShellOutput } from '../sql/shell-output.ts';
@@ -19,6 +20,7 @@ import { SqlRunner } from '../sql-runner.ts';
 
 interface SqlOptions extends ServersOptions {
   readonly format: RowFormat;
+  readonly each?: boolean;
 }
 
 const timeoutMs = 60_000;
@@ -41,6 +43,10 @@ export function addSqlCommand(program: Command, terminal: Terminal): void {
       '[statement...]',
       'SQL or dot commands such as .tables, each in quotes (default: read them from stdin)',
     )
+    .option(
+      '--each',
+      'run on all databases that match the name, in which * is any text, and add the column "database"',
+    )
     .addOption(
       new Option('--format <FORMAT>', 'the output format')
         .choices(rowFormats)
@@ -53,6 +59,7 @@ export function addSqlCommand(program: Command, terminal: Terminal): void {
 Examples:
   dqlited sql app "CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT)"
   dqlited sql app "SELECT * FROM notes" --format json
+  dqlited sql --each 'tenant-*' "SELECT count(*) FROM notes"
   dqlited sql app .tables
   dqlited sql app .dump > app.sql
   dqlited sql -s 10.0.0.1:9001,10.0.0.2:9001 app < schema.sql
@@ -61,6 +68,12 @@ Examples:
   withServers(command, timeoutMs).action(
     async (database: string, words: readonly string[], options: SqlOptions) => {
       checkWords(database, words);
+      if (options.each) {
+        if (words.length === 0 && terminal.in.isTTY === true)
+          throw new UsageError('--each has no shell: give the SQL as an argument, or on stdin');
+        const scripts = words.length === 0 ? [terminal.in] : words.map((word) => [exactly(word)]);
+        return runOnEach(database, scripts, options, terminal);
+      }
       const runner = new SqlRunner(options.servers, database, options.dial);
       const output = new ShellOutput(terminal, options.format);
       const session = new ShellSession(runner, output, options, terminal);

@@ -2,9 +2,9 @@ import { generateKeyPairSync } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { signToken } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { parseTime } from '../../base/quantities.ts';
-import { claimsFor } from '../../security/access/token-claims.ts';
 import { readSigningKey } from '../../security/access/token-keys.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parsePath } from '../shared-options.ts';
@@ -60,7 +60,14 @@ export function addTokenCommands(access: Command, terminal: Terminal): void {
     )
     .option('--name <NAME>', 'the holder of the token, for the audit trail')
     .action(async (options: TokenOptions) => {
-      const token = await signToken(options);
+      const token = signToken({
+        key: await readSigningKey(options.key),
+        databases: options.database ?? 'all',
+        readOnly: options.readOnly,
+        pages: options.pages,
+        expiresInSeconds: options.expires,
+        holder: options.name,
+      });
       if (token.length > maxTokenBytes) {
         say(
           terminal,
@@ -95,23 +102,6 @@ async function writeKeys(path: string): Promise<string> {
     throw new UsageError(`cannot write the keys: ${(cause as Error).message}`, { cause });
   }
   return publicPath;
-}
-
-async function signToken({
-  database = [],
-  expires,
-  key,
-  name,
-  pages,
-  readOnly,
-}: TokenOptions): Promise<string> {
-  const { SignJWT } = await import('jose/jwt/sign');
-  const claims = claimsFor(database, readOnly === true ? 'read' : 'write');
-  const token = new SignJWT({ ...claims, dqlited_pages: pages });
-  token.setProtectedHeader({ alg: 'EdDSA', typ: 'JWT' }).setIssuedAt();
-  if (name !== undefined) token.setSubject(name);
-  if (expires !== undefined) token.setExpirationTime(Math.ceil(Date.now() / 1000 + expires));
-  return token.sign(await readSigningKey(key));
 }
 
 function addName(name: string, before: readonly string[] = []): readonly string[] {

@@ -28,9 +28,14 @@ export class StepProgress {
     this.#output.write(this.#output.isTTY ? `\r\u001b[K${text}` : `${text}\n`);
   }
 
+  /** Makes room for a message. The next report appears below it. */
+  clear(): void {
+    if (this.#timer !== undefined && this.#output.isTTY) this.#output.write('\r\u001b[K');
+  }
+
   /** Call this before anything else is printed. */
   end(): void {
-    if (this.#timer !== undefined && this.#output.isTTY) this.#output.write('\r\u001b[K');
+    this.clear();
     clearInterval(this.#timer);
     this.#timer = undefined;
   }

@@ -66,15 +66,6 @@ export function grantOf(claims: Claims, key: string): Grant {
   return { name, all, read, write, expiresAtMs, key, ...(pages === true && { pages }) };
 }
 
-/**
- * Returns claims that grant `right` to these databases, or to all databases if the list is empty.
- * libSQL's server accepts the same claims.
- */
-export function claimsFor(databases: readonly string[], right: DatabaseRight): Claims {
-  const word = right === 'read' ? 'ro' : 'rw';
-  return databases.length === 0 ? { a: word } : { p: { [word]: { ns: databases } } };
-}
-
 type Scope = Pick<Grant, 'all' | 'read' | 'write'>;
 
 function byAccess({ a, id }: Claims): Scope {

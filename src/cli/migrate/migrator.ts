@@ -1,0 +1,200 @@
+import { effectsOf } from '../../../packages/client/src/internal.ts';
+import type { LeaderAccess } from '../../admin/leader-access.ts';
+import { Failure, isExpected } from '../../base/errors.ts';
+import { internalHint } from '../../base/sql-hints.ts';
+import { quotedText } from '../../base/sql-names.ts';
+import { BusyError, SqlError } from '../../wire/client-error.ts';
+import { pause, signalOf } from '../../wire/deadline.ts';
+import { type NewSession, settingsOf } from '../each-database.ts';
+import type { Statement } from '../sql/script-reader.ts';
+import type { SqlRunner } from '../sql-runner.ts';
+import type { Migration } from './migration-files.ts';
+import { type Plan, planOf } from './migration-plan.ts';
+
+export interface MigratorOptions {
+  readonly migrations: readonly Migration[];
+  /** See `planOf`. */
+  readonly baseline: readonly Migration[];
+  readonly leader: LeaderAccess;
+  /** The time for one file in one database, including failovers and the wait for the lock. */
+  readonly timeoutMs: number;
+  /** Whether a database that does not exist is created. */
+  readonly creates: boolean;
+}
+
+const createRecord = `CREATE TABLE IF NOT EXISTS dqlited_migrations (
+  name TEXT PRIMARY KEY NOT NULL, hash TEXT NOT NULL, applied_at TEXT NOT NULL) WITHOUT ROWID`;
+const countTables = `SELECT sum(name = 'dqlited_migrations'), sum(name NOT GLOB 'dqlited_*')
+  FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*'`;
+const countOrphans = `SELECT 'rows of ' || "table" || ' refer to missing rows of ' || parent, count(*)
+  FROM pragma_foreign_key_check GROUP BY 1`;
+
+/** The most statements in one request, and the size from which a statement is sent on its own. */
+const maxBatch = { statements: 64, statementBytes: 4096 } as const;
+const busyPauseMs = 100;
+
+/**
+ * Migrates one database. Each file has its own transaction, which reads the record under the write
+ * lock and adds to it. So after any interruption, and beside any other copy of the command, it is
+ * safe to simply try again.
+ */
+export class Migrator {
+  readonly #newSession: NewSession;
+  readonly #options: MigratorOptions;
+  #runner!: SqlRunner;
+  #signal: AbortSignal | undefined;
+  /** The line of the statement at which the current attempt has failed. */
+  #line: number | undefined;
+
+  constructor(newSession: NewSession, options: MigratorOptions) {
+    this.#newSession = newSession;
+    this.#options = options;
+  }
+
+  /** Finds out what is pending, and changes nothing. */
+  plan(): Promise<Plan> {
+    return this.#inSession(() => this.#readPlan());
+  }
+
+  /**
+   * Takes the first step of a plan: records the baseline, or else applies one file. If the plan is
+   * out of date, this changes nothing.
+   * @returns the plan for the rest, or undefined if the database has been dropped
+   */
+  step(expected: Plan): Promise<Plan | undefined> {
+    const file = expected.baseline.length > 0 ? undefined : expected.pending[0];
+    return this.#inSession(async () => {
+      const checksKeys = file !== undefined && (await this.#setUp(file));
+      // The file is not to blame for older orphans, or for a key that SQLite cannot check.
+      const orphans = checksKeys
+        ? await this.#query(countOrphans).catch(ignoreMismatch)
+        : undefined;
+      await this.#query('BEGIN EXCLUSIVE');
+      const plan = await this.#readPlan();
+      const { baseline, last, pending } = plan;
+      const mayBeGone = last === undefined && !this.#options.creates;
+      if (mayBeGone && (await settingsOf(this.#runner, this.#signal)) === undefined) return;
+      if (last !== expected.last || baseline.length !== expected.baseline.length) return plan;
+      if (file === undefined) {
+        await this.#commit(baseline);
+        return { last, baseline: [], pending };
+      }
+      await this.#apply(file, orphans);
+      return { last: file.name, baseline, pending: pending.slice(1) };
+    }, file);
+  }
+
+  /** Runs `attempt` in a new session, so that no file sees the settings or temporary tables of another. */
+  async #inSession<T>(attempt: () => Promise<T>, file?: Migration): Promise<T> {
+    const { leader, timeoutMs } = this.#options;
+    this.#signal = signalOf({ timeoutMs });
+    for (;;) {
+      try {
+        return await leader.withRetries(async () => {
+          this.#runner = this.#newSession();
+          this.#line = undefined;
+          try {
+            return await attempt();
+          } finally {
+            if (this.#runner.inTransaction) await this.#runner.rollBack();
+          }
+        });
+      } catch (error) {
+        // Another copy of this command may hold the lock for as long as its file takes.
+        if (error instanceof BusyError && this.#signal?.aborted !== true) {
+          await pause(busyPauseMs, undefined);
+          continue;
+        }
+        if (file !== undefined && isExpected(error))
+          error.message = `${file.name}${this.#line ? `, line ${this.#line}` : ''}: ${error.message}`;
+        throw error;
+      }
+    }
+  }
+
+  async #readPlan(): Promise<Plan> {
+    const [[hasRecord, tables] = []] = await this.#query(countTables);
+    const rows = Number(hasRecord)
+      ? await this.#query('SELECT name, hash FROM dqlited_migrations')
+      : [];
+    const hashes = new Map(rows.map(([name = '', hash = '']) => [name, hash]));
+    const { baseline, migrations } = this.#options;
+    return planOf({ hashes, hasTables: Number(tables) > 0 }, migrations, baseline);
+  }
+
+  /** Prepares the session for a file, and returns whether the file may leave orphans unnoticed. */
+  async #setUp({ checksKeys, dropsTable, foreignKeys, setup }: Migration): Promise<boolean> {
+    await this.#run(setup);
+    const needsSetting = dropsTable && foreignKeys !== 'off';
+    const settings = needsSetting ? await settingsOf(this.#runner, this.#signal) : undefined;
+    const setting = settings?.['foreign-keys'];
+    // Only with `auto` does the server keep the child rows of a table that is being rebuilt.
+    const isExposed = setting === 'on' || (setting === 'off' && foreignKeys === 'on');
+    const wanted = isExposed ? 'off' : foreignKeys;
+    if (wanted !== undefined) await this.#query(`PRAGMA foreign_keys=${wanted}`);
+    return checksKeys || wanted === 'off' || (dropsTable && setting !== 'off');
+  }
+
+  /** @param before the orphans before the file, if it must add none */
+  async #apply(file: Migration, before: string[][] | undefined): Promise<void> {
+    await this.#run(file.statements);
+    const old = new Map(before?.map(([problem, count]) => [problem, Number(count)]));
+    for (const [problem, count] of before ? await this.#query(countOrphans) : []) {
+      if (Number(count) <= (old.get(problem) ?? 0)) continue;
+      throw new Failure(
+        `FOREIGN KEY constraint failed: afterwards, ${problem}; keep those rows, or delete the ones that refer to them`,
+      );
+    }
+    await this.#commit([file]);
+  }
+
+  async #commit(files: readonly Migration[]): Promise<void> {
+    const rows = files.map(
+      ({ hash, name }) => `(${quotedText(name)}, '${hash}', strftime('%Y-%m-%dT%H:%M:%fZ'))`,
+    );
+    const insert = `INSERT INTO dqlited_migrations VALUES ${rows.join()}`;
+    const sql = [createRecord, insert, 'COMMIT'].map((one) => internalHint + one).join(';');
+    await this.#runner.use(effectsOf('COMMIT'), this.#signal, (connection) =>
+      connection.exec(sql, [], this.#signal),
+    );
+  }
+
+  async #run(statements: readonly Statement[]): Promise<void> {
+    const runner = this.#runner;
+    for (let at = 0; at < statements.length; ) {
+      try {
+        const next = statements.slice(at, at + maxBatch.statements);
+        const end = next.findIndex((one) => !canBeBatched(one));
+        const progress = await runner.runTogether(
+          end < 0 ? next : next.slice(0, end),
+          this.#signal,
+        );
+        if (progress === undefined) await runner.query(next[0]?.sql ?? '', () => {}, this.#signal);
+        at += progress?.count ?? 1;
+        if (progress?.error !== undefined) throw progress.error;
+      } catch (error) {
+        this.#line = statements[at]?.line;
+        throw error;
+      }
+    }
+  }
+
+  async #query(sql: string): Promise<string[][]> {
+    const rows: string[][] = [];
+    await this.#runner.query(
+      internalHint + sql,
+      (row) => void rows.push(row.map((cell) => ('value' in cell ? String(cell.value) : ''))),
+      this.#signal,
+    );
+    return rows;
+  }
+}
+
+function canBeBatched({ effects, sql }: Statement): boolean {
+  const isPlain = effects.returns === 'none' && effects.control === undefined;
+  return isPlain && sql.length < maxBatch.statementBytes;
+}
+
+function ignoreMismatch(error: unknown): undefined {
+  if (!(error instanceof SqlError && error.message.includes('foreign key mismatch'))) throw error;
+}

@@ -1,0 +1,295 @@
+// Plan: long
+
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import t from 'tap';
+import { connectCluster } from '../../packages/client/src/index.ts';
+import { dqlited } from '../support/command-line.ts';
+import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { until } from '../support/until.ts';
+
+t.setTimeout(300_000);
+
+const base = await temporaryDirectory(t);
+const archive = join(base, 'archive');
+const daemon = await daemonFor(t, ['--backup-to', archive, '--busy-timeout', '200']);
+const cluster = await connectCluster({ servers: [daemon.address] });
+t.teardown(() => cluster.close());
+
+/** What drizzle-kit 0.31.11 generates for users, posts and tags, and for a rebuild of the first two. */
+const drizzle = join(import.meta.dirname, '../fixtures/drizzle-kit');
+const family = `CREATE TABLE users (id INTEGER PRIMARY KEY, name);
+  CREATE TABLE posts (user REFERENCES users ON DELETE CASCADE);
+  INSERT INTO users VALUES (1, 'a'), (2, 'b'); INSERT INTO posts VALUES (1), (2);`;
+const rebuild = `CREATE TABLE copy (id INTEGER PRIMARY KEY, name NOT NULL);
+  INSERT INTO copy SELECT * FROM users; DROP TABLE users; ALTER TABLE copy RENAME TO users;`;
+
+const command = (...args: string[]) => dqlited([...args, '-s', daemon.address]);
+const values = async (name: string, sql: string) =>
+  (await cluster.database(name).query(sql)).flatMap(Object.values);
+const recordOf = (name: string) => values(name, 'SELECT name FROM dqlited_migrations ORDER BY 1');
+
+/** Adds files to the folder `name`, and returns its path. */
+function folder(name: string, files: Record<string, string | Buffer>): string {
+  for (const [file, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(base, name, file)), { recursive: true });
+    writeFileSync(join(base, name, file), content);
+  }
+  return join(base, name);
+}
+
+/** Migrates the database `name` from a folder of the same name. */
+const migrate = (name: string, files: Record<string, string | Buffer>, ...flags: string[]) =>
+  command('migrate', name, folder(name, files), ...flags);
+
+t.test('files apply once, in natural order, however they were saved', async (t) => {
+  const note = (text: string) => `INSERT INTO log VALUES ('${text}')`;
+  const files = {
+    '1_init.sql': `\ufeff-- down payments\r\nCREATE TABLE log (\r\n  text -- down\r\n);\r\n${note('a\r\nb')}`,
+    '2_trigger.SQL': `BEGIN TRANSACTION; CREATE TABLE t (x);
+      CREATE TRIGGER noted AFTER INSERT ON t BEGIN ${note('x;')}; END; COMMIT;
+      BEGIN; SAVEPOINT s; INSERT INTO t VALUES (1) RETURNING x; RELEASE s; END; -- the end`,
+    '3_empty.sql': '',
+    '4_utf16.sql': Buffer.from(`\ufeff${note('ü')};`, 'utf16le'),
+    '5_prisma/migration.sql': `PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA user_version=5;
+      CREATE TEMP TABLE log (hidden);`,
+    '10_breaks.sql': `${note('ten')}\n--> statement-breakpoint\n${note('--> statement-breakpoint')}`,
+    '10_breaks.down.sql': 'DROP TABLE log',
+    '._1_init.sql': '\0\x05\x16\x07',
+    'README.md': 'not SQL',
+  };
+  const expected = ['a\nb', 'x;', 'ü', 'ten', '--> statement-breakpoint'];
+  t.match(await migrate('saved', files), { code: 0, err: /10_breaks.sql\nsaved is up to date\n$/ });
+  t.strictSame(await values('saved', 'SELECT * FROM log'), expected);
+  t.strictSame(await values('saved', 'PRAGMA user_version'), [5]);
+
+  const checkout = { '1_init.sql': `${files['1_init.sql'].slice(1).replaceAll('\r', '')}\n` };
+  t.match(await migrate('saved', checkout), { code: 0, err: /^saved is up to date\n$/ });
+  t.strictSame(await values('saved', 'SELECT * FROM log'), expected);
+  t.equal((await recordOf('saved')).length, 6);
+});
+
+t.test('a file that cannot be applied safely is refused before any change', async (t) => {
+  const refusals: [string | Buffer, RegExp][] = [
+    ['-- migrate:up\nSELECT 1\n-- migrate:down\nDROP TABLE t;', /line 3: .* down section/],
+    ['-- +goose Up\nSELECT 1;\r\n-- +goose Down\r\n', /line 3: .* down section/],
+    ['-- +migrate Down notransaction\n', /line 1: .* down section/],
+    ['SELECT 1;\n-- Down\nDROP TABLE t', /line 2: .* down section/],
+    ['# --- !Downs\nDROP TABLE t', /line 1: .* down section/],
+    ['\nBEGIN; DELETE FROM t;', /line 2: this BEGIN has no COMMIT/],
+    ['BEGIN; DELETE FROM t; ROLLBACK', /ROLLBACK would discard/],
+    ['vacuum;', /VACUUM cannot run in a transaction/],
+    ['.read other.sql', /is a shell command/],
+    [Buffer.from("SELECT 'ü'", 'latin1'), /not UTF-8/],
+    ['SQLite format 3\0', /is an SQLite file/],
+  ];
+  for (const [text, cause] of refusals) {
+    const { code, err } = await migrate('refused', {
+      '1.sql': 'CREATE TABLE t (x)',
+      '2.sql': text,
+    });
+    t.match({ code, err }, { code: 2, err: cause });
+    t.match(err, /^dqlited: 2\.sql/);
+  }
+  t.strictSame(await values('refused', 'SELECT name FROM sqlite_schema'), []);
+  t.match(await migrate('pair', { '1_up.sql': '', '1_down.sql': '' }), { err: /seems to reverse/ });
+  t.match(await migrate('none', { 'a.txt': '' }), { code: 2, err: /has no \.sql files/ });
+  t.match(await command('migrate', 'a', join(base, 'absent')), { code: 2, err: /cannot read/ });
+  t.match(await command('migrate', 'a*', drizzle), { code: 2, err: /add --each/ });
+  t.match(await command('migrate', '--each', 'z.*', drizzle), {
+    code: 1,
+    err: /no database matches/,
+  });
+});
+
+t.test('a folder that contradicts one record changes no database', async (t) => {
+  const files = { '1.sql': 'CREATE TABLE t (x)', '3.sql': 'CREATE TABLE u (x)' };
+  await command('migrate', 'history-2', folder('history', files));
+  await command('database', 'create', 'history-1');
+  const contradictions: [Record<string, string>, RegExp][] = [
+    [{ ...files, '1.sql': 'CREATE TABLE t (y)' }, /history-2: 1.sql has changed/],
+    [{ ...files, '2.sql': '' }, /2.sql is pending, but sorts before 3.sql/],
+    [{ '1.sql': files['1.sql'], '4.sql': files['3.sql'] }, /3.sql was applied, but is not in/],
+  ];
+  for (const [other, err] of contradictions) {
+    rmSync(join(base, 'history'), { recursive: true });
+    t.match(await command('migrate', '--each', 'history-*', folder('history', other)), {
+      code: 1,
+      err,
+    });
+  }
+  t.strictSame(await values('history-1', 'SELECT name FROM sqlite_schema'), []);
+});
+
+t.test('a failure names its database, file and line, and the next run continues', async (t) => {
+  const each = (...flags: string[]) =>
+    command('migrate', '--each', 'shop-*', join(base, 'shops'), ...flags);
+  folder('shops', { '1.sql': 'CREATE TABLE t (x)' });
+  for (const name of ['shop-1', 'shop-2']) await command('migrate', name, join(base, 'shops'));
+  await cluster.database('shop-2').exec('INSERT INTO t VALUES (1), (1)');
+  await cluster.database('shop-10').exec('CREATE TABLE t (x)');
+  folder('shops', {
+    '2.sql': 'ALTER TABLE t ADD y',
+    '3.sql': 'CREATE TABLE u (x);\n\nCREATE UNIQUE INDEX i ON t (x);\nCREATE TABLE v (x)',
+  });
+
+  const first = await each();
+  t.equal(first.code, 1);
+  t.match(first.err.split('\n'), [
+    /^shop-10: it has tables but no record .* --baseline FILE$/,
+    /^shop-2: 3.sql, line 3: UNIQUE constraint failed: t.x$/,
+    /^dqlited: 1 migrated, 0 already up to date, 2 failed/,
+  ]);
+  t.strictSame(await values('shop-2', "SELECT name FROM sqlite_schema WHERE name = 'u'"), []);
+  t.strictSame(await each('--dry-run', '--baseline', join(base, 'shops/1.sql')), {
+    code: 0,
+    out: `DATABASE  LAST APPLIED      PENDING  NEXT
+shop-1    3.sql             0
+shop-2    2.sql             1        3.sql
+shop-10   1.sql (baseline)  2        2.sql
+`,
+    err: '1 at 1.sql (baseline), 1 at 2.sql, 1 at 3.sql\n',
+  });
+
+  await cluster.database('shop-2').exec('DELETE FROM t');
+  t.match(await each('--baseline', '0.sql'), { code: 2, err: /not among the migrations/ });
+  t.match(await each('--baseline', '1.sql'), { code: 0, err: /^2 migrated, 1 already up/ });
+  for (const name of ['shop-1', 'shop-2', 'shop-10'])
+    t.strictSame(await recordOf(name), ['1.sql', '2.sql', '3.sql']);
+});
+
+for (const setting of ['auto', 'on', 'off']) {
+  t.test(`rebuilds keep their child rows with foreign-keys ${setting}`, async (t) => {
+    const create = async (name: string): Promise<void> => {
+      await command('database', 'create', name);
+      await command('database', 'set', name, 'foreign-keys', setting);
+    };
+    const name = `drizzle-${setting}`;
+    await create(name);
+    await migrate(name, { '0000_init.sql': readFileSync(join(drizzle, '0000_init.sql')) });
+    await cluster
+      .database(name)
+      .exec(`INSERT INTO users VALUES (1, 'a'); INSERT INTO posts VALUES (2, 'b', 1);
+        INSERT INTO tags VALUES ('c', 2)`);
+    cpSync(drizzle, join(base, name), { recursive: true });
+    t.match(await migrate(name, {}), { code: 0, err: /0001_rebuild/ });
+    t.strictSame(await values(name, 'SELECT title FROM posts UNION SELECT name FROM tags'), [
+      'b',
+      'c',
+    ]);
+
+    const variants = [
+      `${rebuild} INSERT INTO posts VALUES (NULL)`,
+      `PRAGMA foreign_keys=ON; ${rebuild}`,
+      `PRAGMA foreign_keys=off; BEGIN; ${rebuild} PRAGMA foreign_key_check; COMMIT; PRAGMA foreign_keys=on`,
+    ];
+    for (const [i, text] of variants.entries()) {
+      const name = `rebuild-${setting}-${i}`;
+      await create(name);
+      t.match(await migrate(name, { '1.sql': family, '2.sql': text }), { code: 0 });
+      t.strictSame(await values(name, 'SELECT count(user) FROM posts'), [2], text);
+    }
+  });
+}
+
+t.test('a file that would lose or orphan child rows unnoticed fails', async (t) => {
+  for (const text of [
+    'PRAGMA foreign_keys=OFF; SELECT 1; PRAGMA foreign_keys=ON; DELETE FROM users',
+    `ALTER TABLE users RENAME TO old; CREATE TABLE users (id INTEGER PRIMARY KEY, name);
+      INSERT INTO users SELECT * FROM old; DROP TABLE old`,
+  ]) {
+    t.match(await migrate('orphans', { '1.sql': family, '2.sql': text }), {
+      code: 1,
+      err: /2.sql: FOREIGN KEY constraint failed: afterwards, rows of posts refer to missing rows/,
+    });
+    t.strictSame(await values('orphans', 'SELECT count(*) FROM posts, users'), [4]);
+  }
+  await command('sql', 'orphans', 'PRAGMA foreign_keys=OFF; INSERT INTO posts VALUES (9)');
+  t.match(await migrate('orphans', { '2.sql': `PRAGMA foreign_keys=OFF; ${rebuild}` }), {
+    code: 0,
+  });
+  t.match(await migrate('orphans', { '3.sql': 'DELETE FROM users WHERE id = 1' }), { code: 0 });
+  t.strictSame(await values('orphans', 'SELECT * FROM posts'), [2, 9], 'a plain DELETE cascades');
+});
+
+t.test('two copies wait for a writer, and neither revives a dropped database', async (t) => {
+  const path = folder('race', {
+    '1.sql': 'CREATE TABLE t (x)',
+    '2.sql': 'INSERT INTO t VALUES (1)',
+  });
+  const names = ['race-1', 'race-2', 'race-3'];
+  for (const name of names) await command('database', 'create', name);
+  const [held, dropped] = await Promise.all(names.map((name) => cluster.database(name).reserve()));
+  for (const session of [held, dropped]) await session.exec('BEGIN EXCLUSIVE');
+  const copies = [1, 2].map(() => command('migrate', '--each', 'race-*', path));
+  await until(
+    async () => (await recordOf('race-3').catch(() => [])).length === 2,
+    () => 'the free database is migrated',
+  );
+  // A third writer gives up only once the busy timeout has passed for the copies too.
+  await t.rejects(cluster.database('race-1').exec('CREATE TABLE u (x)'), { code: 'busy' });
+  await dropped.exec('PRAGMA delete_database; COMMIT');
+  for (const session of [held, dropped]) session.release();
+
+  t.match(await Promise.all(copies), [{ code: 0 }, { code: 0 }]);
+  const { out } = await command('sql', '--each', 'race-*', 'SELECT x FROM t', '--format', 'csv');
+  t.equal(out.replaceAll('\r', ''), 'database,x\nrace-1,1\nrace-3,1\n');
+});
+
+t.test('sql --each prints one table in order, and lists its failures', async (t) => {
+  const names = Array.from({ length: 40 }, (_, i) => `each-${i + 10}`);
+  await Promise.all(names.map((name) => cluster.database(name).exec('CREATE TABLE t (x UNIQUE)')));
+  await cluster.database('each-20').exec('INSERT INTO t VALUES (7)');
+  const each = (...args: string[]) => command('sql', '--each', 'each-*', ...args);
+  const sql = 'BEGIN; INSERT INTO t VALUES (6);\nINSERT INTO t VALUES (7) RETURNING x; COMMIT';
+  const { code, err, out } = await each(sql, '--format', 'json');
+  t.strictSame(
+    JSON.parse(out),
+    names.filter((name) => name !== 'each-20').map((database) => ({ database, x: 7 })),
+  );
+  t.match({ code, err }, { code: 1, err: /^each-20: line 2: UNIQUE.*\n.*failed on 1 of 40/ });
+  t.strictSame(await values('each-20', 'SELECT * FROM t'), [7]);
+
+  await cluster.database('each-49').exec('ALTER TABLE t ADD y DEFAULT 1');
+  const drifted = await each('SELECT * FROM t WHERE x = 7', '--format', 'csv');
+  t.match(drifted.out, /each-48,7\r?\ndatabase,x,y\r?\neach-49,7,1\r?\n$/);
+  t.match(await each('BEGIN; DELETE FROM t'), { code: 2, err: /COMMIT is missing/ });
+  t.match(await each('.tables'), { code: 2, err: /only SQL/ });
+});
+
+t.test('the fingerprint of a schema shows drift, but not spelling', async (t) => {
+  const long = `CHECK (a <> '${'x'.repeat(9000)}`;
+  const schemas = [
+    `CREATE TABLE t (a ${long}'), b); CREATE VIEW v AS SELECT 1`,
+    `create view v as select 1; CREATE TABLE old (\n"a" /* first */ ${long}'));
+      ALTER TABLE old ADD b; ALTER TABLE old RENAME TO t; ANALYZE`,
+    `CREATE TABLE t (a ${long}X'), b); CREATE VIEW v AS SELECT 1`,
+    `CREATE TABLE t (a ${long}'), b); CREATE VIEW v AS SELECT 1; CREATE INDEX i ON t (b)`,
+  ];
+  for (const [i, sql] of schemas.entries()) await cluster.database(`print-${i}`).exec(sql);
+  const listed = JSON.parse((await command('database', 'list', '--json')).out);
+  const prints = listed.filter(({ name }) => name.startsWith('print-')).map(({ schema }) => schema);
+  t.strictSame(
+    prints.map((one) => prints.indexOf(one)),
+    [0, 0, 2, 3],
+  );
+  t.match((await command('database', 'list')).out, new RegExp(`print-3 .* ${prints[3]} `));
+});
+
+t.test('restore says when a database was dropped, and its advice works', async (t) => {
+  const restore = (name: string, ...flags: string[]) =>
+    command('restore', '--from', archive, '--database', name, '--as', 'back', '--yes', ...flags);
+  await cluster.database('acme').exec('CREATE TABLE t (x); INSERT INTO t VALUES (42)');
+  await command('database', 'drop', 'acme', '--yes');
+  let err = '';
+  await until(
+    async () => {
+      ({ err } = await restore('acme'));
+      return err.includes('was dropped at');
+    },
+    () => err,
+  );
+  t.match(await restore('acme', '--at', /--at (\S+)/.exec(err)?.[1] ?? ''), { code: 0 });
+  t.strictSame(await values('back', 'SELECT * FROM t'), [42]);
+  t.match(await restore('acne'), { code: 2, err: /there was no database "acne"/ });
+});

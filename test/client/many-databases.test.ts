@@ -1,0 +1,69 @@
+// Plan: long
+
+import { generateKeyPairSync } from 'node:crypto';
+import t from 'tap';
+import { connectCluster, signToken } from '../../packages/client/src/index.ts';
+import { daemonFor } from '../support/daemon.ts';
+import { FaultyProxy } from '../support/faulty-proxy.ts';
+
+t.setTimeout(300_000);
+
+t.test('1000 databases are served by 32 connections, and none sees another', async (t) => {
+  const daemon = await daemonFor(t, ['--max-connections', '33']);
+  const proxy = await FaultyProxy.before(t, [daemon.address]);
+  const cluster = await connectCluster(`dqlite://${proxy.addresses}?timeoutMs=200000`);
+  t.teardown(() => cluster.close());
+  const names = Array.from({ length: 1000 }, (_, i) => `tenant-${i}`);
+  const found = await Promise.all(
+    names.map(async (name) => {
+      const database = cluster.database(name);
+      await database.exec('CREATE TABLE t (name)');
+      await database.transaction((tx) => tx.exec('INSERT INTO t VALUES (?)', [name]));
+      return cluster.database(name).prepare('SELECT name FROM t').query();
+    }),
+  );
+  t.strictSame(
+    found,
+    names.map((name) => [{ name }]),
+  );
+  t.ok(proxy.counts.connections <= 33, `${proxy.counts.connections} connections were ever opened`);
+});
+
+t.test('a database that waits for its lock leaves connections to the others', async (t) => {
+  const daemon = await daemonFor(t, ['--busy-timeout', '200000']);
+  const cluster = await connectCluster({ servers: [daemon.address], connections: 8 });
+  t.teardown(() => cluster.close());
+  const locked = cluster.database('locked');
+  await locked.exec('CREATE TABLE t (x)');
+  const session = await locked.reserve();
+  await session.exec('BEGIN EXCLUSIVE');
+  const writes = Array.from({ length: 20 }, () => locked.exec('INSERT INTO t VALUES (1)'));
+  t.strictSame(await cluster.database('other').query('SELECT 1 AS x'), [{ x: 1 }]);
+  locked.close();
+  session.release();
+  await Promise.all(writes);
+  t.strictSame(await locked.query('SELECT count(*) AS n FROM t'), [{ n: 20 }]);
+
+  const live = cluster.database('locked').live('SELECT count(*) FROM t');
+  await live.next();
+  cluster.close();
+  t.match(await live.next(), { done: true });
+  await t.rejects(locked.query('SELECT 1'), { code: 'misuse' });
+});
+
+t.test('a mistake in the options of a token never widens it', async (t) => {
+  const { privateKey: key, publicKey } = generateKeyPairSync('ed25519');
+  for (const wrong of [
+    { databases: [] },
+    { databases: [undefined] },
+    { databases: 'acme' },
+    { databases: undefined },
+    { readonly: true },
+    { expiresInSeconds: '1h' },
+    { expiresInSeconds: 0 },
+    { key: publicKey },
+    { key: 'jwt.key' },
+  ]) {
+    t.throws(() => signToken({ key, databases: ['a'], ...wrong }), { code: 'misuse' });
+  }
+});
