@@ -32,7 +32,7 @@ export const operationTable = {
       return {
         ...status,
         databases: status.databases.filter((name) => sees(identity, name)),
-        leases: status.leases?.filter(isVisibleTo(identity)),
+        leases: status.leases.filter(isVisibleTo(identity)),
         statements: status.statements.filter(isVisibleTo(identity)),
       };
     },

@@ -30,18 +30,18 @@ export type Status = {
   readonly diskReason: string;
   /**
    * The private interfaces of Node.js that do not work on this server, which therefore uses slower
-   * fallbacks. Older releases omit this field.
+   * fallbacks.
    */
-  readonly fallbacks?: readonly string[];
+  readonly fallbacks: readonly string[];
   /** Whether the disk is full. This server accepts no writes until space is freed. */
   readonly lacksSpace: boolean;
   readonly state: string;
   readonly role: string | undefined;
   /**
    * Whether this server is a witness, which replicates the log but serves no clients (see
-   * --witness). Older releases omit this field.
+   * --witness).
    */
-  readonly isWitness?: boolean;
+  readonly isWitness: boolean;
   readonly term: number;
   readonly leader: { readonly id: bigint; readonly address: string } | undefined;
   /** Whether this server passes the checks of `/readyz`. See `Health`. */
@@ -52,9 +52,9 @@ export type Status = {
   readonly stoppedBecause: string | undefined;
   /**
    * The directories that hold data that this server has set aside because it diverged from the
-   * cluster's. Older releases omit this field.
+   * cluster's.
    */
-  readonly setAside?: readonly AsideStatus[];
+  readonly setAside: readonly AsideStatus[];
   readonly lastIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
@@ -65,8 +65,8 @@ export type Status = {
   readonly scrub: ScrubStatus;
   readonly connections: number;
   readonly databases: readonly string[];
-  /** The leases of `dqlited run --exclusive`. Older releases omit this field. */
-  readonly leases?: readonly LeaseStatus[];
+  /** The leases of `dqlited run --exclusive`. */
+  readonly leases: readonly LeaseStatus[];
   /**
    * Each thread's longest event loop iteration in the last minute, which is how long clients or
    * peers had to wait.
@@ -136,12 +136,12 @@ export type ArchiveStatus = {
   readonly problem: string | undefined;
   /**
    * The time since the start of the last verification that read every object back and left the
-   * archive restorable. Releases before 0.4.0 omit this field and the following ones.
+   * archive restorable.
    */
   readonly verifiedAgeMs?: number | undefined;
   /**
    * How many snapshots and log objects that verification had to skip, such as those in cold storage,
-   * and the error for one of them. Releases before 0.5.0 omit this.
+   * and the error for one of them.
    */
   readonly unreadable?: { readonly count: number; readonly example: string } | undefined;
   /** What is wrong with the current timeline, until a new snapshot has replaced it. */
@@ -156,7 +156,6 @@ export type ArchiveStatus = {
   readonly predecessor?: string | undefined;
   /** Whether this server is certain that it is the only writer of the archive that it sees. */
   readonly isSoleWriter?: boolean;
-  /** Releases up to 0.6.0 omit this. */
   readonly encryption?: ArchiveEncryption;
 };
 

@@ -178,7 +178,7 @@ export class ServerOperations implements Operations {
 
   /** Returns the names of the active conditions, both this server's and the cluster-wide ones. */
   async #conditionNames(status: Status, health: Health): Promise<ReadonlySet<string>> {
-    const own = this.#ownConditions((status.setAside ?? []).some(({ isDamaged }) => !isDamaged));
+    const own = this.#ownConditions(status.setAside.some(({ isDamaged }) => !isDamaged));
     const { conditions = [] } = (await this.#recent.get()) ?? {};
     // The cluster overview may be stale, so ignore its `no_leader` condition. Whether there is a
     // leader is determined below, from this server's current state.

@@ -80,7 +80,7 @@ function statusText(status: Status): string {
     ['connections', String(status.connections)],
     ['databases', databasesText(status)],
   ]);
-  return `${fields}${leasesText(status)}${(status.setAside ?? []).map(asideText).join('')}${statementsText(status)}`;
+  return `${fields}${leasesText(status)}${status.setAside.map(asideText).join('')}${statementsText(status)}`;
 }
 
 /**
@@ -104,7 +104,7 @@ Then move that directory out of the data directory. No server deletes it.
 }
 
 /** Describes what is slower because of the server's Node.js. Returns undefined if nothing is. */
-function fallbacksText({ fallbacks: names = [] }: Status): string | undefined {
+function fallbacksText({ fallbacks: names }: Status): string | undefined {
   if (names.length === 0) return undefined;
   // A newer server may report a name that this program does not know.
   const effects: Readonly<Record<string, string>> = fallbacks;
