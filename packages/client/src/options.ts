@@ -129,7 +129,7 @@ export interface ChangesOptions extends SubscriptionOptions {
   readonly tables?: readonly string[] | undefined;
   /**
    * With `typed`, a blob is a `Uint8Array` instead of a Base64 string, and text that is not valid
-   * UTF-8 is a `RawText`. Requires servers of release 0.3.0 or later.
+   * UTF-8 is a `RawText`.
    */
   readonly format?: 'json' | 'typed' | undefined;
   /**
