@@ -49,16 +49,21 @@ char *EXPORT(dqlited_definitions)(sqlite3 *db) {
 // Returns the compiler's value for each entry of src/sql/engines/private-structs.ts, one per line.
 char *EXPORT(dqlited_private_structs)(void) {
   sqlite3_str *text = sqlite3_str_new(0);
+  OFFSET(BtShared, pPage1), OFFSET(Btree, pBt);
   OFFSET(Db, zDbSName), OFFSET(Db, pBt), OFFSET(Db, pSchema);
   OFFSET(Expr, flags), OFFSET(Expr, pLeft), OFFSET(Expr, x), OFFSET(Expr, nHeight);
   OFFSET(Fts5Auxiliary, zFunc), OFFSET(Fts5Auxiliary, xFunc);
-  OFFSET(FuncDef, funcFlags), OFFSET(FuncDef, xSFunc), OFFSET(FuncDef, zName);
+  OFFSET(FuncDef, funcFlags), OFFSET(FuncDef, xSFunc), OFFSET(FuncDef, xFinalize);
+  OFFSET(FuncDef, zName);
   OFFSET(Hash, first);
   OFFSET(HashElem, next), OFFSET(HashElem, data);
   OFFSET(IdList, nId);
   OFFSET(Mem, u), OFFSET(Mem, z), OFFSET(Mem, n), OFFSET(Mem, flags), OFFSET(Mem, enc);
   OFFSET(Mem, db);
+  OFFSET(PCache, pDirty);
   OFFSET(Parse, db);
+  OFFSET(PgHdr, pData), OFFSET(PgHdr, pExtra), OFFSET(PgHdr, pCache), OFFSET(PgHdr, pgno);
+  OFFSET(PgHdr, pDirtyNext), SIZE(PgHdr);
   OFFSET(Schema, tblHash);
   OFFSET(Select, pSrc);
   OFFSET(SrcItem, fg), OFFSET(SrcItem, u3);

@@ -19,6 +19,11 @@ export function isOnlyCompiled(setting: string): boolean {
   return pragmaOf(setting)?.name === 'auto_vacuum';
 }
 
+/** Returns true for a setting that applies to one database. */
+export function namesDatabase(setting: string): boolean {
+  return setting.startsWith('PRAGMA "');
+}
+
 /**
  * The maximum number of settings recorded per connection. SQLite has fewer than a hundred pragmas
  * and ignores unknown ones, so a legitimate client never reaches this.

@@ -1,9 +1,10 @@
 import { DqliteError } from '../base/errors.ts';
+import { changesRows, mainKeyword } from '../base/sql-kinds.ts';
 import { quotedName } from '../base/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { Database } from '../vfs/versions/database.ts';
-import { isOnlyCompiled, type Settings } from './connection-settings.ts';
+import { isOnlyCompiled, namesDatabase, type Settings } from './connection-settings.ts';
 import type { ConnectionState, InSteps, Statement, TemporaryDatabase } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { runOwn } from './own-sql.ts';
@@ -12,14 +13,48 @@ import { isDeterministic } from './sqlite-failures.ts';
 /** The number of pages copied per step, which takes about a tenth of a millisecond. */
 const pagesPerStep = 64;
 
+/** Bounds the number of temporary objects times the length of the SQL that is searched for them. */
+const maxSearchWork = 4_000_000;
+
+/**
+ * See `Connection.mayUseTemporary`. Views, triggers and foreign keys of the main database cannot
+ * refer to another, so a statement reaches a temporary one only through a name in its own text, or
+ * through a temporary trigger. The authorizer would miss some names, such as that of a natural join.
+ */
+export function mayUseTemporary(connection: CoreConnection, sql: Uint8Array): boolean {
+  const { hasTemporary, schemas, settings } = connection;
+  if (!hasTemporary) return false;
+  const writes = changesRows(sql);
+  const isQuery = ['SELECT', 'VALUES'].includes(mainKeyword(sql));
+  if (!(writes || isQuery) || settings.some(namesDatabase)) return true;
+  const objects = schemas.temporaryNames.flatMap((name) =>
+    runOwn(connection, `SELECT type, name FROM ${quotedName(name)}.sqlite_schema`),
+  );
+  // Reading the databases has reset `defer_foreign_keys`.
+  applySettings(connection, settings);
+  if (writes && objects.some(([type]) => type === 'trigger')) return true;
+  const names = [
+    ...['sqlite_temp_master', 'sqlite_temp_schema', ...schemas.temporaryNames],
+    ...objects.map(([, name]) => String(name)),
+  ];
+  // Other names may be spelled differently in the SQL, because of its quoting or its encoding.
+  if (names.length * sql.length > maxSearchWork || !names.every((name) => /^\w+$/.test(name)))
+    return true;
+  const text = Buffer.from(sql.buffer, sql.byteOffset, sql.length).toString('latin1');
+  return new RegExp(`\\b(?:${names.join('|')})\\b`, 'i').test(text);
+}
+
 /**
  * Captures the state of a connection, which must have no running statement and no open transaction.
  */
-export function* readState(connection: CoreConnection): InSteps<ConnectionState> {
+export function* readState(
+  connection: CoreConnection,
+  skipsTemporary: boolean,
+): InSteps<ConnectionState> {
   const { allowsQuotedStrings, customized, foreignKeyMode, hasTemporary, settings } = connection;
   const temporary: TemporaryDatabase[] = [];
   const state = { allowsQuotedStrings, customized, foreignKeyMode, settings, temporary };
-  if (!hasTemporary) return state;
+  if (!hasTemporary || skipsTemporary) return state;
   for (const name of connection.schemas.temporaryNames) {
     const isMemory = connection.attachments.isMemory(name);
     const schemaVersion = numberOf(connection, name, 'schema_version');

@@ -8,6 +8,7 @@ import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { PragmaResult } from '../vfs/files/vfs.ts';
+import type { UncommittedPages } from '../vfs/versions/database-view.ts';
 import { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { Attachments } from './attachments.ts';
@@ -21,7 +22,7 @@ import {
   outOfMemory,
 } from './connection-errors.ts';
 import type { Settings } from './connection-settings.ts';
-import { applySettings, readState, writeState } from './connection-state.ts';
+import { applySettings, mayUseTemporary, readState, writeState } from './connection-state.ts';
 import { ConnectionUses } from './connection-uses.ts';
 import {
   type EmulatedPragma,
@@ -72,6 +73,7 @@ import { releaseLeftoverSnapshot } from './stale-state.ts';
 import { excessIn } from './statement-text.ts';
 import type { TableRowid } from './table-rowid.ts';
 import { tableRowid } from './table-rowid.ts';
+import { uncommittedPages } from './uncommitted-pages.ts';
 
 interface CompiledText {
   /** The `sqlite3_stmt *`, 0 if the text held no statement, or -1 if compilation failed. */
@@ -290,8 +292,16 @@ export class SqliteConnection implements CoreConnection {
     return this.uses.changed;
   }
 
-  readState(): InSteps<ConnectionState> {
-    return readState(this);
+  readState(skipsTemporary = false): InSteps<ConnectionState> {
+    return readState(this, skipsTemporary);
+  }
+
+  mayUseTemporary(sql: Uint8Array): boolean {
+    return mayUseTemporary(this, sql);
+  }
+
+  uncommittedPages(maxPages: number): UncommittedPages | undefined {
+    return uncommittedPages(this, maxPages);
   }
 
   writeState(state: ConnectionState): InSteps<void> {
@@ -540,6 +550,7 @@ export class SqliteConnection implements CoreConnection {
   }
 
   startOn<Result>(version: Version, begin: () => Result): Result {
+    this.refreshSchema();
     this.file.startsOn = version;
     try {
       const result = begin();

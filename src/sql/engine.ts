@@ -5,6 +5,7 @@ import { type PackedRows, type RowShape, storageClass } from '../protocol/row-wr
 import type { Writer } from '../protocol/words.ts';
 import type { Concurrent } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
+import type { UncommittedPages } from '../vfs/versions/database-view.ts';
 import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import type { ConnectionHistory } from './connection-history.ts';
@@ -171,8 +172,19 @@ export interface Connection {
   readonly insertedTables: Set<string>;
   /**
    * Captures the state that the client has built up on this connection. No transaction may be open.
+   * @param skipsTemporary leaves out the temporary databases, and so works in any transaction
    */
-  readState(): InSteps<ConnectionState>;
+  readState(skipsTemporary?: boolean): InSteps<ConnectionState>;
+  /**
+   * Returns false if the first statement of `sql` does the same without the temporary databases,
+   * provided that it is not `connectionBound`.
+   */
+  mayUseTemporary(sql: Uint8Array): boolean;
+  /**
+   * Copies the pages of the main database that the open transaction has changed. Returns undefined if
+   * there are more than `maxPages`. No statement may be running.
+   */
+  uncommittedPages(maxPages: number): UncommittedPages | undefined;
   /** Applies state captured from another connection. */
   writeState(state: ConnectionState): InSteps<void>;
   /** True if the state has changed since `writeState`, or since the connection was opened. */
@@ -389,6 +401,7 @@ export interface StatementDetails {
   readonly connectionBound: boolean;
   readonly analyzes: boolean;
   readonly writesTemporaryOnly?: boolean;
+  readonly reads?: readonly string[] | undefined;
   readonly fingerprint: StatementFingerprint;
   readonly parameterNames: readonly (string | undefined)[];
   readonly columns: readonly {

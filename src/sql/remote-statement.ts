@@ -12,6 +12,7 @@ export function detailsOf(statement: Statement): StatementDetails {
     explains,
     fingerprint: statement.fingerprint,
     readOnly,
+    reads: readOnly ? statement.reads : undefined,
     ...(statement.writesTemporaryOnly && { writesTemporaryOnly: true }),
     parameterNames: Array.from({ length: parameterCount }, (_, i) =>
       statement.parameterName(i + 1),
@@ -35,7 +36,6 @@ export class RemoteStatement implements Statement {
   readonly controls = false;
   readonly volatile = false;
   readonly confirms = false;
-  readonly repeats = false;
 
   constructor(sql: Uint8Array, details: StatementDetails, isForeign = false) {
     this.isForeign = isForeign;
@@ -53,6 +53,14 @@ export class RemoteStatement implements Statement {
 
   get readOnly(): boolean {
     return this.details.readOnly;
+  }
+
+  get repeats(): boolean {
+    return !(this.details.explains || this.details.connectionBound);
+  }
+
+  get reads(): readonly string[] {
+    return this.details.reads ?? [];
   }
 
   get control(): TransactionControl | undefined {

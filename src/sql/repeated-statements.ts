@@ -27,6 +27,10 @@ export class RepeatedStatements implements KeptStatements {
     this.#cache.giveBack(keyOf(statement.sql), statement);
   }
 
+  lends(statement: Statement): boolean {
+    return this.#cache.lends(statement);
+  }
+
   /** Finalizes the cached statements. */
   clear(): void {
     this.#cache.clear();

@@ -132,6 +132,11 @@ export class StatementCache {
     else statement.finalize();
   }
 
+  /** Returns true if the statement was returned by `take`, and is still cached. */
+  lends(statement: Statement): boolean {
+    return statement === this.#lent;
+  }
+
   /** Finalizes all statements. */
   clear(): void {
     for (const entry of this.#entries.values()) {

@@ -50,7 +50,7 @@ t.test(
   async (t) => {
     const harness = small();
     const [client, other] = [await harness.open(), await harness.open()];
-    const long = request.prepare(`SELECT 1 /* ${'x'.repeat(100 * kibibyte)} */`);
+    const long = request.prepare(`SELECT 1 /* ${'x'.repeat(66 * kibibyte)} */`);
     const responses: string[] = [];
     for (let i = 0; i < 10; i++) {
       client.send(long);

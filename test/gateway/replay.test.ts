@@ -9,7 +9,9 @@ const long = `${numbers(100_000)} SELECT count(*) FROM n`;
 const notRepeated = /failure 516 rolled back on the way to an SQL thread, run it again/;
 
 async function open(schema, options = {}) {
-  const harness = new Harness({ moving: 'long', ...options });
+  // A long read then takes its transaction along, if that has written.
+  const limits = { maxCopiedPages: 0, ...options.limits };
+  const harness = new Harness({ moving: 'long', ...options, limits });
   const client = await harness.open();
   await client.exec(schema);
   return { harness, client };

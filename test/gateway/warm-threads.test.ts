@@ -4,6 +4,7 @@
 import t, { type Test } from 'tap';
 import { SqliteConnection } from '../../src/sql/connection.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
+import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { warmBytes } from '../../src/sql/thread/warm-connections.ts';
 import { DatabaseView } from '../../src/vfs/versions/database-view.ts';
 import { GivenIdentity } from '../support/identities.ts';
@@ -176,3 +177,20 @@ t.test("a read-only client cannot use another's compiled write", async (t) => {
   reader.send(request.prepare(sql));
   t.match(show(await reader.next()), 'only read');
 });
+
+t.test(
+  'a statement comes back once it is short, however slow the way to a thread is',
+  async (t) => {
+    const { a, harness } = await open(t, { moving: 'long', threadDelayMs: 20 });
+    const pool = harness.pool as ThreadPool;
+    const runs = t.capture(pool, 'run', pool.run);
+    const movesFor = async (rows: number): Promise<number> => {
+      a.send(request.querySql('SELECT count(*) FROM generate_series(1, ?)', [rows]));
+      await harness.advance(200);
+      t.equal(await a.rows(), String(rows));
+      return runs().length;
+    };
+    for (let i = 0; i < 3; i++) t.equal(await movesFor(50_000), 1);
+    t.equal(await movesFor(1), 0);
+  },
+);

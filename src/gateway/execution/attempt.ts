@@ -71,6 +71,8 @@ export interface Stopped {
    * the transaction back.
    */
   readonly version: Version | undefined;
+  /** True if the statement is known to use none of the session's temporary tables. */
+  readonly skipsTemporary?: boolean;
 }
 
 /**

@@ -27,8 +27,8 @@ import { ConcurrentTransaction } from './concurrent/concurrent-transaction.ts';
 import { RemedyTracker } from './concurrent/remedy-tracker.ts';
 import type { ExecutionContext } from './context.ts';
 import { sessionSurvives } from './context.ts';
-import { needsValidation, snapshotAfter, validateReads } from './deferred-transaction.ts';
-import { readAlone, readsAlone } from './lone-read.ts';
+import { needsValidation, validateReads } from './deferred-transaction.ts';
+import { compilesAlone, readAlone, viewForLoneRead } from './lone-read.ts';
 import { writeOnThread } from './long-write.ts';
 import { MainThread } from './main-thread.ts';
 import type { Wanted } from './moved-transaction.ts';
@@ -50,8 +50,8 @@ export type BegunRead = Attempt | PausedRead;
  * Decides where each statement of a session runs. Every statement starts on the main thread: plain
  * reads on a shared read connection, everything else on the session's own connection. A statement
  * that hits a page fault restarts once the page is loaded. A statement that runs too long restarts
- * on an SQL thread; an explicit transaction that has written moves with it and stays there until it
- * ends. A concurrent transaction runs on the main thread until it needs the write lock.
+ * on an SQL thread. Unless it is a read, its transaction moves with it until it ends. A
+ * concurrent transaction runs on the main thread until it needs the write lock.
  *
  * Every statement that can affect a transaction reports its outcome to it, in `#statement` or in
  * `queryInTransaction`.
@@ -387,8 +387,11 @@ export class Executor {
   }
 
   /** Restarts a statement on an SQL thread after the main thread has abandoned it. */
-  *#move(call: Call, { stopped, pinned }: Omit<TooLongAttempt, 'kind'>): Steps<StatementResult> {
+  *#move(call: Call, attempt: Omit<TooLongAttempt, 'kind'>): Steps<StatementResult> {
     const context = this.#context;
+    const { pinned } = attempt;
+    let { stopped } = attempt;
+    const { isOpen } = context.transaction;
     const { kind } = context.transaction.state;
     const wantsRows = 'text' in call || call.wantsRows;
     if ('statement' in call && call.statement instanceof RemoteStatement)
@@ -401,16 +404,20 @@ export class Executor {
       context.connection.readOnlyFor === undefined;
     const wanted = streams(call) && !analyzes ? 'stream' : wantsRows ? 'rows' : 'counts';
     try {
-      if (kind === 'concurrent' && 'statement' in call) {
-        return yield* this.#moveConcurrent(call.statement, stopped, wanted);
+      if ('statement' in call && (wanted === 'stream' || !isOpen)) {
+        const { connectionBound, sql } = call.statement;
+        stopped = { ...stopped, skipsTemporary: this.#skipsTemporary(sql, connectionBound) };
+      }
+      if ('statement' in call && isOpen) {
+        const { statement } = call;
+        const view = wanted === 'stream' && viewForLoneRead(context, stopped);
+        if (view && (yield* this.#onlyReads(readAlone(context, statement, stopped, view), stopped)))
+          return sent;
+        const writes = isWrite(statement) || Boolean(view);
+        if (kind === 'concurrent') return yield* this.#moveConcurrent(writes, stopped, wanted);
       }
       if (kind === 'local') {
-        let { version } = stopped;
-        if (wanted === 'stream' && 'statement' in call && this.#staysHere()) {
-          version = snapshotAfter(context, stopped);
-          const read = readAlone(context, call.statement, stopped, version);
-          if (yield* this.#onlyReads(read, stopped)) return sent;
-        }
+        const version = context.connection.version ?? stopped.version;
         if (analyzes) yield* context.writeAccess.takeFor(version);
         const moved = new MovedTransaction(context);
         yield* moved.start(stopped.text.sql, version);
@@ -428,11 +435,12 @@ export class Executor {
     }
   }
 
-  /** Returns true if an ordinary transaction need not move to an SQL thread for a long read. */
-  #staysHere(): boolean {
-    const { transaction, writeAccess } = this.#context;
-    const isLocal = transaction.state.kind === 'local' && !transaction.replay.isFull;
-    return isLocal && !writeAccess.holdsLock && readsAlone(this.#context);
+  /** Returns true if a thread needs no copy of the session's temporary tables for a statement. */
+  #skipsTemporary(sql: Uint8Array, isConnectionBound = false): boolean {
+    const { connection, sqlThreads } = this.#context;
+    if (!connection.hasTemporary) return true;
+    // C extensions run queries of their own.
+    return !(isConnectionBound || sqlThreads?.keepsSessions || connection.mayUseTemporary(sql));
   }
 
   /**
@@ -462,26 +470,30 @@ export class Executor {
     const context = this.#context;
     const { connection, transaction } = context;
     const text = { sql, ...noParameters };
-    if (transaction.state.kind === 'concurrent') {
+    const thread = transaction.thread();
+    if (thread !== undefined) return yield* thread.inspect(text);
+    const { kind } = transaction.state;
+    if (!transaction.isOpen)
+      return (yield* inspectOnThread(context, text, this.#skipsTemporary(sql))).done;
+    const isRead = onlyReads(sql);
+    // A transaction that has read stays here until its first write has validated it. A pragma
+    // may take effect when it is compiled.
+    const awaitsValidation = kind === 'local' && transaction.recordsChecks && !connection.idle;
+    if (isRead || (awaitsValidation && pragmaOf(sql) === undefined)) {
+      const skipsTemporary = this.#skipsTemporary(sql);
+      const snapshot = connection.concurrent?.version() ?? connection.version;
+      if (compilesAlone(context, !skipsTemporary))
+        return (yield* inspectOnThread(context, text, skipsTemporary, snapshot)).done;
+    }
+    if (kind === 'concurrent') {
       const concurrent = this.#concurrent;
-      const isRead = onlyReads(sql);
-      if (isRead && concurrent.readsAlone) {
-        return (yield* inspectOnThread(context, text, concurrent.snapshot)).done;
-      }
       if ((isRead || pragmaOf(sql) !== undefined) && concurrent.prefersSnapshot) {
         return yield* new MovedTransaction(context).start(sql, concurrent.giveUpValidation());
       }
       yield* this.#takeLock(sql);
+      if (transaction.thread() !== undefined) return yield* this.#inspect(sql);
     }
-    const thread = transaction.thread();
-    if (thread !== undefined) return yield* thread.inspect(text);
-    if (!transaction.isOpen) return (yield* inspectOnThread(context, text)).done;
-    const { version } = connection;
-    // A write has to be validated before its transaction moves. A pragma may take effect at once.
-    const mayValidate = transaction.validation !== 'none' && version !== undefined;
-    if (this.#staysHere() && (onlyReads(sql) || (mayValidate && pragmaOf(sql) === undefined)))
-      return (yield* inspectOnThread(context, text, version)).done;
-    return yield* new MovedTransaction(context).start(sql, version);
+    return yield* new MovedTransaction(context).start(sql, connection.version);
   }
 
   *#beginConcurrent(call: OwnCall): Steps<StatementResult> {
@@ -521,13 +533,10 @@ export class Executor {
     yield* this.#unlessConflict(moved, moved.start(sql, this.#context.database.head));
   }
 
-  *#moveConcurrent(statement: Statement, stopped: Stopped, wanted: Wanted): Steps<StatementResult> {
+  *#moveConcurrent(writes: boolean, stopped: Stopped, wanted: Wanted): Steps<StatementResult> {
     const concurrent = this.#concurrent;
     const moved = new MovedTransaction(this.#context);
-    if (wanted === 'stream' && concurrent.readsAlone) {
-      const read = readAlone(this.#context, statement, stopped, concurrent.snapshot);
-      if (yield* this.#onlyReads(read, stopped)) return sent;
-    } else if (!isWrite(statement) && concurrent.prefersSnapshot) {
+    if (!writes && concurrent.prefersSnapshot) {
       yield* moved.start(stopped.text.sql, concurrent.giveUpValidation());
       return yield* moved.resume(stopped, wanted);
     }

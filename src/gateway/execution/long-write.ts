@@ -6,7 +6,7 @@ import type { Steps } from '../waiting/task.ts';
 import type { Stopped } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 import type { ThreadCall, ThreadResult } from './thread-call.ts';
-import { longStatement, startOnThread, stateBefore } from './thread-call.ts';
+import { longStatement, restartOnThread } from './thread-call.ts';
 
 /*
  * A write that is too long for the main thread runs optimistically. It starts without the write
@@ -73,10 +73,9 @@ function* writeLocked(write: Write): Steps<ThreadResult> {
 
 function start({ context, stopped, wantsRows }: Write, isOptimistic: boolean): Steps<ThreadCall> {
   const how = { kind: 'write', rows: wantsRows, isOptimistic, notesPages: isOptimistic } as const;
-  return startOnThread(context, (state) => ({
-    ...longStatement(context, stopped.text, context.database.head, how, stopped),
-    state: stateBefore(stopped, state),
-  }));
+  return restartOnThread(context, stopped, () =>
+    longStatement(context, stopped.text, context.database.head, how, stopped),
+  );
 }
 
 /**

@@ -31,9 +31,10 @@ const flushMs = 50;
 
 /**
  * A statement that has exceeded its time budget this many times in a row is no longer tried on the
- * main thread, for as long as it takes at least `minMs` on SQL threads.
+ * main thread, for as long as it takes more than this share of the budget on SQL threads. With the
+ * whole budget, one that is just about as long would keep running twice.
  */
-const knownLong = { overruns: 2, minMs: 5 } as const;
+const knownLong = { overruns: 2, budgetShare: 1 / 2 } as const;
 
 /** Runs statements on the main thread, as long as they are short and their pages are in memory. */
 export class MainThread {
@@ -150,9 +151,10 @@ export class MainThread {
 
   /** Returns true if the statement that has just been started is known to need an SQL thread. */
   skips(statement: Statement): boolean {
-    const { running, sqlThreads } = this.#context;
+    const { limits, running, sqlThreads } = this.#context;
     if ((statement.overruns ?? 0) < knownLong.overruns) return false;
-    if (sqlThreads?.wasLong(statement, knownLong.minMs) !== true) return false;
+    if (sqlThreads?.wasLong(statement, knownLong.budgetShare * limits.budgetMs) !== true)
+      return false;
     running.forfeit();
     return true;
   }

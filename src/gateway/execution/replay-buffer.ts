@@ -22,6 +22,8 @@ const nothing = Buffer.alloc(0);
  * thread if a later statement runs too long.
  */
 export class ReplayBuffer {
+  /** True if the transaction may have changed more than rows, such as the schema or its statistics. */
+  hasChangedSchema = false;
   #texts: RepeatedText[] = [];
   /** The last statement that `dropChecks` would keep. */
   #lastKept: RepeatedText | undefined;
@@ -114,6 +116,7 @@ export class ReplayBuffer {
     this.#texts = [];
     this.#lastKept = undefined;
     this.#hasWritten = false;
+    this.hasChangedSchema = false;
     this.#bytes = 0;
     this.#block = nothing;
     this.#used = 0;

@@ -5,6 +5,7 @@ import { addPlanned } from '../../sql/connection-history.ts';
 import type { ConnectionState, InSteps } from '../../sql/engine.ts';
 import type { BoundText, Done, Ended, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
 import type { LongStatement, ThreadStatement } from '../../sql/thread/sql-threads.ts';
+import type { UncommittedPages } from '../../vfs/versions/database-view.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -37,7 +38,7 @@ export function longStatement(
 ): LongStatement {
   const { client, connection, database, format, limits, transaction } = context;
   const sent = how.kind === 'read' ? stopped?.sentRows : undefined;
-  const isCompared = sent !== undefined || transaction.recordsChecks;
+  const isCompared = sent !== undefined || ['local', 'concurrent'].includes(transaction.state.kind);
   return {
     ...how,
     client,
@@ -69,10 +70,11 @@ export function* startOnThread(
   context: ExecutionContext,
   job: (state: ConnectionState) => LongStatement,
   onEnd?: (end: Ended) => void,
+  skipsTemporary = false,
 ): Steps<ThreadCall> {
   const { connection, requester, sqlThreads } = context;
   assertSession(sqlThreads !== undefined, 'only statements that can move do');
-  const state = yield* inTurns(requester, connection.readState(), 'notLeader');
+  const state = yield* inTurns(requester, connection.readState(skipsTemporary), 'notLeader');
   connection.hasExtensionState = sqlThreads.keepsSessions;
   const history = {
     ...connection.history,
@@ -82,11 +84,19 @@ export function* startOnThread(
 }
 
 /**
- * Returns the state with the settings that a statement started with, because stopping it has reset
- * `defer_foreign_keys`.
+ * Like `startOnThread`, for a statement that the main thread has abandoned. It gets the settings that
+ * it started with, because stopping it has reset `defer_foreign_keys`.
  */
-export function stateBefore({ preconditions }: Stopped, state: ConnectionState): ConnectionState {
-  return { ...state, settings: preconditions?.settings ?? state.settings };
+export function restartOnThread(
+  context: ExecutionContext,
+  { preconditions, skipsTemporary }: Stopped,
+  job: () => LongStatement,
+): Steps<ThreadCall> {
+  const withState = (state: ConnectionState): LongStatement => ({
+    ...job(),
+    state: { ...state, settings: preconditions?.settings ?? state.settings },
+  });
+  return startOnThread(context, withState, undefined, skipsTemporary);
 }
 
 /** Called with each batch of complete row messages before it is sent. */
@@ -100,9 +110,10 @@ export function* readOnThread(
   context: ExecutionContext,
   stopped: Stopped,
   version: Version,
+  uncommitted?: UncommittedPages,
   onRows?: OnRows,
 ): Steps<boolean> {
-  const { conditions, connection, database } = context;
+  const { conditions, connection, database, writeAccess } = context;
   const { touched } = connection;
   // A second run, as a write, would find the state in which the first has left the session's C
   // extensions. Live queries, which track their pages, and transactions must not commit here.
@@ -114,9 +125,10 @@ export function* readOnThread(
   conditions.dependOn(version.number);
   database.pin(version);
   try {
-    const call = yield* startOnThread(context, (state) => ({
+    const call = yield* restartOnThread(context, stopped, () => ({
       ...longStatement(context, stopped.text, version, how, stopped),
-      state: stateBefore(stopped, state),
+      uncommitted,
+      holdsLock: writeAccess.holdsLock,
     }));
     done = yield* call.sendRows(onRows);
     // The read may be replayed, and must then get the same results from the operator's functions.
@@ -137,13 +149,16 @@ export function* readOnThread(
 export function* inspectOnThread(
   context: ExecutionContext,
   text: BoundText,
+  skipsTemporary: boolean,
   snapshot?: Version,
 ): Steps<ThreadResult> {
   const how = { kind: 'inspect', rows: false } as const;
-  const call = yield* startOnThread(context, (state) => ({
+  const job = (state: ConnectionState): LongStatement => ({
     ...longStatement(context, text, snapshot ?? context.database.startVersion, how),
     state,
-  }));
+    holdsLock: context.writeAccess.holdsLock,
+  });
+  const call = yield* startOnThread(context, job, undefined, skipsTemporary);
   try {
     // The description reveals the schema, so it must not be sent until this version of the schema
     // is committed.

@@ -232,7 +232,9 @@ export class TransactionRecord {
       table,
       isCheck,
     };
-    this.#add(text, !readOnly && !controls);
+    const writes = !readOnly && !controls;
+    buffer.hasChangedSchema ||= writes && !statement.changesRows;
+    this.#add(text, writes);
   }
 
   #add(text: RepeatedText, writes: boolean): void {

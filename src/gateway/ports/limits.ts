@@ -59,6 +59,11 @@ export interface SessionLimits {
    * transaction at a time.
    */
   readonly maxConcurrentPages: number;
+  /**
+   * A long read takes a copy of its transaction's changed pages to an SQL thread. With more than this
+   * many, copying would stall the main thread, so the whole transaction moves instead.
+   */
+  readonly maxCopiedPages: number;
   /** Statements that take longer than this are reported as slow. 0 disables the reports. */
   readonly slowStatementMs: number;
   /** SQL is truncated to this length in logs and in the trace. */
@@ -114,6 +119,7 @@ export const defaultSessionLimits: SessionLimits = {
   minBudgetChecks: 3,
   maxTextBytesHere: 32 * 1024,
   maxConcurrentPages: 1024,
+  maxCopiedPages: 512,
   slowStatementMs: 0,
   maxLoggedSqlBytes: 1000,
   maxStalledQueryMs: 60_000,

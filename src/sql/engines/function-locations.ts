@@ -12,6 +12,7 @@ const { Fts5Auxiliary, FuncDef } = offsets;
 const functionLayout = {
   flagsAt: FuncDef.funcFlags / 4,
   functionAt: FuncDef.xSFunc / 4,
+  finalizeAt: FuncDef.xFinalize / 4,
   nameAt: FuncDef.zName / 4,
   words: sizes.FuncDef / 4,
 };
@@ -71,8 +72,7 @@ export function findFunctions(
     const isAuxiliary = layout === auxiliaryLayout;
     const isFunction = listed.has(name) || /^sqlite_\w+$/.test(name);
     if (isFunction && table.get(index)?.length === (isAuxiliary ? 5 : 3)) {
-      // `xFinalize` follows the step function.
-      const isAggregate = !isAuxiliary && words[start + layout.functionAt + 1] !== 0;
+      const isAggregate = !isAuxiliary && words[start + functionLayout.finalizeAt] !== 0;
       locations.push({ name, index, isAuxiliary, isAggregate });
     }
   };

@@ -7,15 +7,19 @@
 
 /** The offsets of fields, in bytes. */
 export const offsets = {
+  BtShared: { pPage1: 12 },
+  Btree: { pBt: 4 },
   Db: { zDbSName: 0, pBt: 4, pSchema: 12 },
   Expr: { flags: 4, pLeft: 12, x: 20, nHeight: 24 },
   Fts5Auxiliary: { zFunc: 4, xFunc: 12 },
-  FuncDef: { funcFlags: 4, xSFunc: 16, zName: 32 },
+  FuncDef: { funcFlags: 4, xSFunc: 16, xFinalize: 20, zName: 32 },
   Hash: { first: 8 },
   HashElem: { next: 0, data: 8 },
   IdList: { nId: 0 },
   Mem: { u: 0, z: 8, n: 12, flags: 16, enc: 18, db: 20 },
+  PCache: { pDirty: 0 },
   Parse: { db: 0 },
+  PgHdr: { pData: 4, pExtra: 8, pCache: 12, pgno: 24, pDirtyNext: 40 },
   Schema: { tblHash: 8 },
   Select: { pSrc: 24 },
   SrcItem: { fg: 12, u3: 40 },
@@ -32,6 +36,7 @@ export const sizes = {
   Fts5Auxiliary: 24,
   FuncDef: 40,
   Mem: 40,
+  PgHdr: 48,
   SrcItem: 48,
   sqlite3_context: 28,
 } as const;

@@ -47,6 +47,8 @@ export interface Executions {
   readonly earlier: Packed;
   /** Undefined if the last statement did not compile, or was only described. */
   readonly last: Execution | undefined;
+  /** How long the last statement ran once it was compiled. */
+  readonly runMs: number;
 }
 
 /** Collects the `Executions` of an SQL thread's current job. */
@@ -98,7 +100,8 @@ export class ExecutionLog {
 
   /** Returns the job's executions, and starts over. */
   take(): Executions {
-    const executions = { earlier: this.#earlier, last: this.#last };
+    const runMs = this.#last === undefined ? 0 : this.#now() - this.#startedAt;
+    const executions = { earlier: this.#earlier, last: this.#last, runMs };
     this.#earlier = { fingerprints: [], figures: [] };
     this.#last = undefined;
     return executions;

@@ -1,3 +1,5 @@
+import { LRUCache } from 'lru-cache';
+
 /**
  * A statement that ran for less than this on an SQL thread is considered short, and is scheduled
  * ahead of others next time.
@@ -5,7 +7,7 @@
 const shortMs = 1000;
 
 /**
- * A write that ran at least this long on an SQL thread goes straight to an SQL thread next time,
+ * A write that ran longer than this on an SQL thread goes straight to an SQL thread next time,
  * without being tried on the main thread.
  */
 const longMs = 50;
@@ -20,16 +22,22 @@ export interface Text {
   readonly sql: Uint8Array;
 }
 
+/** How long a statement took on a thread. */
+interface Duration {
+  readonly totalMs: number;
+  /** The part that the main thread would also need: no message, replay, schema or compilation. */
+  readonly runMs: number;
+}
+
 /**
  * Remembers how long each statement last ran on a thread, since applications send the same SQL
  * repeatedly.
  */
 export class KnownTexts {
-  /** Maps SQL to its last duration in milliseconds, with the most recent entry last. */
-  readonly #texts = new Map<string, number>();
+  readonly #texts = new LRUCache<string, Duration>({ max: maxTexts });
 
   wasShort({ sql }: Text): boolean {
-    return (this.#texts.get(keyOf(sql)) ?? Number.POSITIVE_INFINITY) < shortMs;
+    return (this.#texts.get(keyOf(sql))?.totalMs ?? Number.POSITIVE_INFINITY) < shortMs;
   }
 
   /**
@@ -37,17 +45,12 @@ export class KnownTexts {
    * too, so it avoids fetching their SQL until at least one statement has been recorded.
    */
   wasLong(statement: Text, minMs = longMs): boolean {
-    return this.#texts.size > 0 && (this.#texts.get(keyOf(statement.sql)) ?? 0) >= minMs;
+    return this.#texts.size > 0 && (this.#texts.get(keyOf(statement.sql))?.runMs ?? 0) > minMs;
   }
 
   /** Records the duration of a statement that finished on a thread. */
-  ran({ sql }: Text, forMs: number): void {
-    const key = keyOf(sql);
-    this.#texts.delete(key);
-    this.#texts.set(key, forMs);
-    if (this.#texts.size <= maxTexts) return;
-    const [oldest = ''] = this.#texts.keys();
-    this.#texts.delete(oldest);
+  ran({ sql }: Text, duration: Duration): void {
+    this.#texts.set(keyOf(sql), duration);
   }
 }
 

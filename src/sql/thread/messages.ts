@@ -3,7 +3,11 @@ import type { Parameters } from '../../protocol/parameters.ts';
 import type { SeenRows } from '../../protocol/row-digest.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
-import type { SharedVersion, WrittenPages } from '../../vfs/versions/database-view.ts';
+import type {
+  SharedVersion,
+  UncommittedPages,
+  WrittenPages,
+} from '../../vfs/versions/database-view.ts';
 import type { TouchedWords } from '../../vfs/versions/touched-pages.ts';
 import type { ConnectionHistory } from '../connection-history.ts';
 import type {
@@ -81,6 +85,8 @@ export interface Job extends BoundText {
    */
   readonly database: { readonly number: number; readonly name: string };
   readonly version: SharedVersion;
+  /** For a read whose transaction stays on the main thread, its changes to `version`. */
+  readonly uncommitted?: UncommittedPages | undefined;
   /** The updates to shared page memory that the thread must apply before it reads `version`. */
   readonly changes: PageChanges;
   /**

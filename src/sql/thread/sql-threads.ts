@@ -21,6 +21,8 @@ export interface LongStatement
   readonly session?: object;
   /** True if a transaction moves because it has reached foreign code, and not for its length. */
   readonly isForeign?: boolean;
+  /** True for a read whose session holds the write lock. */
+  readonly holdsLock?: boolean;
   readonly database: Database;
   /**
    * The database version that the statement reads. For a write, the changed pages become the next
@@ -33,7 +35,7 @@ export interface LongStatement
 export interface SqlThreads {
   run(statement: LongStatement): ThreadStatement;
   /**
-   * Returns true if the same SQL ran so long last time that it should go straight to an SQL thread.
+   * Returns true if the same SQL, not counting its compilation, ran so long last time that it should go straight to an SQL thread.
    * @param minMs the duration that counts as long, if there are other signs that the statement is
    */
   wasLong(statement: Text, minMs?: number): boolean;

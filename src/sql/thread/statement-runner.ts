@@ -317,7 +317,8 @@ export class StatementRunner {
     if (job.keepsConnection === true) this.#kept = used;
     const { connection } = used;
     try {
-      connection.guardWrites(() => false);
+      if (job.uncommitted !== undefined) used.showUncommitted(job.uncommitted);
+      connection.guardWrites(() => job.uncommitted !== undefined);
       connection.onProgress(() => this.#shouldStop(job));
       let drift = 0n;
       restoreSession(connection, job, (text) => {

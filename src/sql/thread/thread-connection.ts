@@ -3,6 +3,7 @@ import { endOfStatement } from '../../base/sql-statements.ts';
 import type {
   DatabaseView,
   SharedVersion,
+  UncommittedPages,
   WrittenPages,
 } from '../../vfs/versions/database-view.ts';
 import { addPlanned } from '../connection-history.ts';
@@ -31,6 +32,7 @@ export class ThreadConnection implements KeptStatements {
   /** The schema of the version that is shown. */
   #schema: Pick<SharedVersion, 'schemaCookie' | 'schemaEpoch'>;
   #isPristine = true;
+  #showsUncommitted = false;
 
   constructor(
     view: DatabaseView,
@@ -57,6 +59,13 @@ export class ThreadConnection implements KeptStatements {
     this.view.show(version);
   }
 
+  /** Shows the changes of a transaction that is open on another connection, until `reset`. */
+  showUncommitted(uncommitted: UncommittedPages | undefined): void {
+    this.#showsUncommitted = uncommitted !== undefined;
+    this.view.overlay(uncommitted);
+    this.connection.dropPageCache();
+  }
+
   /** Frees the compiled statements, because something may have changed what their SQL means. */
   forget(): void {
     this.#isPristine = false;
@@ -70,7 +79,6 @@ export class ThreadConnection implements KeptStatements {
    */
   prepare(sql: Uint8Array, offset = 0, isRest = false): Prepared {
     const { connection } = this;
-    if (!tracelessKinds.has(firstKeyword(sql, offset))) this.forget();
     const first = sql.indexOf(semicolon, offset);
     const mayEndEarly = first >= 0 && first < sql.length - 1;
     const tail = (mayEndEarly ? endOfStatement(sql, offset) : undefined) ?? sql.length;
@@ -82,6 +90,7 @@ export class ThreadConnection implements KeptStatements {
       addPlanned(connection.history, statement.plannedTables ?? []);
       return { statement, tail };
     }
+    if (!tracelessKinds.has(firstKeyword(sql, offset))) this.forget();
     const prepared = connection.prepare(sql, offset, isRest);
     // `sqlite_stmt` must not show the statements of other sessions.
     if (prepared.statement?.introspects === true || prepared.statement?.analyzes === true)
@@ -97,8 +106,9 @@ export class ThreadConnection implements KeptStatements {
   }
 
   keepDescribed(statement: Statement): void {
-    this.#takeDescribed()?.finalize();
-    if (this.#isPristine) this.#described = statement;
+    this.#cacheDescribed();
+    // A statement that was cached stays so, and may be evicted at any time.
+    if (this.#isPristine && !this.#statements.lends(statement)) this.#described = statement;
     else this.giveBack(statement);
   }
 
@@ -124,14 +134,14 @@ export class ThreadConnection implements KeptStatements {
     if (!connection.autocommit) connection.dropPageCache();
     connection.abandon('transaction');
     connection.trackPages(undefined);
+    if (this.#showsUncommitted) this.showUncommitted(undefined);
     this.#distrustWritten();
     view.dropWritten();
   }
 
   /** Frees what an idle connection can do without, and returns the size of its schema. */
   shrink(): number {
-    const described = this.#takeDescribed();
-    if (described !== undefined) this.giveBack(described);
+    this.#cacheDescribed();
     return this.connection.shrink();
   }
 
@@ -142,10 +152,14 @@ export class ThreadConnection implements KeptStatements {
   }
 
   #cached(sql: Uint8Array): Statement | undefined {
+    const described = this.#described?.sql;
+    const isDescribed = described?.length === sql.length && keyOf(described) === keyOf(sql);
+    return isDescribed ? this.#takeDescribed() : this.#statements.take(sql);
+  }
+
+  #cacheDescribed(): void {
     const described = this.#takeDescribed();
-    if (described !== undefined && keyOf(described.sql) === keyOf(sql)) return described;
     if (described !== undefined) this.giveBack(described);
-    return this.#statements.take(sql);
   }
 
   #takeDescribed(): Statement | undefined {

@@ -4,7 +4,7 @@ import type { Spill } from '../../vfs/backing/transaction-source.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import { KnownTexts, type Text } from './known-texts.ts';
-import { type FromSqlThread, failure } from './messages.ts';
+import { type Ended, type FromSqlThread, failure } from './messages.ts';
 import type { Lane, SqlThread } from './pooled-thread.ts';
 import { PooledThread } from './pooled-thread.ts';
 import type { LongStatement, SqlThreads, ThreadStatement } from './sql-threads.ts';
@@ -378,7 +378,11 @@ export class ThreadPool implements SqlThreads {
 
   /** Writes and their transactions are never delayed, because they hold a lock. */
   #isDelayed({ first }: ThreadJob): boolean {
-    const isDelayed = first.kind === 'read' && first.transaction === undefined && this.delaysRead();
+    const isDelayed =
+      first.kind === 'read' &&
+      first.transaction === undefined &&
+      !first.holdsLock &&
+      this.delaysRead();
     if (isDelayed) this.#dispatchLater();
     return isDelayed;
   }
@@ -431,7 +435,15 @@ export class ThreadPool implements SqlThreads {
   }
 
   #post(job: ThreadJob, next: LongStatement): void {
-    const { client, database, isForeign: _, session, version, ...statement } = next;
+    const {
+      client,
+      database,
+      holdsLock = false,
+      isForeign: _,
+      session,
+      version,
+      ...statement
+    } = next;
     const thread = this.#threadOf(job);
     if (thread === undefined) return;
     thread.statement = next;
@@ -446,7 +458,7 @@ export class ThreadPool implements SqlThreads {
     const lane = this.#laneOf(job);
     const place = lane && { lane: lane.number, keepsConnection: lane.owner === session };
     const whole = { ...statement, ...place, id, stop, changes, database: named, version: shared };
-    this.#slices.begin(thread.slice, { client, locks: mayWrite, wasShort });
+    this.#slices.begin(thread.slice, { client, locks: mayWrite || holdsLock, wasShort });
     thread.handle.post({ type: 'run', job: whole });
   }
 
@@ -519,7 +531,7 @@ export class ThreadPool implements SqlThreads {
     if (message.type !== 'rows') {
       this.#slices.end(thread.slice);
       thread.spent = message.spent;
-      this.#remember(thread, job);
+      this.#remember(thread, job, message);
       const lane = this.#laneOf(job);
       if (lane !== undefined && cFile !== undefined) lane.hasState = true;
       if (!message.open) {
@@ -538,9 +550,10 @@ export class ThreadPool implements SqlThreads {
   }
 
   /** Records how long a statement took. */
-  #remember({ statement }: PooledThread, { beganAt }: ThreadJob): void {
+  #remember({ statement }: PooledThread, { beganAt }: ThreadJob, { executions }: Ended): void {
     if (statement === undefined || beganAt === undefined || statement.kind === 'inspect') return;
-    this.#texts.ran(statement, this.#deps.clock.now() - beganAt);
+    const totalMs = this.#deps.clock.now() - beganAt;
+    this.#texts.ran(statement, { totalMs, runMs: executions?.runMs ?? totalMs });
   }
 
   /** Marks a thread as idle. */

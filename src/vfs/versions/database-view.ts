@@ -29,6 +29,13 @@ export interface SharedVersion extends Tree {
   readonly capacity: PageCapacity;
 }
 
+/** Copies of the pages that an open transaction has changed. */
+export interface UncommittedPages {
+  /** The size of the database within the transaction, unless that of its snapshot is larger. */
+  readonly pageCount: number;
+  readonly pages: ReadonlyMap<number, Uint8Array>;
+}
+
 /**
  * The transactions that an SQL thread has committed, ready to be published as versions of the
  * database. All their memory is shared.
@@ -96,6 +103,7 @@ export class DatabaseView implements PagedDatabase {
   readonly closed = false;
   readonly #shared: SharedPages;
   #shown: Version | undefined;
+  #uncommitted: UncommittedPages | undefined;
   #capacity: PageCapacity = { growth: 0, changes: 0, takesParts: false };
   #written: OwnTransaction[] = [];
   #base = 0;
@@ -118,6 +126,14 @@ export class DatabaseView implements PagedDatabase {
       ? { ...capacity, growth: unlimited, changes: unlimited }
       : capacity;
     this.schemaEpoch = schemaEpoch;
+  }
+
+  /** Shows these pages in place of those of the version, until the next call. Nothing may write. */
+  overlay(uncommitted: UncommittedPages | undefined): void {
+    const shown = this.committed;
+    const pageCount = Math.max(shown.pageCount, uncommitted?.pageCount ?? 0);
+    this.#shown = new Version(shown.number, shown, pageCount, shown.counter);
+    this.#uncommitted = uncommitted;
   }
 
   get committed(): Version {
@@ -161,6 +177,8 @@ export class DatabaseView implements PagedDatabase {
 
   page(number: number, version: Version): Uint8Array | undefined {
     if (number > version.pageCount) return undefined;
+    const copy = this.#uncommitted?.pages.get(number);
+    if (copy !== undefined) return copy;
     const own = version instanceof OwnVersion ? version.slots.get(number) : undefined;
     if (own !== undefined) return this.store.memory.page(own);
     const slot = slotOf(this.#shared.nodes, version, number);

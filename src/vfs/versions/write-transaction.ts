@@ -69,6 +69,16 @@ export class WriteTransaction {
     return this.#slots.size;
   }
 
+  /** The number of pages that `writtenPages` returns. */
+  get writtenCount(): number {
+    return this.#slots.size + (this.#blanked?.size ?? 0);
+  }
+
+  /** Returns the numbers of the pages that the transaction has written, including those of zeros. */
+  writtenPages(): number[] {
+    return [...this.#slots.keys(), ...(this.#blanked ?? [])];
+  }
+
   /**
    * Returns what this transaction has written to a page, or undefined if it has not written that
    * page.

@@ -9,7 +9,6 @@ import { lockedSnapshot } from '../../writes/write-access.ts';
 import type { OwnCall } from '../attempt.ts';
 import type { ExecutionContext } from '../context.ts';
 import { sessionSurvives } from '../context.ts';
-import { readsAlone } from '../lone-read.ts';
 import { validateHere } from '../replay-here.ts';
 import type { Control } from '../transaction.ts';
 import { ChosenRowids } from './chosen-rowids.ts';
@@ -59,11 +58,6 @@ export class ConcurrentTransaction {
   /** The version that the transaction reads. */
   get snapshot(): Version {
     return this.#file().version();
-  }
-
-  /** See `readsAlone`. False if stopping a read has made SQLite roll the transaction back. */
-  get readsAlone(): boolean {
-    return !this.#context.connection.autocommit && readsAlone(this.#context);
   }
 
   /**
