@@ -5,11 +5,16 @@
  *
  * It needs `npm run sqlite`, and installs the Node.js and the sqlite-vec that it compares with. The
  * vector search uses a tenth as many rows.
+ *
+ *   node --import=tsx bench/extensions.ts inserts --before COMMIT|CHECKOUT
+ *
+ * compares the latency of small INSERTs that call a JavaScript function on two servers.
  */
 import { deepStrictEqual } from 'node:assert';
 import { execFileSync } from 'node:child_process';
-import { join } from 'node:path';
+import { delimiter, dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { connect } from '../packages/client/src/index.ts';
 import type { Sqlite } from '../src/base/extension-api.ts';
 import { seededRandom } from '../src/base/random.ts';
 import type { CoreConnection } from '../src/sql/engines/core.ts';
@@ -19,14 +24,18 @@ import { scratchDatabase } from '../src/sql/schema-queries.ts';
 import { definitionsOf } from '../src/sql-extensions/user/definitions.ts';
 import { type EngineName, loadEngine, withForeignCode } from '../src/sql-threads/engine-loader.ts';
 import { nodePackages, shippedNode, type Tool } from '../test/suites/interop/tools.ts';
+import { directoryUntilExit } from '../test/support/daemon.ts';
+import { TestCluster } from '../test/support/test-cluster.ts';
 import { spreadOf } from './comparison/report.ts';
 import { number, table } from './comparison/table.ts';
+import { checkoutOf } from './systems/kinds.ts';
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     rows: { type: 'string', default: '1000000' },
     rounds: { type: 'string', default: '5' },
+    before: { type: 'string' },
   },
 });
 const [rows, rounds] = [Number(values.rows), Number(values.rounds)];
@@ -110,7 +119,7 @@ function native(setup: readonly string[]): Run {
   return (sql) => database.prepare(sql).all();
 }
 
-/** The CPU times of one round, in milliseconds. The control is a second run of the baseline. */
+/** The times of one round, in milliseconds. The control is a second run of the baseline. */
 type Round = Record<'subject' | 'baseline' | 'control', number>;
 
 function cpuMs(run: Run, sql: string): number {
@@ -130,6 +139,60 @@ function measure(sql: string, subject: Run, baseline: Run): Round[] {
     const [own = 0, other = 0, control = 0] = isReversed ? times.toReversed() : times;
     return { subject: own, baseline: other, control };
   });
+}
+
+/** Starts a server with a JavaScript function, from this checkout or another. */
+async function insertingServer(checkout?: string) {
+  const module = join(import.meta.dirname, '../test/suites/extensions/application.mjs');
+  const cluster = TestCluster.in(directoryUntilExit(), ['--extension', module]);
+  cluster.command = checkout && join(checkout, 'bin/dqlited');
+  await cluster.populate(1);
+  const options = { servers: [(await cluster.leader()).address], database: 'd', connections: 1 };
+  const clients = await Promise.all(Array.from({ length: 16 }, () => connect(options)));
+  await clients[0]?.run('CREATE TABLE t (id INTEGER PRIMARY KEY, slug)');
+  return {
+    /** Returns the mean latency while `count` clients insert for half a second. */
+    async latencyMs(count: number): Promise<number> {
+      const start = performance.now();
+      let inserts = 0;
+      const insertAll = async (client: (typeof clients)[number]): Promise<void> => {
+        for (; performance.now() < start + 500; inserts++)
+          await client.run('INSERT INTO t (slug) VALUES (slug(?))', ['A Title']);
+      };
+      await Promise.all(clients.slice(0, count).map(insertAll));
+      return (count * (performance.now() - start)) / inserts;
+    },
+    async stop(): Promise<void> {
+      await Promise.all(clients.map((client) => client.close()));
+      await cluster.kill();
+    },
+  };
+}
+
+async function compareInserts(before: string): Promise<string[][]> {
+  // The servers take `node` from the PATH.
+  const { env } = process;
+  env.PATH = `${dirname(process.execPath)}${delimiter}${env.PATH}`;
+  const servers = [await insertingServer(), await insertingServer(checkoutOf(before))] as const;
+  const sides = [
+    ['subject', servers[0]],
+    ['baseline', servers[1]],
+    ['control', servers[1]],
+  ] as const;
+  const results: string[][] = [];
+  for (const count of [1, 16]) {
+    const measured: Round[] = [];
+    // The first two rounds warm the servers up.
+    for (let round = -2; round < rounds; round++) {
+      const times = { subject: 0, baseline: 0, control: 0 };
+      for (const [side, server] of round % 2 === 0 ? sides : sides.toReversed())
+        times[side] = await server.latencyMs(count);
+      if (round >= 0) measured.push(times);
+    }
+    results.push(rowOf(`latency of an INSERT, ${count} at once`, before, measured));
+  }
+  await Promise.all(servers.map((server) => server.stop()));
+  return results;
 }
 
 /** Sums may differ in their last digits between versions of SQLite. */
@@ -165,6 +228,7 @@ const goals: Readonly<Record<string, () => Promise<string[][]>>> = {
     const measured = measure(search, await ours('sqlite-full', vectors), native(vectors));
     return [rowOf('the ten nearest vectors', 'native sqlite-vec', measured)];
   },
+  inserts: async () => (values.before === undefined ? [] : compareInserts(values.before)),
 };
 
 if (process.getBuiltinModule('node:sqlite') === undefined) {
@@ -172,7 +236,7 @@ if (process.getBuiltinModule('node:sqlite') === undefined) {
     stdio: 'inherit',
   });
 } else {
-  const results = [['workload', 'CPU time', 'baseline', 'relative time', 'control']];
+  const results = [['workload', 'time', 'baseline', 'relative time', 'control']];
   for (const name of positionals.length > 0 ? positionals : Object.keys(goals)) {
     const goal = goals[name];
     if (goal === undefined) throw new Error(`${name} is none of ${Object.keys(goals)}`);
