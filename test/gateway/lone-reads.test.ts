@@ -10,7 +10,8 @@ import { numberSetting, testSeed } from '../support/settings.ts';
 import { Harness, type HarnessOptions } from './harness.ts';
 
 /** A condition that is true, and makes a statement too long for the main thread. */
-const slow = '(WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5000) SELECT count(*) FROM n)';
+const slow =
+  '(WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5000) SELECT count(*) FROM n)';
 
 async function open(t: Test, schema: string, options: HarnessOptions = {}) {
   const harness = new Harness({ moving: 'long', ...options });
