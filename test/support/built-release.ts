@@ -63,7 +63,8 @@ function build(commit: string, checkout: string, withAddon: boolean): void {
     run(process.execPath, realpathSync(join(checkout, 'scripts/build.mjs')));
   } else {
     // The release needs different packages, so run it once to make it install its own.
-    removeTestTools(checkout);
+    // npm corrupts the workspaces in a lock file that it reaches through a symbolic link.
+    removeTestTools(realpathSync(checkout));
     run('env', 'npm_config_prefer_offline=true', program, '--version');
   }
   // Without its sources, the release behaves as if installed, and skips the build check at startup.
