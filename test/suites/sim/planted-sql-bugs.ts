@@ -171,9 +171,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
   },
   'a server keeps the parts of a transaction whose leader is lost': {
     file: 'src/replica/applier.ts',
-    patches: [
-      { find: 'if (entry.term !== this.#term) this.#deps.catalog.dropParts();', replace: '' },
-    ],
+    patches: [{ find: 'this.#deps.catalog.dropParts();', replace: '' }],
     why: 'the next large transaction begins with pages of the lost one',
     world: 'a leader dies between the parts of a transaction',
     violates: ['committed entries can be applied'],
