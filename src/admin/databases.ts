@@ -1,8 +1,17 @@
 import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { inheritedValue, problemOfSetting, withDefaults } from '../protocol/database-settings.ts';
+import {
+  inheritedValue,
+  isLimit,
+  problemOfSetting,
+  withDefaults,
+} from '../protocol/database-settings.ts';
+import type { UsagePage, UsageQuery } from '../protocol/database-usage.ts';
+import { importScratchOf } from '../protocol/internal-files.ts';
 import { nameOfText } from '../protocol/kinds.ts';
+import type { Request } from '../protocol/requests.ts';
+import type { ResponseOf } from '../protocol/responses.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
 import { ClientError } from '../wire/client-error.ts';
@@ -57,6 +66,9 @@ export class Databases {
   /** Deletes a database and all of its contents. */
   async drop(name: string): Promise<void> {
     await this.#checkExists(name);
+    // Whoever gets the name next must not find what a killed import has left behind.
+    const scratch = importScratchOf(name);
+    if (await this.exists(scratch).catch(() => false)) await this.drop(scratch);
     try {
       await this.#drop(name);
     } catch (error) {
@@ -75,6 +87,36 @@ export class Databases {
       await locked.markDeleted();
       await locked.commit();
     });
+  }
+
+  /** Revokes the tokens that have been issued so far for a database, or to a holder. */
+  async revoke(scope: 'database' | 'holder', name: string): Promise<void> {
+    await this.#ask({ kind: 'revoke', format: 0n, scope, name: nameOfText(name) }, 'empty');
+  }
+
+  /** Fetches a page of the databases that the client may see, with their usage. */
+  async usage(query: UsageQuery): Promise<UsagePage> {
+    const request = { kind: 'usage', format: 0n, query: JSON.stringify(query) } as const;
+    return JSON.parse((await this.#ask(request, 'report')).report);
+  }
+
+  /** Sends an idempotent request that leaders support from release 0.8.0 on. */
+  #ask<Kind extends 'empty' | 'report'>(request: Request, kind: Kind): Promise<ResponseOf<Kind>> {
+    const leader = this.#leader;
+    return leader.withRetries(() =>
+      leader.withConnection(async (connection) => {
+        connection.send(request);
+        const response = await connection.receive(leader.signal);
+        const isOlder =
+          response.kind === 'metadata' ||
+          (response.kind === 'failure' &&
+            response.message === errorTable.unrecognizedSchema.message);
+        if (!isOlder) return connection.expect(response, kind);
+        throw new UsageError(
+          `the leader runs a release before 0.8.0, or C dqlite: upgrade ${connection.address}`,
+        );
+      }),
+    );
   }
 
   /** Fetches a database's settings. */
@@ -96,7 +138,9 @@ export class Databases {
   /** Returns a warning if a running member would ignore this value of a setting. */
   async warningAbout(name: string, value: string): Promise<string | undefined> {
     const builtIn: Settings = withDefaults(new Map());
-    if (value === inheritedValue || value === builtIn[name]) return undefined;
+    // A limit is refused instead.
+    if (value === inheritedValue || value === builtIn[name] || isLimit(name, value))
+      return undefined;
     // The setting has been changed by now, so a leader that cannot tell must not fail the command.
     const older = await askForSettings(this.#leader, '', { name, value }, 'ignoredBy').catch(
       () => undefined,
@@ -144,7 +188,8 @@ export class Databases {
   }
 
   /**
-   * Copies a database under a new name. The copy includes every write acknowledged before the call.
+   * Copies a database under a new name, with its settings except `access`. The copy includes every
+   * write acknowledged before the call.
    */
   async copy(from: string, to: string, onProgress: CopyProgress): Promise<void> {
     await this.#leader.withRetries(async () => {
@@ -161,6 +206,8 @@ export class Databases {
   async rename(from: string, to: string, onProgress: CopyProgress): Promise<void> {
     await this.#leader.withRetries(async () => {
       await this.#checkNames(from, to);
+      // Without a commit, this only finds out whether the client may drop the original.
+      await LockedDatabase.with(this.#leader, from, (locked) => locked.markDeleted());
       let content: bigint | undefined;
       let isCommitting = false;
       try {
@@ -258,6 +305,7 @@ export class Databases {
           leader,
           database: to,
           replaces: 'nothing',
+          template: from,
           onProgress: (pages) => onProgress(pages * pageBytes, sizeBytes),
         },
       );

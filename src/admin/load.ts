@@ -1,6 +1,7 @@
 import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
+import { nameOfText } from '../protocol/kinds.ts';
 import { loadCondition } from '../protocol/load-condition.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';
 import { ClientError } from '../wire/client-error.ts';
@@ -30,6 +31,8 @@ export interface LoadTarget {
   readonly database: string;
   /** The server checks this under the write lock, at the moment of the replacement. */
   readonly replaces: Replaces;
+  /** The database whose settings a new one gets. */
+  readonly template?: string;
   /** Called with the number of pages that the leader has acknowledged. */
   readonly onProgress: (pageCount: number) => void;
 }
@@ -155,7 +158,12 @@ class Upload {
     // Report any rejection that arrived before the connection closed.
     if (this.#connection.closed) await this.#receiveUntil(0);
     const { pageCount, value: digest } = this.#digest;
-    const check = { digest, onlyNew: loadCondition[this.#to.replaces] };
+    const { replaces, template } = this.#to;
+    const check = {
+      digest,
+      onlyNew: loadCondition[replaces],
+      template: template && nameOfText(template),
+    };
     this.#connection.send({
       kind: 'load',
       database: 0n,

@@ -159,6 +159,11 @@ const ownErrors = {
     message: 'the database is full: see --max-database-size',
     doc: 'None of the transaction was stored. Reads, updates, deletes and VACUUM still work.',
   },
+  overMaxSize: {
+    wire: 13,
+    message: 'the database is full: see its max-size setting',
+    doc: 'None of the transaction was stored. Reads, deletes and VACUUM still work.',
+  },
   memoryFull: {
     wire: 13,
     message: 'the memory for changed pages is full: see --memory',
@@ -266,6 +271,16 @@ const ownErrors = {
       'this name is reserved for the settings of databases or the commit ledger, or for leases',
     doc: 'An OPEN request named one of the internal databases, `.dqlited-settings`, `.dqlited-commits` or `.dqlited-leases`.',
   },
+  noLimits: {
+    wire: 1,
+    message: 'a member runs a release that would ignore revocations, max-size and access',
+    doc: 'They need 0.8.0 or later on all members, because a failover would lift them. The message names the members. Once they are in use, no older server can be added.',
+  },
+  badUsageQuery: {
+    wire: 1,
+    message: 'cannot list the databases',
+    doc: 'The query of a USAGE request is malformed. The message says how.',
+  },
   badSetting: {
     wire: 1,
     message: 'no such setting or value',
@@ -311,6 +326,16 @@ const ownErrors = {
     message: 'the token has expired, or its key was removed',
     doc: 'The token was valid at login but no longer is. The server closes the connection and rolls back its transaction.',
   },
+  tokenRevoked: {
+    wire: 23,
+    message: 'the token was revoked',
+    doc: 'The token was issued before a [revocation](security.md#revocation) of its holder or of the database, or before the database was dropped. Its transaction is rolled back.',
+  },
+  suspended: {
+    wire: 23,
+    message: 'the database "DATABASE" is suspended: its access setting is none',
+    doc: "Only an administrator's commands can use the database. An open transaction is rolled back.",
+  },
   tooManyLogins: {
     wire: 5,
     message: 'too many wrong passwords: try again in a few seconds',
@@ -339,7 +364,17 @@ const ownErrors = {
   mayNotChangeSettings: {
     wire: 23,
     message: 'NAME may not change the settings of a database: only administrators may',
-    doc: 'CHANGE_SETTING requires `admin` or `server` rights in the access file.',
+    doc: 'CHANGE_SETTING of a default requires `admin` or `server` rights in the access file.',
+  },
+  mayNotManage: {
+    wire: 23,
+    message: 'NAME may not manage "DATABASE"',
+    doc: 'Dropping a database, changing its settings and revoking its tokens require the permission `manage`, as do creating and copying through the API.',
+  },
+  mayNotRevokeHolders: {
+    wire: 23,
+    message: "NAME may not revoke a holder's tokens: only administrators may",
+    doc: 'REVOKE with the scope `holder` requires `admin` or `server` rights in the access file.',
   },
   mayNotSpeakRaft: {
     wire: 23,

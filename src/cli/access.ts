@@ -1,10 +1,14 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
+import { Databases } from '../admin/databases.ts';
+import { LeaderAccess } from '../admin/leader-access.ts';
 import { UsageError } from '../base/errors.ts';
 import { textOfFile } from '../base/text-file.ts';
+import { signalOf } from '../wire/deadline.ts';
 import { addTokenCommands } from './commands/token-commands.ts';
-import { print, type Terminal } from './output/terminal.ts';
+import { print, say, type Terminal } from './output/terminal.ts';
+import { type ServersOptions, withServers } from './shared-options.ts';
 
 /** Adds `dqlited access ...`. */
 export function addAccessCommands(program: Command, terminal: Terminal): void {
@@ -31,6 +35,39 @@ Example of a line in the access file:
       await print(terminal, `${hashPassword(password)}\n`);
     });
   addTokenCommands(access, terminal);
+  withServers(access.command('revoke'), revokeTimeoutMs)
+    .description('end the tokens that have been issued so far for a database, or to a holder')
+    .addOption(
+      new Option(
+        '--database <NAME>',
+        'end the right to this database of the tokens that name it',
+      ).conflicts('name'),
+    )
+    .option('--name <HOLDER>', 'end the tokens of this holder, which is their claim "sub"')
+    .action((options: RevokeOptions) => revoke(terminal, options));
+}
+
+const revokeTimeoutMs = 30_000;
+
+interface RevokeOptions extends ServersOptions {
+  readonly database?: string;
+  readonly name?: string;
+}
+
+async function revoke(terminal: Terminal, options: RevokeOptions): Promise<void> {
+  const { database, dial, name, servers, timeout } = options;
+  const subject = database ?? name;
+  if (!subject) throw new UsageError('say whose tokens to end: --database NAME or --name HOLDER');
+  const databases = new Databases(
+    new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout })),
+  );
+  await databases.revoke(database === undefined ? 'holder' : 'database', subject);
+  say(
+    terminal,
+    `revoked the tokens issued so far ${database === undefined ? 'to' : 'for'} ${subject}`,
+  );
+  if (database !== undefined && !(await databases.exists(database).catch(() => true)))
+    say(terminal, `warning: there is no database "${database}"`);
 }
 
 async function firstLine({ in: input }: Terminal): Promise<string> {

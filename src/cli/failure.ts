@@ -23,7 +23,7 @@ const nextSteps: { readonly [code in ClientErrorCode]?: string } = {
 /** Both errors mean that the command has no certificate, or the wrong one. */
 const certificateErrors = [errorTable.tlsNeeded.message, errorTable.certificateNeeded.message];
 const nameCertificate =
-  'name your certificate with --tls-dir, or use sudo on the machine of the server';
+  'name your certificate with --tls-dir, or use sudo on the machine of the server; with --auth-token, --tls-ca is enough';
 
 const isItRunning = 'is dqlited running there? --servers names other servers';
 

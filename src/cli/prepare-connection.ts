@@ -4,7 +4,7 @@ import { UsageError } from '../base/errors.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
 import { addresses } from '../settings/setting-kinds.ts';
 import { problemOfTls, type TlsFiles, tlsFilesOf } from '../settings/tls-files.ts';
-import { type Dial, dialWithLogin } from '../wire/socket.ts';
+import { type Dial, dialWithLogin, loginIn } from '../wire/socket.ts';
 import { findLocalServer, hasLocalServer } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
 import { noteScheme, type ServersOptions } from './shared-options.ts';
@@ -23,17 +23,20 @@ export async function prepareConnection(
   if (command.getOptionValueSource('servers') === undefined) return;
   const status = await findLocalServer(command, environment);
   const options: ServersOptions = command.opts();
-  const problem = problemOfTls(options);
+  const { tlsCa: ca, tlsCert, tlsDir, tlsKey } = options;
+  const credential = options.authToken?.trim();
+  const hasOnlyCa = credential && ca !== undefined && (tlsCert ?? tlsKey ?? tlsDir) === undefined;
+  const problem = hasOnlyCa ? undefined : problemOfTls(options);
   if (problem !== undefined) throw new UsageError(problem);
-  const files = tlsFilesOf(options) ?? (await readable(status?.tls?.files));
+  const files = hasOnlyCa ? { ca } : (tlsFilesOf(options) ?? (await readable(status?.tls?.files)));
   if (options.asksForTls === true && files === undefined) {
     throw new UsageError(
-      'https:// asks for TLS, for which this command needs a certificate: name yours with --tls-dir',
+      'https:// asks for TLS, for which this command needs a certificate: name yours with --tls-dir, or pass --tls-ca with --auth-token',
     );
   }
-  const dial = await dialWith(files, options.tls !== 'optional');
-  const password = options.authToken?.trim();
-  command.setOptionValue('dial', password ? dialWithLogin(dial, { user: '', password }) : dial);
+  const connect = await dialWith(files, options.tls !== 'optional');
+  const dial = Object.assign(connect.bind(undefined), connect, { administers: true });
+  command.setOptionValue('dial', credential ? dialWithLogin(dial, loginIn(credential)) : dial);
 }
 
 /**
@@ -51,8 +54,15 @@ function fallBackOnVariable(command: Command, environment: Terminal['environment
   noteScheme(command, environment.DQLITED_SERVERS);
 }
 
-async function dialWith(files: TlsFiles | undefined, required: boolean): Promise<Dial> {
+async function dialWith(
+  files: TlsFiles | Pick<TlsFiles, 'ca'> | undefined,
+  required: boolean,
+): Promise<Dial> {
   if (files === undefined) return connectTo;
+  if (!('key' in files)) {
+    const { dialWithTls, readTlsFiles } = await import('../wire/tls.ts');
+    return dialWithTls(connectTo, readTlsFiles(files));
+  }
   // Imported on demand, because the TLS code is slow to load.
   const [{ readCredentials }, { TlsDialer }] = await Promise.all([
     import('../security/tls/credentials.ts'),

@@ -48,7 +48,9 @@ export function serversOption(description: string): Option {
 
 /** Adds the TLS options, `--auth-token` and `--timeout`. */
 export function withCredentials(command: Command, timeoutMs: number): Command {
-  const token = new Option('--auth-token <TOKEN>', 'a signed token').env('DQLITED_AUTH_TOKEN');
+  const token = new Option('--auth-token <TOKEN>', 'a signed token, or NAME:PASSWORD').env(
+    'DQLITED_AUTH_TOKEN',
+  );
   for (const event of ['option:servers', 'optionEnv:servers', 'option:from']) {
     command.on(event, (text: string) => noteScheme(command, text));
   }
@@ -69,9 +71,10 @@ function withTls(command: Command): Command {
     ).argParser(parsePath),
     new Option('--tls-cert <FILE>', 'your certificate').argParser(parsePath),
     new Option('--tls-key <FILE>', 'your private key').argParser(parsePath),
-    new Option('--tls-ca <FILE[,FILE…]>', 'the CA certificates to trust').argParser(
-      parserOf(paths),
-    ),
+    new Option(
+      '--tls-ca <FILE[,FILE…]>',
+      'the CA certificates to trust; enough with --auth-token',
+    ).argParser(parserOf(paths)),
     new Option('--tls <required|optional>', 'whether servers must use TLS')
       .choices(['required', 'optional'])
       .argParser(parserOf(choice(['required', 'optional'])))

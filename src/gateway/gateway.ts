@@ -105,6 +105,11 @@ export class Gateway implements LeadershipListener {
     return this.#loops.get(connection)?.session.interrupt() ?? 'gone';
   }
 
+  /** See `Session.enforceAccess`. */
+  enforceAccess(): void {
+    for (const session of this.#sessions) session.enforceAccess();
+  }
+
   /** Allocates a connection id. Operators use these ids to refer to clients. */
   nextConnectionId(): number {
     return ++this.#lastConnection;

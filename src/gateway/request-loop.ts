@@ -3,7 +3,7 @@ import { DqliteError, WireError } from '../base/errors.ts';
 import type { Frame } from '../protocol/framer.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { decodeRequest } from '../protocol/requests.ts';
-import { accessErrors } from './ports/access.ts';
+import { accessErrors, hasNoAccess } from './ports/access.ts';
 import type { Output } from './ports/output.ts';
 import type { RunningStatement, SessionStatus } from './ports/session-status.ts';
 import { type Handlers, handle } from './requests/handlers.ts';
@@ -181,7 +181,8 @@ export class RequestLoop {
     try {
       const request = decodeRequest(frame);
       if (request.kind === 'unrecognized') throw DqliteError.of(request.error);
-      if (session.identity.rights !== undefined) session.authorize(request);
+      if (session.identity.rights !== undefined || this.#open?.isRestricted === true)
+        session.authorize(request);
       this.#watch.begin(request, session.open);
       steps = handle(this.#handlers, session, request);
     } catch (error) {
@@ -252,7 +253,11 @@ export class RequestLoop {
     session.login.audit('refused', { reason: failure.message });
     // Close the connection, since none of the client's later requests can work without the
     // permission that was denied.
-    if (['mayNotEnter', 'passwordEnded', 'tokenEnded', 'mayNotSpeakRaft'].includes(failure.code))
+    const endsToken = failure.code === 'tokenRevoked' && hasNoAccess(session.identity);
+    if (
+      endsToken ||
+      ['mayNotEnter', 'passwordEnded', 'tokenEnded', 'mayNotSpeakRaft'].includes(failure.code)
+    )
       session.end();
   }
 }

@@ -9,6 +9,9 @@ const auditEvents = [
   'client interrupted',
   'cluster changed',
   'database changed',
+  'database dropped',
+  'database replaced',
+  'tokens revoked',
   'access changed',
   'certificates changed',
   'server invited',
@@ -19,6 +22,12 @@ export type AuditEventName = (typeof auditEvents)[number];
 
 /** The rate limit for audit lines. After a flood, the next line reports how many were dropped. */
 const maxLinesPerSecond = 100;
+/** The events that no flood may hide. Each costs a commit, which bounds their rate. */
+const neverOmitted: readonly AuditEventName[] = [
+  'database dropped',
+  'database replaced',
+  'tokens revoked',
+];
 
 /** A reconnecting client is logged at most once in this period. */
 const seenMs = 3_600_000;
@@ -77,7 +86,7 @@ export class Audit {
       this.#secondBeganAt = now;
       this.#lines = 0;
     }
-    if (++this.#lines > maxLinesPerSecond) {
+    if (++this.#lines > maxLinesPerSecond && !neverOmitted.includes(event)) {
       this.#omitted++;
       return;
     }

@@ -197,6 +197,8 @@ export type SubscriptionCounts = {
 export type DatabaseStatus = Readonly<DatabaseUse> & {
   readonly name: string;
   readonly sizeBytes: number;
+  /** See `DatabaseUsage.activity`. Older servers don't report it. */
+  readonly activity?: number;
   /** The number of transaction conflicts, by table. Older servers don't report it. */
   readonly conflicts?: readonly { readonly table: string; readonly count: number }[];
 };

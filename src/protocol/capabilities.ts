@@ -3,6 +3,7 @@ import { knownArchiveFormat, knownFormats, type Report } from './report.ts';
 /** The fields with which this version announces its capabilities in a `Report`. */
 export const ownCapabilities = {
   formats: knownFormats,
+  limits: true,
   // Only release 0.7.0 reads the rest, and turns features off without them.
   archiveFormat: knownArchiveFormat,
   pageAccess: true,
@@ -10,7 +11,7 @@ export const ownCapabilities = {
   defaultSettings: true,
 } as const;
 
-export type CapabilityReport = Pick<Report, 'formats'>;
+export type CapabilityReport = Pick<Report, 'formats' | 'limits'>;
 
 /**
  * Returns whether a server has our extensions: all kinds of log entry, the page requests of

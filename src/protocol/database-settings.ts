@@ -1,3 +1,6 @@
+import { parseSize } from '../base/quantities.ts';
+import { pageBytes } from './commands.ts';
+
 /**
  * The internal database that stores the settings of all other databases. Clients cannot open, list
  * or dump it.
@@ -27,6 +30,9 @@ export const settingsFormats = {
    */
   ignoredBy: 3n,
 } as const;
+
+/** Stands for any size in a list of values. */
+const anySize: string = 'SIZE';
 
 /**
  * The per-database settings, their allowed values, and the first release that obeys each. The first
@@ -58,6 +64,16 @@ export const databaseSettingTable = {
     since: '0.8.0',
     doc: 'on: an unknown "name" is a string; auto: only for dqlite drivers',
   },
+  'max-size': {
+    values: ['unlimited', anySize],
+    since: '0.8.0',
+    doc: 'such as 100MB: a write that would grow the database past it fails',
+  },
+  access: {
+    values: ['read-write', 'read-only', 'none'],
+    since: '0.8.0',
+    doc: "suspends the database's clients, but not an administrator's commands",
+  },
 } as const;
 
 export type DatabaseSettingName = keyof typeof databaseSettingTable;
@@ -75,8 +91,8 @@ export type DatabaseSettingValues = {
  */
 export function withDefaults(stored: ReadonlyMap<string, string>): DatabaseSettingValues {
   const entries = databaseSettingNames.map((name) => {
-    const { values } = databaseSettingTable[name];
-    return [name, values.find((value) => value === stored.get(name)) ?? values[0]];
+    const value = stored.get(name) ?? inheritedValue;
+    return [name, isValueOf(name, value) ? value : databaseSettingTable[name].values[0]];
   });
   return Object.fromEntries(entries);
 }
@@ -90,8 +106,20 @@ export function unknownSetting(names: readonly string[]): string {
 export function problemOfSetting(name: string, value: string): string | undefined {
   const known = databaseSettingNames.find((one) => one === name);
   if (known === undefined) return unknownSetting(databaseSettingNames);
-  const { values } = databaseSettingTable[known];
-  return [...values, inheritedValue].includes(value)
-    ? undefined
-    : `${known} is ${values.join(' or ')}`;
+  if (value === inheritedValue || isValueOf(known, value)) return undefined;
+  const values = databaseSettingTable[known].values.join(' or ');
+  return `${known} is ${values.replace(anySize, 'a size of at least 4kB, such as 100MB')}`;
+}
+
+/** Returns true if this value restricts clients, so that every member must enforce it. */
+export function isLimit(name: string, value: string): boolean {
+  if (name !== 'max-size' && name !== 'access') return false;
+  return value !== inheritedValue && value !== databaseSettingTable[name].values[0];
+}
+
+function isValueOf(name: DatabaseSettingName, value: string): boolean {
+  const values: readonly string[] = databaseSettingTable[name].values;
+  // The length is bounded because a row must fit in a page.
+  const isSize = (): boolean => value.length < 32 && (parseSize(value) ?? 0) >= pageBytes;
+  return values.some((one) => (one === anySize ? isSize() : one === value));
 }

@@ -37,6 +37,10 @@ const openFlagTable = {
     bit: 37,
     doc: 'The server first closes the database that the connection has open, which rolls back its transaction and discards its statements, settings and temporary tables.',
   },
+  administers: {
+    bit: 40,
+    doc: "The database's `access` setting does not bind this session, provided that the client may change that setting. The `dqlited` commands set this flag.",
+  },
 } as const satisfies Record<string, OpenFlagRow>;
 
 /** The flags as bit masks. Combine them with `|`. */
@@ -46,6 +50,7 @@ export const openFlag = {
   readsAnywhere: 1n << BigInt(openFlagTable.readsAnywhere.bit),
   toldState: 1n << BigInt(openFlagTable.toldState.bit),
   replaces: 1n << BigInt(openFlagTable.replaces.bit),
+  administers: 1n << BigInt(openFlagTable.administers.bit),
   batches: 1n << BigInt(openFlagTable.batches.bit),
 } as const;
 

@@ -71,6 +71,8 @@ export interface Report extends MoveRules {
   readonly member?: MemberReport | undefined;
   /** The number of additional log entry formats that the server supports (see `knownFormats`). */
   readonly formats?: number | undefined;
+  /** Whether the server enforces revocations, `max-size` and `access`. Release 0.7.0 does not. */
+  readonly limits?: boolean | undefined;
   /**
    * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
    * proposal.
@@ -218,6 +220,7 @@ export function readReport(text: string): Report {
     ...(found.wasMember === true && { wasMember: true }),
     ...(found.isPinned === true && { isPinned: true }),
     ...memoryOf(found),
+    ...(found.limits === true && { limits: true }),
     formats: typeof found.formats === 'number' ? found.formats : undefined,
     refuses: optionalText(found.refuses),
     member: found.member === undefined ? undefined : memberReportOf(found.member),

@@ -64,6 +64,7 @@ const changesSchema = extensionSchema + 4;
 const backupSchema = extensionSchema + 5;
 const flushSchema = extensionSchema + 17;
 const compactSchema = extensionSchema + 24;
+const manageSchema = extensionSchema + 64;
 
 /**
  * The fields that dqlited appends to CONNECT. Older versions send only the cluster name, or the
@@ -78,6 +79,13 @@ interface ConnectTarget {
   readonly abilities?: bigint | undefined;
   /** The sender's `Memory` of itself and of the recipient, as JSON. */
   readonly memory?: string | undefined;
+}
+
+/** The fields of LOAD that older clients omit. */
+interface LoadCheck {
+  readonly digest: bigint;
+  readonly onlyNew: number;
+  readonly template?: string | undefined;
 }
 
 /** The capability bits that a server advertises to its peers. C servers have none of them. */
@@ -292,13 +300,15 @@ export const requestTable = {
   load: {
     type: 15,
     schemas: [extensionSchema],
-    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists, and if it is 2, if the database has tables.',
+    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists, and if it is 2, if the database has tables. A new database gets the settings of `template`, except `access`.',
     fields: {
       database: uint64,
       first: count64,
       pageCount: count64,
       pages: blob,
-      check: optional(structOf({ digest: uint64, onlyNew: count64 })),
+      check: optional(
+        structOf<LoadCheck>({ digest: uint64, onlyNew: count64, template: optional(nameText) }),
+      ),
     },
   },
   checkedDump: {
@@ -366,6 +376,24 @@ export const requestTable = {
     schemas: [settingsSchema + 1],
     doc: 'Changes one setting of a database, or its default if the format is 1, and then responds like `settings`. The value `default` removes a value. Format 3 changes nothing, and lists the members that would ignore the setting.',
     fields: { format: uint64, filename: nameText, name: text, value: text },
+  },
+  manage: {
+    type: 18,
+    schemas: [manageSchema],
+    doc: 'Has the leader `create` or `drop` the database `filename`, or make it a `copy` of `source`. The response is `empty`. The format is 0, as in INQUIRE.',
+    fields: { format: uint64, action: text, filename: openedName, source: openedName },
+  },
+  revoke: {
+    type: 18,
+    schemas: [manageSchema + 1],
+    doc: 'Has the leader revoke the tokens that have been issued so far for a `database` or to a `holder`, as `scope` says. The response is `empty`. The format is 0, as in INQUIRE.',
+    fields: { format: uint64, scope: text, name: openedName },
+  },
+  usage: {
+    type: 18,
+    schemas: [manageSchema + 2],
+    doc: 'Asks the leader for a page of the databases that the client may see. The query and the `report` response are JSON: see `src/protocol/database-usage.ts`. The format is 0, as in INQUIRE.',
+    fields: { format: uint64, query: text },
   },
   changes: {
     type: 18,

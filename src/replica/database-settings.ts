@@ -1,16 +1,25 @@
+import { parseSize } from '../base/quantities.ts';
 import {
   type DatabaseSettingName,
   type DatabaseSettingValues,
   defaultsOwner,
   inheritedValue,
+  isLimit,
   settingsDatabase,
   withDefaults,
 } from '../protocol/database-settings.ts';
-import { isInternalName } from '../protocol/internal-files.ts';
+import { importTargetOf, isInternalName } from '../protocol/internal-files.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { type InternalStore, isDropping, isReserved, writeInternal } from './internal-databases.ts';
-import { pagesOfSettings, readSettings, type StoredSettings } from './settings-file.ts';
+import {
+  pagesOfSettings,
+  type RevocationScope,
+  readSettings,
+  revocationOwners,
+  type StoredSettings,
+  withRevocation,
+} from './settings-file.ts';
 
 /** The settings of one database. */
 export interface SettingsOfDatabase {
@@ -19,17 +28,22 @@ export interface SettingsOfDatabase {
   readonly ids: 'ordered' | 'reserved';
   readonly foreignKeys: DatabaseSettingValues['foreign-keys'];
   readonly quotedStrings: DatabaseSettingValues['double-quoted-strings'];
+  readonly maxBytes: number | undefined;
+  readonly access: DatabaseSettingValues['access'];
 }
 
 /** The row of the cluster's defaults that `markStringsExamined` writes. */
 const stringsExamined = 'strings-examined';
+
+/** The row of the cluster's defaults that records that someone has asked for a revocation. */
+const hasRevoked = 'has-revoked';
 
 const noValues: ReadonlyMap<string, string> = new Map();
 const noRows: StoredSettings = new Map();
 const builtIn = settingsOf(noValues);
 
 /**
- * Manages the per-database settings. They are stored as rows in an internal database
+ * Manages the per-database settings and the revocations of tokens. They are stored as rows in an internal database
  * (`settingsDatabase`), so the log, snapshots, backups and C dqlite servers all carry them like any
  * other data.
  *
@@ -38,11 +52,15 @@ const builtIn = settingsOf(noValues);
  * any leftover rows before it creates a database.
  */
 export class DatabaseSettings {
-  readonly #deps: InternalStore;
+  readonly #deps: InternalStore & { readonly restoring: boolean };
   readonly #rows = new WeakMap<Version, StoredSettings>();
   readonly #settings = new WeakMap<ReadonlyMap<string, string>, SettingsOfDatabase>();
+  /** The values that `inherit` has chosen for the database that a transaction creates. */
+  readonly #inherited = new WeakMap<SpeculativeTransaction, ReadonlyMap<string, string>>();
+  /** The rows that were read last. They stand in while a snapshot overwrites the pages. */
+  #latest = noRows;
 
-  constructor(deps: InternalStore) {
+  constructor(deps: InternalStore & { readonly restoring: boolean }) {
     this.#deps = deps;
   }
 
@@ -52,6 +70,9 @@ export class DatabaseSettings {
    */
   of(name: string): SettingsOfDatabase {
     if (isInternalName(name) && this.isReserved(name)) return builtIn;
+    const target = importTargetOf(name);
+    // The scratch database of an import must be no way around the limits of its target.
+    if (target !== undefined) return { ...this.of(target), changes: false };
     const exists = this.#deps.replicas.get(name)?.replicated === true;
     const settings = this.#settingsOf(exists ? name : defaultsOwner);
     // The defaults apply even to the transaction that creates a database, but a feed has to wait.
@@ -74,6 +95,53 @@ export class DatabaseSettings {
   /** Like `valuesOf`, but returns only the values that have been set under this name. */
   ownValuesOf(name: string): ReadonlyMap<string, string> {
     return this.#rowsAt('committed').get(name) ?? noValues;
+  }
+
+  /** Like `of(name).access`, but may be called at any time. */
+  accessOf(name: string): SettingsOfDatabase['access'] {
+    if (!this.#deps.restoring) return this.of(name).access;
+    const rows = this.#latest;
+    return settingsOf(new Map([...(rows.get(defaultsOwner) ?? []), ...(rows.get(name) ?? [])]))
+      .access;
+  }
+
+  /**
+   * An object that is replaced whenever `validFrom` may have changed. A leader counts a revocation
+   * as soon as it has proposed it, so that no token outlives its database by even one transaction.
+   */
+  get revocations(): StoredSettings {
+    return this.#deps.restoring ? this.#latest : this.#rowsAt('head');
+  }
+
+  /** Returns the first `iat` that is valid for a database or a holder, if it has been revoked. */
+  validFrom(scope: RevocationScope, name: string): number | undefined {
+    const second = this.revocations.get(revocationOwners[scope])?.get(name);
+    return second === undefined ? undefined : Number(second);
+  }
+
+  /**
+   * Proposes to revoke the tokens that were issued before `second`. The conditions of `set` apply.
+   * @param cause a drop does not count for `hasLimits`, because it must work among older members
+   */
+  revoke(scope: RevocationScope, name: string, second: number, cause: 'request' | 'drop'): void {
+    if (cause === 'request') this.set(defaultsOwner, hasRevoked, '1');
+    const rows = this.#rowsAt('head');
+    const after = withRevocation(rows, scope, name, second);
+    if (after !== rows) this.#write(after);
+  }
+
+  /** True if an older leader would lift a limit or a revocation that someone has asked for. */
+  get hasLimits(): boolean {
+    const rows = this.#rowsAt('head');
+    if (rows.get(defaultsOwner)?.has(hasRevoked) === true) return true;
+    return [...rows].some(
+      ([owner, values]) => !owner.startsWith('\0') && [...values].some((row) => isLimit(...row)),
+    );
+  }
+
+  /** Gives a database these values if `transaction`, which is not proposed yet, creates it. */
+  inherit(transaction: SpeculativeTransaction, values: ReadonlyMap<string, string>): void {
+    this.#inherited.set(transaction, values);
   }
 
   /** True once every database that predates `double-quoted-strings` has the value that it needs. */
@@ -102,7 +170,11 @@ export class DatabaseSettings {
    * takes effect when the newest version of `settingsDatabase` is committed.
    * @param database an existing database, or `defaultsOwner`
    */
-  set(database: string, name: DatabaseSettingName | typeof stringsExamined, value: string): void {
+  set(
+    database: string,
+    name: DatabaseSettingName | typeof stringsExamined | typeof hasRevoked,
+    value: string,
+  ): void {
     const rows = this.#rowsAt('head');
     const values = new Map(rows.get(database));
     if (value === (values.get(name) ?? inheritedValue)) return;
@@ -121,11 +193,14 @@ export class DatabaseSettings {
 
   /**
    * Call this before the leader proposes a transaction. If the transaction creates a database, this
-   * deletes any settings left over from a dropped database of the same name, so that the new one
-   * does not inherit them.
+   * replaces any settings left over from a dropped database of the same name. A copy therefore
+   * never exists without the settings of its template.
    */
-  beforeProposal({ database: { name } }: SpeculativeTransaction): void {
-    if (this.#deps.replicas.get(name)?.replicated === false) this.#remove(name);
+  beforeProposal(transaction: SpeculativeTransaction): void {
+    const { before, database } = transaction;
+    const isNew = this.#deps.replicas.get(database.name)?.replicated === false;
+    if (isNew && before.number === database.committed.number)
+      this.#replace(database.name, this.#inherited.get(transaction));
   }
 
   /**
@@ -133,13 +208,15 @@ export class DatabaseSettings {
    * this deletes that database's settings.
    */
   afterProposal(transaction: SpeculativeTransaction): void {
-    if (transaction.deletes) this.#remove(transaction.database.name);
+    if (transaction.deletes) this.#replace(transaction.database.name);
   }
 
-  #remove(database: string): void {
+  #replace(database: string, values = noValues): void {
     if (database === settingsDatabase || database === defaultsOwner) return;
     const rows = this.#rowsAt('head');
-    if (rows.has(database)) this.#write(new Map([...rows].filter(([name]) => name !== database)));
+    if (values.size > 0) this.#write(new Map(rows).set(database, values));
+    else if (rows.has(database))
+      this.#write(new Map([...rows].filter(([name]) => name !== database)));
   }
 
   #settingsOf(name: string): SettingsOfDatabase {
@@ -163,6 +240,7 @@ export class DatabaseSettings {
       rows = readSettings((page) => database.page(page, version));
       this.#rows.set(version, rows);
     }
+    this.#latest = rows;
     return rows;
   }
 
@@ -180,5 +258,7 @@ function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {
     ids: all.ids,
     foreignKeys: all['foreign-keys'],
     quotedStrings: all['double-quoted-strings'],
+    maxBytes: parseSize(all['max-size']),
+    access: all.access,
   };
 }

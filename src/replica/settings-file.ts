@@ -1,4 +1,5 @@
 // The file format of the database settings: one row for each setting that has been given a value.
+// Version 2 adds a row for each revocation. Older releases carry those along without reading them.
 
 import { settingsDatabase, settingsSchema } from '../protocol/database-settings.ts';
 import { isInternalFile } from '../protocol/internal-files.ts';
@@ -11,7 +12,37 @@ import { pagesOfTextRows, readTextRows } from './text-table.ts';
  */
 export type StoredSettings = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
-const table = { name: 'settings', schema: settingsSchema, formatVersion: 1 };
+/**
+ * Revocations are stored under these names, which no database can have. A row names a database or a
+ * holder, and its value is the first `iat` that is still valid.
+ */
+export const revocationOwners = { database: '\0database', holder: '\0holder' } as const;
+
+export type RevocationScope = keyof typeof revocationOwners;
+
+/** Returns the settings with one more revocation. A later one is kept, whatever a clock says. */
+export function withRevocation(
+  stored: StoredSettings,
+  scope: RevocationScope,
+  name: string,
+  second: number,
+): StoredSettings {
+  const revoked = new Map([[name, String(second)]]);
+  return withRevocationsOf(stored, new Map([[revocationOwners[scope], revoked]]));
+}
+
+/** Adds the revocations of `other`. Returns `stored` itself if it has them all. */
+export function withRevocationsOf(stored: StoredSettings, other: StoredSettings): StoredSettings {
+  let merged = stored;
+  for (const owner of Object.values(revocationOwners)) {
+    const own = stored.get(owner) ?? new Map<string, string>();
+    const later = [...(other.get(owner) ?? [])].filter(
+      ([name, second]) => Number(second) > Number(own.get(name) ?? 0),
+    );
+    if (later.length > 0) merged = new Map(merged).set(owner, new Map([...own, ...later]));
+  }
+  return merged;
+}
 
 /**
  * Reads the settings of all databases. The result is empty if the file is a user's database rather
@@ -33,5 +64,6 @@ export function pagesOfSettings(stored: StoredSettings): Buffer[] {
   const rows = [...stored].flatMap(([database, settings]) =>
     Array.from(settings, ([name, value]) => [database, name, value]),
   );
-  return pagesOfTextRows(table, rows);
+  const formatVersion = Object.values(revocationOwners).some((owner) => stored.has(owner)) ? 2 : 1;
+  return pagesOfTextRows({ name: 'settings', schema: settingsSchema, formatVersion }, rows);
 }

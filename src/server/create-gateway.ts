@@ -15,6 +15,7 @@ import type { ClusterEntry } from './cluster-entry.ts';
 import { type CompactionService, serveCompaction } from './compaction-request.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { serveFeedPiece } from './feed-request.ts';
+import { serveManage } from './manage-request.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 import { schemaFingerprintOf } from './schema-fingerprint.ts';
@@ -40,8 +41,9 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
   const { config, logger } = deps;
   const { cluster, entry, limits, replication, resources, slowStatements, sql } = modules;
   const { access, identity } = resources;
-  const gateway = new Gateway({
-    handlers: featureHandlers(modules),
+  access.enforce(replication.machine.settings);
+  const gateway: Gateway = new Gateway({
+    handlers: featureHandlers(modules, () => gateway),
     leases: replication.pageServer,
     storedStrings: new StoredStringsFinder(deps, replication.machine),
     schemaFingerprintOf,
@@ -72,6 +74,7 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     identify: access.identifyUser,
     logIn: access.logIn,
     identifyGrant: access.identifyGrant,
+    servesTokens: access.servesTokens,
     onSlowStatement: (statement, normalizedSql) => {
       slowStatements.add(statement);
       logger.warn({ ...statement, sql: normalizedSql }, 'slow statement');
@@ -113,15 +116,14 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
 }
 
 /** The return type makes a request without a handler a compile error. */
-function featureHandlers({
-  archive,
-  compaction,
-  replication,
-  statistics,
-}: GatewayModules): FeatureHandlers {
+function featureHandlers(
+  { archive, compaction, replication, statistics }: GatewayModules,
+  gateway: () => Gateway,
+): FeatureHandlers {
   return {
     ...bridgeHandlers(replication.pageServer),
     ...archiveHandlers(archive),
+    manage: (session, request) => serveManage(gateway(), session, request),
     compact: (session, request) => serveCompaction(compaction, session, request),
     changes: (session, request) => serveFeedPiece(replication.feeds, session, request),
     statistics: (session, request) => serveStatistics(statistics, session, request),

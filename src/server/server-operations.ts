@@ -423,6 +423,7 @@ export class ServerOperations implements Operations {
       ...gateway.shared.useOf(replica),
       name: textOfName(name),
       sizeBytes: replica.database.committedPageCount * pageBytes,
+      activity: gateway.shared.activityOf(replica),
       conflicts: Array.from(gateway.shared.conflictsOf(replica), ([table, count]) => ({
         table,
         count,

@@ -100,6 +100,7 @@ export class SqliteConnection implements CoreConnection {
   shouldStop: StopCheck | undefined;
   deniesSelects = false;
   hasExtensionState = false;
+  refusalToDrop: (() => DqliteError | undefined) | undefined;
   hasReachedForeignCode = false;
   /** The first pragma that SQLite compiled for the current statement, if the server emulates it. */
   #emulated: EmulatedPragma | undefined;
@@ -275,6 +276,8 @@ export class SqliteConnection implements CoreConnection {
     if (name === replacedPragma && this.core.threadsHave !== undefined)
       return { code: resultCode.ok, text: JSON.stringify(this.core.threadsHave.replaced) };
     if (name === 'delete_database') {
+      this.core.verdict ??= this.refusalToDrop?.();
+      if (this.core.verdict !== undefined) return { code: resultCode.error };
       const result = markForDeletion(this.file);
       if (typeof result === 'string') return { code: resultCode.error, text: result };
       this.#emulated = result;

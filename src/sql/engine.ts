@@ -1,3 +1,4 @@
+import type { DqliteError } from '../base/errors.ts';
 import type { TransactionControl } from '../base/sql-kinds.ts';
 import type { DatabaseSettingValues } from '../protocol/database-settings.ts';
 import type { ParameterSink } from '../protocol/parameters.ts';
@@ -202,6 +203,8 @@ export interface Connection {
    * defense, the VFS denies the write lock.
    */
   readOnlyFor: string | undefined;
+  /** Returns the error for `PRAGMA delete_database` if the client may not drop the database. */
+  refusalToDrop: (() => DqliteError | undefined) | undefined;
   /** True if the client may have enabled `writable_schema`. */
   readonly ignoresSchemaErrors: boolean;
   /** True if the client has enabled `PRAGMA query_only`. */

@@ -61,6 +61,8 @@ export interface PageCapacity {
   readonly changes: number;
   /** True if all cluster members support transactions that span several log entries. */
   readonly takesParts: boolean;
+  /** The size that the database's `max-size` setting allows, in pages. */
+  readonly maxPages?: number;
 }
 
 const defaultLimits: PageStoreLimits = {
@@ -84,9 +86,10 @@ export function refusalOfGrowth(
   capacity: PageCapacity,
   before: number,
   after: number,
-): 'databaseFull' | 'memoryFull' | undefined {
+): 'databaseFull' | 'overMaxSize' | 'memoryFull' | undefined {
   if (after <= before) return undefined;
   if (after > limits.databasePages) return 'databaseFull';
+  if (after > (capacity.maxPages ?? after)) return 'overMaxSize';
   return after - before > capacity.growth ? 'memoryFull' : undefined;
 }
 

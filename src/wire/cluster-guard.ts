@@ -189,7 +189,9 @@ export function openSocket(
 /** With no cluster to compare, only the current addresses of a name lead to the right servers. */
 function dialFor(expected: ClusterIdentity | undefined, dial: Dial): Dial {
   if (expected !== undefined) return dial;
-  return (endpoint, options) => dial(endpoint, { ...options, needsCurrentAddress: true });
+  const current: Dial = (endpoint, options) =>
+    dial(endpoint, { ...options, needsCurrentAddress: true });
+  return Object.assign(current, { administers: dial.administers });
 }
 
 function answerOf(known: ClusterIdentity, seen: Sighting, isGiven: boolean): Answer {

@@ -65,6 +65,8 @@ export class Connection {
   readonly dialed: string;
   /** Set once the connection is known to lead to the leader. */
   route: Route | undefined;
+  /** See `Dial.administers`. */
+  administers = false;
   readonly socket: Socket;
   readonly #framer: Framer;
   readonly #writer = new Writer();
@@ -124,6 +126,7 @@ export class Connection {
     const socket = await dialSocket(address, signal, dial, (bytes) => receive(bytes));
     const connection = new Connection(address, socket, maxResponseBytes);
     receive = (bytes) => connection.#received(bytes);
+    connection.administers = dial.administers === true;
     return connection;
   }
 

@@ -37,6 +37,8 @@ export interface Dial {
   readonly login?: Login;
   /** Set on a server's dialer, because members must reach each other at their own addresses. */
   readonly avoidsRelays?: boolean;
+  /** Set on the dialer of a command. See `openFlag.administers`. */
+  readonly administers?: boolean | undefined;
 }
 
 /**
@@ -48,6 +50,12 @@ export type Login =
   | { readonly user: string; readonly password: string }
   | { readonly kind: 'actFor'; readonly user: string }
   | { readonly kind: 'actForToken'; readonly grant: string };
+
+/** Parses `NAME:PASSWORD`, or a signed token, which has no colon. */
+export function loginIn(credential: string): { readonly user: string; readonly password: string } {
+  const colon = credential.indexOf(':');
+  return { user: credential.slice(0, Math.max(colon, 0)), password: credential.slice(colon + 1) };
+}
 
 /** Returns a dialer that connects with `dial` and then logs in. */
 export function dialWithLogin(dial: Dial, login: Login): Dial {

@@ -5,7 +5,7 @@ import type { ServerId } from '../../src/base/ids.ts';
 import { TokenIdentity } from '../../src/gateway/ports/grant.ts';
 import { requestTable } from '../../src/protocol/requests.ts';
 import { isRefusal, type Role, type Row, readers, roles, rows } from '../support/access-table.ts';
-import { GivenIdentity, type GivenRights } from '../support/identities.ts';
+import { GivenIdentity, type GivenRights, noRevocations } from '../support/identities.ts';
 import { frame, request, text } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
@@ -158,7 +158,7 @@ t.test('an open database closes when the client may not open it any more', async
 
 t.test('a server speaks for a user, with the rights of that user', async (t) => {
   const harness = new Harness({
-    identifyGrant: (grant) => new TokenIdentity(grant, () => true),
+    identifyGrant: (grant) => new TokenIdentity(grant, () => true, noRevocations),
     identify: (user) => new GivenIdentity(user, roles[user as Role] ?? roles.stranger),
   });
   await (await harness.open('shop')).exec('CREATE TABLE t(x)');

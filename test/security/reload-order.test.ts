@@ -10,6 +10,7 @@ import { Tokens } from '../../src/security/access/tokens.ts';
 import { HttpTls } from '../../src/security/tls/http-tls.ts';
 import { ServerTls } from '../../src/security/tls/server-tls.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { noRevocations } from '../support/identities.ts';
 import { replaceFile } from '../support/replace-file.ts';
 import { TokenSigner } from '../support/tokens.ts';
 import { issue } from './pki.ts';
@@ -56,7 +57,7 @@ t.test('a slow reload does not restore a removed access entry', async (t) => {
 t.test('a slow reload does not restore a removed token key', async (t) => {
   const [old, next] = [new TokenSigner(), new TokenSigner()];
   const tokens = await afterOverlappingReloads(t, [old.pem, next.pem], (path) =>
-    Tokens.open({ paths: [path], audiences: [] }, deps),
+    Tokens.open({ paths: [path], audiences: [], revoked: noRevocations }, deps),
   );
   t.strictSame([tokens.hasRemoved(old.raw), tokens.hasRemoved(next.raw)], [true, false]);
 });

@@ -163,6 +163,15 @@ export const rows: Readonly<Record<string, Row>> = {
     send: frame(18, Buffer.concat([uint64(0), text('shop'), text('changes'), text('off')]), 131),
     allowed: operators,
   },
+  manage: {
+    send: frame(18, Buffer.concat([uint64(0), text('create'), text('shop'), text('')]), 192),
+    allowed: operators,
+  },
+  revoke: {
+    send: frame(18, Buffer.concat([uint64(9), text('database'), text('shop')]), 193),
+    allowed: operators,
+  },
+  usage: { send: frame(18, Buffer.concat([uint64(0), text('{}')]), 194), allowed: accepted },
   weight: { send: request.weight(4), allowed: operators },
   relay: { send: frame(18, uint64(0), 176), allowed: accepted, first: true },
   relayFor: { send: frame(18, Buffer.alloc(80), 177), allowed: ['server'], first: true },

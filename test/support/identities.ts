@@ -1,4 +1,8 @@
 import type { DatabaseRight, Identity, Rights } from '../../src/gateway/ports/access.ts';
+import type { Revocations } from '../../src/gateway/ports/grant.ts';
+
+/** The revocations of a cluster that has none. */
+export const noRevocations: Revocations = { revocations: new Map(), validFrom: () => undefined };
 
 /**
  * The permissions that a test grants to a client. The test may change them while the client is

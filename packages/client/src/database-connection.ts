@@ -85,7 +85,9 @@ export class DatabaseConnection {
     const filename = nameOfText(database);
     const plain = openFlag.plainValues | (textsWithNul === true ? openFlag.describedRows : 0n);
     const values = declaredTypes === true ? openFlag.describedRows : plain;
-    const flags = values | openFlag.batches | (reads === undefined ? 0n : openFlag.readsAnywhere);
+    const role = connection.administers ? openFlag.administers : 0n;
+    const flags =
+      values | role | openFlag.batches | (reads === undefined ? 0n : openFlag.readsAnywhere);
     try {
       const request = { kind: 'open', filename, flags: flags | moreFlags, vfs: '' } as const;
       const { described } = await connection.ask(request, 'database', signal);

@@ -17,6 +17,7 @@ import { RestoreSpace } from '../../archive/restore/restore-space.ts';
 import { UsageError } from '../../base/errors.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { noKey } from '../../protocol/backup.ts';
+import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { isInternalName } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { availableMemoryBytes } from '../../runtime/process/memory.ts';
@@ -24,6 +25,7 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createDirectory } from '../../storage/disk/create-directory.ts';
 import { freeSpaceOf } from '../../storage/disk/free-space.ts';
 import { isInternalDatabase } from './internal-database.ts';
+import { addLaterRevocations } from './later-revocations.ts';
 import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
 
@@ -124,6 +126,13 @@ async function lastSeenMs(
   return undefined;
 }
 
+interface RestoredCluster extends Restored {
+  readonly databaseCount: number;
+  readonly key: string;
+  /** Why the revocations after the restored point could not be read, if so. */
+  readonly revocationsProblem: string | undefined;
+}
+
 /**
  * Restores all databases into an empty data directory. A server started on that directory becomes
  * the only member of a new cluster.
@@ -134,7 +143,7 @@ export async function restoreToDirectory(
   request: RestoreRequest,
   directory: string,
   address: string,
-): Promise<Restored & { readonly databaseCount: number; readonly key: string }> {
+): Promise<RestoredCluster> {
   const path = resolve(directory);
   await createDirectory(path);
   await mustBeFresh(path);
@@ -143,8 +152,18 @@ export async function restoreToDirectory(
     const databaseCount = files.existing.size;
     const key = (await (await archive.newestTimeline()).keyInUse()) ?? noKey;
     if (key !== noKey) await markEncrypted(path);
+    let revocationsProblem: string | undefined;
+    if ((request.beforeMs ?? request.timeline) !== undefined) {
+      const toEnd = { ...request, beforeMs: undefined, timeline: undefined };
+      // Damage at the end of the archive may be the very reason for restoring an earlier point.
+      await withRestored({ ...workspace, database: settingsDatabase }, toEnd, (newest) =>
+        addLaterRevocations(files, newest.files),
+      ).catch((error: Error) => {
+        revocationsProblem = error.message;
+      });
+    }
     await fillDataDirectory(path, address, files, archive.cluster);
-    return { ...restored, databaseCount, key };
+    return { ...restored, databaseCount, key, revocationsProblem };
   });
 }
 

@@ -155,6 +155,6 @@ function readerOf(database: string): Identity {
   return {
     name: `live:${database}`,
     proof: 'server',
-    rights: { ...noRights, known: true, rightTo },
+    rights: { ...noRights, known: true, rightTo, ignoresSuspension: true },
   };
 }

@@ -27,7 +27,7 @@ export interface SubscriptionsDependencies {
    */
   readonly following: { want(isWanted: boolean): void };
   /** Subscriptions use the same limits and audit trail as sessions. */
-  readonly shared: Pick<Shared, 'clientMemory' | 'clock' | 'limits' | 'onAudit'>;
+  readonly shared: Pick<Shared, 'clientMemory' | 'clock' | 'limits' | 'machine' | 'onAudit'>;
 }
 
 /** Tracks this server's subscriptions, enforces their limit, and lists them for operators. */

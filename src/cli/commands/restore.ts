@@ -124,6 +124,12 @@ async function restoreAll(
         : `the earliest time with any data is ${new Date(earliestMs).toISOString()}`;
     say(terminal, `warning: the cluster had no databases at that time; ${hint}`);
   }
+  if (restored.revocationsProblem !== undefined) {
+    say(
+      terminal,
+      `warning: tokens that were revoked after that point are valid again, so repeat those revocations (${restored.revocationsProblem})`,
+    );
+  }
   if (restored.key !== noKey) {
     say(
       terminal,

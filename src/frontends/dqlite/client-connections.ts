@@ -24,7 +24,7 @@ export type ClientConnectionsDependencies = Omit<
 export class ClientConnections {
   readonly #deps: ClientConnectionDependencies;
   readonly #open = new Set<ClientConnection>();
-  readonly #timer: Timer | undefined;
+  readonly #timer: Timer;
 
   constructor(deps: ClientConnectionsDependencies) {
     const accept = (socket: Socket, origin: ClientOrigin) => this.accept(socket, origin);
@@ -35,9 +35,12 @@ export class ClientConnections {
       refusalOf: (origin) => others.refusalOf(origin),
       onOtherProtocol: (...connection) => others.serve(...connection),
     };
-    // If no users are configured, certificates are the only credentials, and `TlsAcceptor` already
-    // monitors those.
-    if (deps.hasUsers) this.#timer = checkEvery(credentialCheckMs, () => this.#checkCredentials());
+    this.#timer = checkEvery(credentialCheckMs, () => {
+      // If no users are configured, certificates are the only credentials, and `TlsAcceptor` already
+      // monitors those.
+      if (deps.hasUsers) for (const connection of this.#open) connection.checkCredential();
+      deps.gateway.enforceAccess();
+    });
   }
 
   /** Serves a socket that was accepted with `pauseOnConnect`. */
@@ -78,15 +81,11 @@ export class ClientConnections {
    * clients know that no others were executed, or at `deadline`.
    */
   async finishRequests(deadline: number): Promise<void> {
-    this.#timer?.cancel();
+    this.#timer.cancel();
     for (const connection of this.#open) connection.stopReading();
     await until(() => !this.#busy(), deadline);
     for (const connection of this.#open) connection.rejectUnread();
     await until(() => !this.#busy(), deadline);
-  }
-
-  #checkCredentials(): void {
-    for (const connection of this.#open) connection.checkCredential();
   }
 
   #busy(): boolean {

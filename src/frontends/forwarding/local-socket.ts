@@ -1,14 +1,13 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Identity } from '../../gateway/ports/access.ts';
-import type { Links } from './links.ts';
-import { handshakeWord } from './local-link.ts';
+import type { LinkUser } from './link.ts';
+import { handshakeWord, type LocalLink } from './local-link.ts';
 
 /**
  * Wraps a session on this server in a socket, for code that expects one. Unlike a real connection,
  * it needs neither a certificate nor a server entry in the access file.
  */
-export function localSocket(links: Links, identity: Identity): Socket {
+export function localSocket(open: (user: LinkUser) => LocalLink): Socket {
   // The link has already sent the handshake, so skip the client's.
   let skipped = 0;
   const socket = new Duplex({
@@ -33,7 +32,7 @@ export function localSocket(links: Links, identity: Identity): Socket {
       done(error);
     },
   });
-  const link = links.toLocal(identity)({
+  const link = open({
     received: (bytes) => void socket.push(Buffer.from(bytes)),
     ended: () => void socket.push(null),
     get unreadBytes() {

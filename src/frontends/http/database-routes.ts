@@ -4,8 +4,9 @@ import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
 import { parseAddress } from '../../base/address.ts';
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
-import { anybody, type Identity } from '../../gateway/ports/access.ts';
+import { anybody, type Identity, refusalToRead, sees } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../observe/audit.ts';
+import { nameOfText } from '../../protocol/kinds.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import type { Dial } from '../../wire/socket.ts';
 import type { Links } from '../forwarding/links.ts';
@@ -50,7 +51,7 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
     method,
     path: `/v1/namespaces/:name${path}`,
     allowsDatabaseName: true,
-    needs: 'admin',
+    needs: 'manage',
     async handle(exchange) {
       const { names } = exchange;
       const database = checkedName(names.name ?? '');
@@ -67,7 +68,21 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
       databases.copy(name, copy, () => {}),
     ),
     change('drop', 'DELETE', '', (databases, name) => databases.drop(name)),
+    change('revoke', 'POST', '/revoke', (databases, name) => databases.revoke('database', name)),
+    {
+      method: 'POST',
+      path: '/v1/holders/:holder/revoke',
+      allowsDatabaseName: true,
+      needs: 'admin',
+      async handle(exchange) {
+        const holder = checkedName(exchange.names.holder ?? '');
+        await refuseOptions(exchange);
+        await withDatabases(exchange, deps, (databases) => databases.revoke('holder', holder));
+        exchange.json({});
+      },
+    },
     ...settingsRoutes(deps),
+    ...usageRoutes(deps),
   ];
 }
 
@@ -76,11 +91,7 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
  * settings. Changes are audited on the leader.
  */
 function settingsRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
-  const place = {
-    path: '/v1/namespaces/:name/settings',
-    allowsDatabaseName: true,
-    needs: 'admin',
-  } as const;
+  const place = { path: '/v1/namespaces/:name/settings', allowsDatabaseName: true } as const;
   const show = async (exchange: Exchange): Promise<void> => {
     const name = checkedName(exchange.names.name ?? '');
     exchange.json(await withDatabases(exchange, deps, (databases) => databases.settings(name)));
@@ -99,8 +110,33 @@ function settingsRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
     exchange.json(await withDatabases(exchange, deps, set));
   };
   return [
-    { ...place, method: 'GET', handle: show },
-    { ...place, method: 'POST', handle: change },
+    { ...place, method: 'GET', needs: 'login', handle: show },
+    { ...place, method: 'POST', needs: 'manage', handle: change },
+  ];
+}
+
+/** Returns the routes that list the databases that the client may see, and describe one of them. */
+function usageRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
+  const place = { method: 'GET', allowsDatabaseName: true, needs: 'login' } as const;
+  const list = async (exchange: Exchange): Promise<void> => {
+    const { limit, ...others } = Object.fromEntries(exchange.query);
+    const query = { ...others, limit: limit === undefined ? undefined : Number(limit) };
+    exchange.json(await withDatabases(exchange, deps, (databases) => databases.usage(query)));
+  };
+  const stats = async (exchange: Exchange): Promise<void> => {
+    const { identity, names } = exchange;
+    const name = checkedName(names.name ?? '');
+    const refusal = sees(identity, name) ? undefined : refusalToRead(identity, nameOfText(name));
+    if (refusal !== undefined) throw failureOf(refusal);
+    const page = await withDatabases(exchange, deps, (databases) => databases.usage({ name }));
+    const [found] = page.databases;
+    if (found === undefined)
+      throw new HttpError(404, 'NOT_FOUND', `there is no database "${name}"`);
+    exchange.json(found);
+  };
+  return [
+    { ...place, path: '/v1/namespaces', handle: list },
+    { ...place, path: '/v1/namespaces/:name/stats', handle: stats },
   ];
 }
 
@@ -164,9 +200,9 @@ export function databasesFor(
   const own = parseAddress(address);
   const asServer: Dial = (endpoint, how) =>
     isDeepStrictEqual(endpoint, own)
-      ? Promise.resolve(localSocket(deps.links, anybody))
+      ? Promise.resolve(localSocket(deps.links.toLocal(anybody)))
       : deps.dial(endpoint, how);
-  const dial = dialFor(identity, Object.assign(asServer, deps.dial));
+  const dial = dialFor(identity, Object.assign(asServer, deps.dial, { administers: true }));
   const members = gateway.shared.consensus.latest.configuration.servers.map((one) => one.address);
   return new Databases(new LeaderAccess([...new Set([address, ...members])], dial, signal));
 }

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { DatabaseExists } from '../../admin/databases.ts';
 import type { Replaces } from '../../admin/load.ts';
-import { DqliteError, Failure } from '../../base/errors.ts';
+import { Failure } from '../../base/errors.ts';
+import { refusalToRead } from '../../gateway/ports/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import {
@@ -48,7 +49,7 @@ export function fileRoutes(deps: FileRoutesDependencies): readonly Route[] {
   };
   return [
     { ...place, method: 'GET', needs: 'login', handle: (exchange) => download(exchange, deps) },
-    { ...place, method: 'PUT', needs: 'admin', handle: importOne },
+    { ...place, method: 'PUT', needs: 'manage', handle: importOne },
   ];
 }
 
@@ -61,9 +62,8 @@ async function download(exchange: Exchange, deps: FileRoutesDependencies): Promi
   const { identity, names } = exchange;
   const response = exchange.responseBody('application/vnd.sqlite3');
   const name = checkedName(names.name ?? '');
-  if (identity.rights !== undefined && identity.rights.rightTo(nameOfText(name)) === undefined) {
-    throw failureOf(DqliteError.refusal('mayNotOpen', identity.name, name));
-  }
+  const refusal = refusalToRead(identity, nameOfText(name));
+  if (refusal !== undefined) throw failureOf(refusal);
   await withDatabases(exchange, deps, async (databases) => {
     try {
       for await (const chunk of databases.file(name)) {

@@ -2,12 +2,13 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Timer } from '../../base/clock.ts';
-import { errorTable } from '../../base/errors.ts';
+import { DqliteError, errorTable } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import { unauthenticated } from '../../gateway/ports/access.ts';
+import { manages, unauthenticated } from '../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
+import { nameOfText } from '../../protocol/kinds.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
 import { checkEvery } from '../../runtime/process/node-clock.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';
@@ -209,6 +210,11 @@ export class HttpServer {
       if (route.wantsIdentity) identity = (await login.tryToIdentify(request, origin)) ?? identity;
       if (route.needs === 'admin' && identity.rights?.changesCluster === false) {
         throw new HttpError(403, 'NOT_ALLOWED', `${identity.name} may not change the cluster`);
+      }
+      const managed = route.needs === 'manage' ? (names.copy ?? names.name ?? '') : undefined;
+      if (managed !== undefined && !manages(identity, nameOfText(managed))) {
+        const { message } = DqliteError.refusal('mayNotManage', identity.name, managed);
+        throw new HttpError(403, 'NOT_ALLOWED', message);
       }
       if ((request.headers['if-match'] ?? '*') !== '*') {
         throw new HttpError(412, 'PRECONDITION_FAILED', 'If-Match fails: this server has no ETags');

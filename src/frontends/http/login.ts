@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { DqliteError } from '../../base/errors.ts';
 import { anybody, hasNoAccess, type Identity, type Login } from '../../gateway/ports/access.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
+import { loginIn } from '../../wire/socket.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';
 import { clientIn, type ForwardedClient } from './forwarded-client.ts';
 import { HttpError } from './http-error.ts';
@@ -100,7 +101,7 @@ export class HttpLogin {
 
   async #logIn(credential: string, { address }: Sender): Promise<Identity | undefined> {
     try {
-      return await this.#access.logIn(loginIn(credential), address);
+      return await this.#access.logIn(loginOf(credential), address);
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
       if (error.code !== 'tooManyLogins') throw new HttpError(401, 'LOGIN_NEEDED', error.message);
@@ -167,9 +168,7 @@ function credentialIn(authorization = ''): string | undefined {
  * Parses a credential, which is `NAME:PASSWORD`, the base64 encoding of that, or a signed token. A
  * token is recognized by having dots but no colon.
  */
-function loginIn(credential: string): Login {
+function loginOf(credential: string): Login {
   const isBase64 = !credential.includes(':') && !credential.includes('.');
-  const text = isBase64 ? Buffer.from(credential, 'base64').toString() : credential;
-  const colon = text.indexOf(':');
-  return { user: text.slice(0, Math.max(colon, 0)), password: text.slice(colon + 1) };
+  return loginIn(isBase64 ? Buffer.from(credential, 'base64').toString() : credential);
 }

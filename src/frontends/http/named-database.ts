@@ -1,7 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { isIP } from 'node:net';
-import { DqliteError } from '../../base/errors.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
+import { type Identity, refusalToRead } from '../../gateway/ports/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import type { SessionTarget } from '../forwarding/idle-sessions.ts';
 import type { Names } from './exchange.ts';
@@ -32,10 +31,8 @@ export function checkedName(name: string): string {
 
 /** @throws HttpError if the client's token doesn't cover this database */
 export function openingFor(identity: Identity, database: string): SessionTarget {
-  if (identity.proof === 'token' && identity.rights?.rightTo(nameOfText(database)) === undefined) {
-    const { message } = DqliteError.refusal('mayNotOpen', identity.name, database);
-    throw new HttpError(403, 'SQLITE_AUTH', message);
-  }
+  const refusal = identity.proof === 'token' && refusalToRead(identity, nameOfText(database));
+  if (refusal) throw new HttpError(403, 'SQLITE_AUTH', refusal.message);
   return { database, identity };
 }
 

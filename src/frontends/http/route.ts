@@ -28,10 +28,10 @@ export interface Route {
   readonly allowsDatabaseName?: boolean;
   /**
    * The permission that the route requires. `nothing` means that anyone may call it, even remotely
-   * and without TLS, so it must not reveal any data. `login` requires a database user, and `admin`
-   * requires a user who may change the cluster.
+   * and without TLS, so it must not reveal any data. `login` requires a database user, `manage` one
+   * who manages the database `:copy` or else `:name`, and `admin` one who may change the cluster.
    */
-  readonly needs: 'nothing' | 'login' | 'admin';
+  readonly needs: 'nothing' | 'login' | 'manage' | 'admin';
   /** If true, a route that needs `nothing` still learns who the client is, if it can log in. */
   readonly wantsIdentity?: boolean;
   /** If true, the route also works on a surplus connection, as those that need `nothing` do. */

@@ -1,4 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
+import { type DatabaseSettingValues, settingsFormats } from '../../protocol/database-settings.ts';
+import { importTargetOf } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import type { Request } from '../../protocol/requests.ts';
 
@@ -43,6 +45,11 @@ export interface Identity {
   readonly hasOldPassword?: boolean;
   /** For password authentication, a value that changes whenever the user's password does. */
   readonly revision?: string | undefined;
+  /**
+   * If a revocation has ended the client's right to `database`, or to everything, returns the error
+   * that says so. `rights` already reflects it.
+   */
+  revocation?(database?: string): DqliteError | undefined;
 }
 
 /**
@@ -71,9 +78,11 @@ export function hasNoAccess({ rights }: Identity): boolean {
 }
 
 /** Returns the error to send to a client that has no permissions (see `hasNoAccess`). */
-export function accessDeniedError({ hasOldPassword, name, proof }: Identity): DqliteError {
+export function accessDeniedError(identity: Identity): DqliteError {
+  const { hasOldPassword, name, proof } = identity;
   if (hasOldPassword === true) return DqliteError.refusal('passwordEnded', name);
-  return DqliteError.refusal(proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
+  const revoked = identity.revocation?.();
+  return revoked ?? DqliteError.refusal(proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
 }
 
 /** A level of access to a database. Write access implies read access. */
@@ -99,6 +108,12 @@ export interface Rights {
    * cannot validate such pages, so a faulty client could corrupt every replica.
    */
   commitsPages?(database: string): boolean;
+  /** Returns whether the client has the permission `manage`. See `manages`. */
+  manages?(database: string): boolean;
+  /** Set if the client may drop every database, although it manages none. */
+  readonly dropsAll?: boolean;
+  /** Set if no database's `access` setting binds the client. */
+  readonly ignoresSuspension?: boolean;
 }
 
 /** An entry in the audit trail. It never contains passwords, SQL or parameters. */
@@ -107,7 +122,11 @@ export interface AuditEvent {
    * `refused` means that a request was denied. `cluster changed` means that the client changed the
    * cluster's membership, its leader or a server's weight.
    */
-  readonly event: 'refused' | 'cluster changed';
+  readonly event:
+    | 'refused'
+    | 'cluster changed'
+    | `database ${'changed' | 'dropped' | 'replaced'}`
+    | 'tokens revoked';
   readonly name: string;
   readonly proof: Identity['proof'];
   /** The client's address. */
@@ -151,11 +170,19 @@ export const anybody: Identity = { name: 'nobody', proof: 'nothing', rights: und
  * - `entry`: any entry in the access file.
  * - `database`: access to the database named in the request.
  * - `sql`: access to the open database. SQLite determines whether a statement writes.
+ * - `manage`: permission to manage what the request names. See `checkManagement`.
  * - `cluster`: permission to change the cluster.
  * - `raft`: permission to connect as a cluster member.
  */
 const needs: {
-  readonly [K in Request['kind']]: 'nothing' | 'entry' | 'database' | 'sql' | 'cluster' | 'raft';
+  readonly [K in Request['kind']]:
+    | 'nothing'
+    | 'entry'
+    | 'database'
+    | 'sql'
+    | 'manage'
+    | 'cluster'
+    | 'raft';
 } = {
   leader: 'entry',
   newestEntry: 'entry',
@@ -165,6 +192,7 @@ const needs: {
   cluster: 'entry',
   logs: 'entry',
   list: 'entry',
+  usage: 'entry',
   describe: 'entry',
   describeMember: 'entry',
   relay: 'entry',
@@ -201,6 +229,9 @@ const needs: {
   renewLease: 'entry',
   leaveLease: 'entry',
   revokeLease: 'entry',
+  changeSetting: 'manage',
+  manage: 'manage',
+  revoke: 'manage',
   add: 'cluster',
   join: 'cluster',
   assign: 'cluster',
@@ -210,7 +241,6 @@ const needs: {
   transfer: 'cluster',
   weight: 'cluster',
   weighMember: 'cluster',
-  changeSetting: 'cluster',
   // This request needs cluster permission because it can propose the creation of a new cluster.
   inquire: 'cluster',
   backupSnapshot: 'cluster',
@@ -246,10 +276,9 @@ export function checkRequest(identity: Identity, request: Request): void {
   const need = needs[request.kind];
   if (rights === undefined || need === 'nothing') return;
   if (!rights.known) throw accessDeniedError(identity);
-  if (need === 'cluster' && !rights.changesCluster) {
-    const isSetting = request.kind === 'changeSetting';
-    throw DqliteError.refusal(isSetting ? 'mayNotChangeSettings' : 'mayNotChangeCluster', name);
-  }
+  if (need === 'cluster' && !rights.changesCluster)
+    throw DqliteError.refusal('mayNotChangeCluster', name);
+  if (need === 'manage' && !rights.changesCluster) checkManagement(identity, request);
   if (rights.addsNoMembers === true && (request.kind === 'add' || request.kind === 'join')) {
     throw DqliteError.of('memberNeedsCertificate');
   }
@@ -257,10 +286,80 @@ export function checkRequest(identity: Identity, request: Request): void {
   if (need === 'database') checkDatabase(identity, 'filename' in request ? request.filename : '');
 }
 
-/** @throws DqliteError `mayNotOpen` */
-export function checkDatabase({ name, rights }: Identity, database: string): void {
-  if (rights === undefined || rights.rightTo(database) !== undefined) return;
-  throw DqliteError.refusal('mayNotOpen', name, textOfName(database));
+/** Checks a request of a client that is no administrator, and so may manage single databases at most. */
+function checkManagement(identity: Identity, request: Request): void {
+  if (request.kind === 'revoke') {
+    if (request.scope === 'database') checkManages(identity, request.name);
+    else throw DqliteError.refusal('mayNotRevokeHolders', identity.name);
+  } else if (request.kind === 'manage') checkManages(identity, request.filename);
+  else if (request.kind !== 'changeSetting' || request.format === settingsFormats.defaults)
+    throw DqliteError.refusal('mayNotChangeSettings', identity.name);
+  else if (request.format !== settingsFormats.ignoredBy) checkManages(identity, request.filename);
+}
+
+/** Returns true if the client may create, copy to, drop, configure and revoke a database. */
+export function manages({ rights }: Identity, database: string): boolean {
+  return rights === undefined || rights.changesCluster || rights.manages?.(database) === true;
+}
+
+/** @throws DqliteError `mayNotManage` */
+export function checkManages(identity: Identity, database: string): void {
+  if (manages(identity, database)) return;
+  throw DqliteError.refusal('mayNotManage', identity.name, textOfName(database));
+}
+
+/** A database as a client uses it. */
+export interface DatabaseUser {
+  readonly database: string;
+  /** The database's `access` setting. */
+  readonly access: DatabaseSettingValues['access'];
+  /** Whether the client acts as an administrator's command. See `openFlag.administers`. */
+  readonly administers?: boolean;
+}
+
+/** Returns the `access` setting as it applies to this client. */
+export function accessFor(identity: Identity, use: DatabaseUser): DatabaseUser['access'] {
+  const { access, administers, database } = use;
+  if (access === 'read-write' || identity.rights?.ignoresSuspension === true) return 'read-write';
+  const managed = importTargetOf(database) ?? database;
+  return administers === true && manages(identity, managed) ? 'read-write' : access;
+}
+
+/**
+ * Returns the error for a client that may not read a database, or undefined if it may.
+ * @param access the result of `accessFor`. Omit it if only the database's description is at stake
+ */
+export function refusalToRead(
+  identity: Identity,
+  database: string,
+  access?: DatabaseUser['access'],
+): DqliteError | undefined {
+  const { name, rights } = identity;
+  if (rights === undefined || rights.rightTo(database) !== undefined) {
+    return access === 'none'
+      ? DqliteError.refusal('suspended', name, textOfName(database))
+      : undefined;
+  }
+  return (
+    identity.revocation?.(database) ?? DqliteError.refusal('mayNotOpen', name, textOfName(database))
+  );
+}
+
+/** Like `refusalToRead`, but throws the error. */
+export function checkDatabase(
+  identity: Identity,
+  database: string,
+  access?: DatabaseUser['access'],
+): void {
+  const refusal = refusalToRead(identity, database, access);
+  if (refusal !== undefined) throw refusal;
+}
+
+/** Returns the error for a client that may write to a database but not drop it, if this is one. */
+export function refusalToDrop(identity: Identity, database: string): DqliteError | undefined {
+  const isScratch = importTargetOf(database) !== undefined;
+  if (isScratch || identity.rights?.dropsAll || manages(identity, database)) return undefined;
+  return DqliteError.refusal('mayNotManage', identity.name, textOfName(database));
 }
 
 /** @throws DqliteError `mayOnlyRead`, `mayNotCommitPages` */
@@ -293,13 +392,23 @@ export const accessErrors: ReadonlySet<DqliteError['code']> = new Set([
     'mayNotSpeakRaft',
     'memberNeedsCertificate',
     'mayNotCommitPages',
+    'mayNotManage',
+    'mayNotRevokeHolders',
+    'tokenRevoked',
+    'suspended',
   ] as const),
 ]);
 
 /**
  * Returns the client's name, for use in error messages, if it lacks write access to this database.
  * Returns undefined if it may write.
+ * @param access the result of `accessFor`
  */
-export function readerOf({ name, rights }: Identity, database: string): string | undefined {
+export function readerOf(
+  { name, rights }: Identity,
+  database: string,
+  access: DatabaseUser['access'] = 'read-write',
+): string | undefined {
+  if (access !== 'read-write') return `while access is ${access}, ${name}`;
   return rights === undefined || rights.rightTo(database) === 'write' ? undefined : name;
 }

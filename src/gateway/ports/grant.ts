@@ -1,5 +1,7 @@
+import { DqliteError } from '../../base/errors.ts';
 import { importTargetOf } from '../../protocol/internal-files.ts';
-import { nameOfText } from '../../protocol/kinds.ts';
+import { nameOfText, textOfName } from '../../protocol/kinds.ts';
+import type { DatabaseSettings } from '../../replica/database-settings.ts';
 import { type DatabaseRight, type Identity, noRights, type Rights } from './access.ts';
 
 /**
@@ -22,7 +24,14 @@ export interface Grant {
   readonly expiresAtMs: number | null;
   /** The public key of the token's signer, in Base64. */
   readonly key: string;
+  /** The claim `iat`, in seconds. Without it, every revocation that concerns the token ends it. */
+  readonly issuedAt?: number;
+  /** The claim `sub`. */
+  readonly holder?: string;
 }
+
+/** The cluster's revocations. */
+export type Revocations = Pick<DatabaseSettings, 'revocations' | 'validFrom'>;
 
 /**
  * Returns the rights of a client that has access to certain databases. The scratch database of an
@@ -46,28 +55,71 @@ export class TokenIdentity implements Identity {
   readonly proof = 'token';
   readonly grant: string;
   readonly tokenId: string | undefined;
-  readonly #rights: Rights;
+  readonly #grant: Grant;
+  readonly #named = new Map<string, DatabaseRight>();
   readonly #isValid: () => boolean;
+  readonly #revoked: Revocations;
+  #rights = noRights;
+  /** The state of the revocations that `#rights` reflects. */
+  #reflected: Revocations['revocations'] | undefined;
 
   /**
    * @param isValid called before each request to check that the token has not expired and that its
    * key is still trusted
    */
-  constructor(grant: Grant, isValid: () => boolean, tokenId?: string) {
+  constructor(grant: Grant, isValid: () => boolean, revoked: Revocations, tokenId?: string) {
     this.tokenId = tokenId;
     this.name = grant.name;
     this.grant = JSON.stringify(grant);
+    this.#grant = grant;
     this.#isValid = isValid;
-    const byName = new Map<string, DatabaseRight>();
+    this.#revoked = revoked;
     for (const right of ['read', 'write'] as const) {
-      for (const name of grant[right]) byName.set(nameOfText(name), right);
+      for (const name of grant[right]) this.#named.set(nameOfText(name), right);
     }
-    const rightTo = (name: string) => byName.get(name) ?? grant.all ?? undefined;
-    this.#rights = { ...databaseRights(rightTo), commitsPages: () => grant.pages === true };
   }
 
   get rights(): Rights {
-    return this.#isValid() ? this.#rights : noRights;
+    if (!this.#isValid()) return noRights;
+    const { revocations } = this.#revoked;
+    if (revocations !== this.#reflected) this.#rights = this.#remainingRights();
+    this.#reflected = revocations;
+    return this.#rights;
+  }
+
+  revocation(database?: string): DqliteError | undefined {
+    const { holder, issuedAt } = this.#grant;
+    const note =
+      issuedAt === undefined ? ', and a token without a valid "iat" claim counts as old' : '';
+    const refusal = (whose: string): DqliteError =>
+      DqliteError.of('tokenRevoked', `the earlier tokens ${whose} have ended${note}`);
+    if (holder !== undefined && this.#predates('holder', nameOfText(holder)))
+      return refusal(`of ${JSON.stringify(holder)}`);
+    const names = [...this.#named.keys()].filter((name) => name === (database ?? name));
+    const hasEnded = names.length > 0 && names.every((name) => this.#predates('database', name));
+    return hasEnded ? refusal(`for "${names.map(textOfName).join('", "')}"`) : undefined;
+  }
+
+  /** See `renewable`. */
+  withoutExpiry(): TokenIdentity {
+    const grant = { ...this.#grant, expiresAtMs: null, key: '' };
+    return new TokenIdentity(grant, () => true, this.#revoked);
+  }
+
+  #remainingRights(): Rights {
+    if (this.revocation() !== undefined) return noRights;
+    const { all, pages } = this.#grant;
+    const byName = new Map([...this.#named].filter(([name]) => !this.#predates('database', name)));
+    return {
+      ...databaseRights((name) => byName.get(name) ?? all ?? undefined),
+      commitsPages: () => pages === true,
+      dropsAll: all === 'write',
+    };
+  }
+
+  #predates(scope: 'database' | 'holder', name: string): boolean {
+    const validFrom = this.#revoked.validFrom(scope, name);
+    return validFrom !== undefined && (this.#grant.issuedAt ?? 0) < validFrom;
   }
 }
 
@@ -78,24 +130,27 @@ export class TokenIdentity implements Identity {
  * of identity are returned unchanged.
  */
 export function renewable(identity: Identity): Identity {
-  const grant = identity.grant === undefined ? undefined : parseGrant(identity.grant);
-  if (grant === undefined) return identity;
-  return new TokenIdentity({ ...grant, expiresAtMs: null, key: '' }, () => true);
+  return identity instanceof TokenIdentity ? identity.withoutExpiry() : identity;
 }
 
 /** Parses `Identity.grant`. Returns undefined if `text` is not a valid grant. */
 export function parseGrant(text: string): Grant | undefined {
   try {
-    const { all, expiresAtMs, key, name, pages, read, write }: Grant = JSON.parse(text);
+    const { all, expiresAtMs, holder, issuedAt, key, name, pages, read, write }: Grant =
+      JSON.parse(text);
     const isValid =
       Array.isArray(read) &&
       Array.isArray(write) &&
       [name, key, ...read, ...write].every((one) => typeof one === 'string') &&
       (all === null || all === 'read' || all === 'write') &&
       (expiresAtMs === null || typeof expiresAtMs === 'number');
-    return isValid
-      ? { name, all, read, write, expiresAtMs, key, ...(pages === true && { pages }) }
-      : undefined;
+    if (!isValid) return undefined;
+    return {
+      ...{ name, all, read, write, expiresAtMs, key },
+      ...(pages === true && { pages }),
+      ...(typeof issuedAt === 'number' && { issuedAt }),
+      ...(typeof holder === 'string' && { holder }),
+    };
   } catch {
     return undefined;
   }

@@ -32,6 +32,8 @@ export class ResponseConditions {
    * response has to wait for it to commit. See `tryDeferWait`.
    */
   #deferredVersion = 0;
+  /** A further wait, which begins once the other conditions are met. */
+  #delay: Steps | undefined;
 
   constructor(deps: ResponseConditionsDependencies) {
     this.#deps = deps;
@@ -46,7 +48,13 @@ export class ResponseConditions {
     this.#version = 0;
     this.#hasWritten = false;
     this.#awaitedCommit = false;
+    this.#delay = undefined;
     if (!hasSnapshot) this.#proven = false;
+  }
+
+  /** Holds the response back until `steps` have run. */
+  delayBy(steps: Steps): void {
+    this.#delay = steps;
   }
 
   /** Records that the response reveals data from `version`. */
@@ -100,7 +108,8 @@ export class ResponseConditions {
 
   /** True if the response may be sent now. */
   get met(): boolean {
-    return this.#proven && this.committed && this.#deps.proof.mayShow(this.#version);
+    const isReady = this.#proven && this.#delay === undefined;
+    return isReady && this.committed && this.#deps.proof.mayShow(this.#version);
   }
 
   /**
@@ -121,6 +130,8 @@ export class ResponseConditions {
     if (!this.committed) yield* this.untilCommitted();
     if (!this.proven) yield* this.untilProven();
     while (!this.#deps.proof.mayShow(this.#version)) yield* this.#untilAsked();
+    if (this.#delay !== undefined) yield* this.#delay;
+    this.#delay = undefined;
   }
 
   /** @throws DqliteError `leadershipLost` */

@@ -12,6 +12,7 @@ import type { Leader, MemberRequests } from '../ports/cluster-view.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { resultOf, waitForPromise } from '../waiting/waits.ts';
+import { checkLimitsHold } from './check-limits.ts';
 
 const noServer = { id: 0n, address: '' };
 
@@ -224,6 +225,7 @@ export function* change(session: Session, wanted: Change): Steps {
   const added = addedBy(wanted, consensus.latest.configuration.servers);
   const checked = added && leases?.checkNewMember(added, cluster);
   if (checked !== undefined) yield* resultOf(session.task, checked);
+  if (added !== undefined && machine.settings.hasLimits) yield* checkLimitsHold(session, [added]);
   // Before adding a server, stop splitting large transactions into several log entries. The new
   // server may support neither those nor deltas, and one could otherwise be logged just as it joins.
   const changed = consensus.change(wanted);

@@ -73,7 +73,7 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   const follows = mayFollow && (flags & openFlag.readsAnywhere) !== 0n;
   if (!follows && !session.ready) yield* session.untilReady();
   const format = formatOf(flags, session.replies.isPythonDriver);
-  session.openDatabase(filename, { follows, format });
+  session.openDatabase(filename, { follows, format }, (flags & openFlag.administers) !== 0n);
   const examined = session.shared.storedStrings?.examine(filename);
   if (examined !== undefined) yield* resultOf(session.task, examined);
   const isDescribed = format === 'described';

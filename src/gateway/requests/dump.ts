@@ -8,6 +8,7 @@ import { padded, wordBytes } from '../../protocol/words.ts';
 import { sliceOf } from '../../replica/snapshot-writer.ts';
 import { unusedPages } from '../../vfs/free-pages.ts';
 import type { Image } from '../../vfs/versions/image.ts';
+import { checkDatabase } from '../ports/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { waitFor } from '../waiting/waits.ts';
@@ -54,6 +55,7 @@ export function* checkedDump(session: Session, { filename }: RequestOf<'checkedD
 function* sendFiles(session: Session, filename: string, digest: PagesDigest | undefined): Steps {
   const { machine } = session.shared;
   if (machine.restoring) throw DqliteError.of('busy');
+  checkDatabase(session.identity, filename, session.accessTo(filename, true));
   const replica = machine.settings.isReserved(filename)
     ? undefined
     : machine.replicas.get(filename);
@@ -63,6 +65,7 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
   const isMissing = replica?.replicated === false && digest !== undefined;
   if (replica === undefined || isMissing) throw DqliteError.of('databaseNotFound');
   const image = replica.database.pinCommitted();
+  session.streamed = filename;
   try {
     writeHead(session, filename, image, digest !== undefined);
     yield* sendPages(session, withoutDeletedValues(image), digest);
@@ -71,6 +74,7 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
     if (error instanceof DqliteError) session.end();
     else throw error;
   } finally {
+    session.streamed = undefined;
     image.release();
   }
   writeTail(session, filename);

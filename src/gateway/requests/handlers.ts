@@ -48,8 +48,9 @@ import {
 } from './relay.ts';
 import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
-import { changeSetting, settings } from './settings.ts';
+import { changeSetting, revoke, settings } from './settings.ts';
 import { finalize, prepare } from './statements.ts';
+import { usage } from './usage.ts';
 
 /**
  * Handles one kind of request by writing the response, or by throwing the DqliteError to send to
@@ -105,6 +106,8 @@ export const coreHandlers = {
   page,
   settings,
   changeSetting,
+  revoke,
+  usage,
   weight,
   relay,
   relayFor,

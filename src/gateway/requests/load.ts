@@ -1,5 +1,6 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError, WireError } from '../../base/errors.ts';
+import { textOfName } from '../../protocol/kinds.ts';
 import { loadCondition } from '../../protocol/load-condition.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -9,6 +10,7 @@ import type { Replica } from '../../replica/replica.ts';
 import { countTables } from '../../vfs/count-tables.ts';
 import { refusalOfChange, refusalOfGrowth } from '../../vfs/page-store.ts';
 import { publishContent } from '../../vfs/versions/publish-steps.ts';
+import { checkDatabase, manages } from '../ports/access.ts';
 import { NewContent } from '../sessions/new-content.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
@@ -47,7 +49,7 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
       yield* session.task.pause((task) => waitForPromise(written, task, 'the disk'), 'notLeader');
     }
     continues = !arriving.isComplete;
-    if (arriving.isComplete) yield* replace(session, open, arriving, check?.onlyNew);
+    if (arriving.isComplete) yield* replace(session, open, arriving, check);
   } finally {
     if (!continues) arriving.release();
     if (!continues) session.arriving = undefined;
@@ -68,8 +70,8 @@ function begin(
   open.checkWrites();
   if (open.transaction.needsEnd) throw DqliteError.of('openTransaction');
   const { database } = replicaOf(session, open);
-  const { head, store } = database;
-  const { limits, capacityOnDisk: capacity } = store;
+  const { capacityOnDisk: capacity, head, store } = database;
+  const { limits } = store;
   const refusal =
     refusalOfChange(limits, capacity, pageCount - 1) ??
     refusalOfGrowth(limits, capacity, head.pageCount, pageCount);
@@ -83,19 +85,42 @@ function* replace(
   session: Session,
   open: OpenDatabase,
   content: NewContent,
-  condition: number | undefined,
+  check: RequestOf<'load'>['check'],
 ): Steps {
   const replica = replicaOf(session, open);
   const { database } = replica;
-  yield* open.executor.replaceContent(() => {
+  const condition = check?.onlyNew;
+  const values =
+    check?.template === undefined ? undefined : inherited(session, open, check.template);
+  yield* open.executor.replaceContent(function* () {
     const isInTheWay =
       condition === loadCondition.empty
         ? countTables((page) => peekAt(database, page, database.head)) > 0
         : condition === loadCondition.nothing && replica.written;
     if (isInTheWay) throw DqliteError.of('databaseExists');
-    return publishContent(database, content.complete());
+    const isReplacement = replica.written;
+    const published = yield* publishContent(database, content.complete());
+    if (isReplacement)
+      session.login.audit('database replaced', { database: textOfName(open.name) });
+    for (const one of published) if (values) session.shared.machine.settings.inherit(one, values);
+    return published;
   });
   content.published();
+}
+
+/** Returns the settings that a copy of `template` gets. Only a manager chooses a copy's size limit. */
+function inherited(
+  { identity, shared }: Session,
+  { name }: OpenDatabase,
+  template: string,
+): Map<string, string> {
+  const { settings } = shared.machine;
+  checkDatabase(identity, template);
+  if (!settings.mayHaveSettings(template)) throw DqliteError.of('databaseNotFound');
+  const values = new Map(settings.ownValuesOf(template));
+  values.delete('access');
+  if (!manages(identity, name)) values.delete('max-size');
+  return values;
 }
 
 function replicaOf({ shared }: Session, { name }: OpenDatabase): Replica {

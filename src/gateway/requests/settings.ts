@@ -4,6 +4,7 @@ import {
   type DatabaseSettingName,
   databaseSettingTable,
   defaultsOwner,
+  isLimit,
   problemOfSetting,
   settingsDatabase,
   settingsFormats,
@@ -12,8 +13,10 @@ import { textOfName } from '../../protocol/kinds.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { checkReserved } from '../../replica/internal-databases.ts';
 import type { Session } from '../sessions/session.ts';
+import { firstValidSecond, untilIssuedFrom } from '../waiting/revocation-time.ts';
 import type { Steps } from '../waiting/task.ts';
 import { resultOf } from '../waiting/waits.ts';
+import { checkLimitsHold } from './check-limits.ts';
 
 /** Responds with a database's settings, reflecting every change acknowledged before the request. */
 export function* settings(session: Session, { filename, format }: RequestOf<'settings'>): Steps {
@@ -39,20 +42,45 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
   const problem = problemOfSetting(name, value);
   if (problem !== undefined) throw DqliteError.of('badSetting', problem);
   if (isCheck) return yield* listOlderMembers(session, name as DatabaseSettingName);
-  yield* untilProvenLeader(session);
-  if (machine.transferring) throw DqliteError.of('notLeader');
-  if (machine.refusesWrites) throw DqliteError.of('diskFull');
-  const owner = ownerOf(session, filename, format);
-  checkReserved(machine, settingsDatabase);
-  machine.settings.set(owner, name as DatabaseSettingName, value);
-  const replica = machine.replicas.get(settingsDatabase);
-  if (replica !== undefined && replica.database.speculativeCount > 0) {
-    const version = replica.database.headVersion;
-    yield* session.task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
-  }
+  if (isLimit(name, value)) yield* checkLimitsHold(session);
+  let owner = defaultsOwner;
+  yield* commit(session, () => {
+    owner = ownerOf(session, filename, format);
+    machine.settings.set(owner, name as DatabaseSettingName, value);
+  });
   const database = textOfName(owner);
   session.login.audit('cluster changed', { kind: 'setting', database, setting: name, value });
   respond(session, Object.entries(machine.settings.valuesOf(owner)));
+}
+
+/** Revokes the tokens that have been issued so far for a database, or to a holder. */
+export function* revoke(session: Session, { format, name, scope }: RequestOf<'revoke'>): Steps {
+  const { clock, machine } = session.shared;
+  if (format !== 0n || (scope !== 'database' && scope !== 'holder'))
+    throw DqliteError.of('badFormatVersion');
+  yield* checkLimitsHold(session);
+  let second = 0;
+  yield* commit(session, () => {
+    second = firstValidSecond(clock);
+    machine.settings.revoke(scope, name, second, 'request');
+    session.login.audit('tokens revoked', { [scope]: textOfName(name) });
+  });
+  yield* untilIssuedFrom(second, clock, session.task);
+  session.reply({ kind: 'empty', unused: 0n });
+}
+
+/** Calls `change` once this server may change the settings, and waits for them to be committed. */
+function* commit(session: Session, change: () => void): Steps {
+  const { machine } = session.shared;
+  yield* untilProvenLeader(session);
+  if (machine.transferring) throw DqliteError.of('notLeader');
+  if (machine.refusesWrites) throw DqliteError.of('diskFull');
+  checkReserved(machine, settingsDatabase);
+  change();
+  const replica = machine.replicas.get(settingsDatabase);
+  if (replica === undefined || replica.database.speculativeCount === 0) return;
+  const version = replica.database.headVersion;
+  yield* session.task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
 }
 
 /** Responds with the running members that predate a setting. */

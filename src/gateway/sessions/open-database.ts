@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Term } from '../../base/ids.ts';
+import { pageBytes } from '../../protocol/commands.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -64,6 +65,8 @@ export class OpenDatabase {
   /** Creates a claim on the write lock that is independent of the session's SQL transaction. */
   readonly createWriteAccess: () => WriteAccess;
   external: ExternalTransaction | undefined;
+  /** True if the next request must be authorized even for a client with all permissions. */
+  isRestricted = false;
   readonly #machine: SqlStateMachine;
   readonly #storedStrings: StoredStrings | undefined;
   readonly #term: Term | undefined;
@@ -101,7 +104,8 @@ export class OpenDatabase {
     const isLost = (): boolean => this.lost || this.#isClosed || engine.broken;
     const running = new RunningTime(clock, limits, shared.budget, options.cancelled);
     const connection = engine.connect(database);
-    connection.readOnlyFor = follows ? 'a follower' : options.readOnlyFor;
+    connection.readOnlyFor = follows ? 'a follower' : undefined;
+    connection.refusalToDrop = options.refusalToDrop;
     connection.foreignKeyMode = machine.settings.of(database.name).foreignKeys;
     connection.history.dataVersionBase = database.committedVersion;
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
@@ -120,6 +124,7 @@ export class OpenDatabase {
         task,
         limits,
         onWaited,
+        checkWriter: options.checkWriter,
         isLost: () => this.lost,
       });
     const writeAccess = createWriteAccess((waitedMs) => observer?.waitedForLock(waitedMs));
@@ -135,6 +140,7 @@ export class OpenDatabase {
         ids.published();
         connection.history.dataVersionBase++;
       },
+      onDropping: options.onDropping,
       onDropped: (report) => shared.onDropped?.(textOfName(database.name), report),
     });
     const repeated = new RepeatedStatements(shared.statementCaches);
@@ -253,9 +259,12 @@ export class OpenDatabase {
    * find a new connection
    */
   startRequest(isPooled: boolean): void {
-    if (isPooled && !this.transaction.isOpen)
-      this.connection.foreignKeyMode = this.#machine.settings.of(this.name).foreignKeys;
-    this.chooseQuotingRule();
+    const settings = this.#machine.settings.of(this.name);
+    if (isPooled && !this.transaction.isOpen) this.connection.foreignKeyMode = settings.foreignKeys;
+    this.chooseQuotingRule(settings);
+    const { access, maxBytes } = settings;
+    this.replica.database.maxPages = maxBytes && Math.floor(maxBytes / pageBytes);
+    if (access !== 'read-write') this.isRestricted = true;
     this.connection.history.statisticsEpoch = this.#common.readers.statisticsEpoch;
     this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
@@ -270,10 +279,9 @@ export class OpenDatabase {
   }
 
   /** Applies the `double-quoted-strings` setting. A transaction keeps the rule that it began with. */
-  chooseQuotingRule(): void {
+  chooseQuotingRule({ quotedStrings } = this.#machine.settings.of(this.name)): void {
     if (this.transaction.isOpen) return;
     const { connection, format, name } = this;
-    const { quotedStrings } = this.#machine.settings.of(name);
     // Programs such as LXD rely on C dqlite's rule. Their drivers ask for none of our row formats.
     const isDqliteDriver = format === 'declared' || format === 'nullable';
     connection.allowsQuotedStrings =
@@ -311,11 +319,14 @@ export class OpenDatabase {
    * and undefined if it may write.
    */
   restrict(readOnlyFor: string | undefined): void {
-    const { connection, transaction } = this;
+    const { connection, external, transaction } = this;
+    this.isRestricted = readOnlyFor !== undefined;
     if (this.follows || connection.readOnlyFor === readOnlyFor) return;
     connection.readOnlyFor = readOnlyFor;
-    if (readOnlyFor === undefined || !transaction.isOpen) return;
-    transaction.abort(DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(this.name)));
+    if (readOnlyFor === undefined) return;
+    const cause = DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(this.name));
+    if (external?.holdsLock === true) external.abort(cause);
+    if (transaction.isOpen) transaction.abort(cause);
   }
 
   /** Rolls back any open transaction and frees all resources. */

@@ -1,4 +1,5 @@
 import type { RowFormat } from '../../protocol/row-writer.ts';
+import type { Connection } from '../../sql/engine.ts';
 import type { Requester } from '../execution/context.ts';
 import type { Freshness } from '../ports/freshness.ts';
 import type { RequestTrace } from './request-trace.ts';
@@ -7,11 +8,12 @@ export interface OpenOptions {
   readonly name: string;
   /** The encoding of result rows. */
   readonly format: RowFormat;
-  /**
-   * The client's name if it may only read this database, or undefined if it may write. See
-   * `Connection.readOnlyFor`.
-   */
-  readonly readOnlyFor: string | undefined;
+  /** Throws if the client has lost its right to write since its request was authorized. */
+  readonly checkWriter: () => void;
+  /** See `Connection.refusalToDrop`. */
+  readonly refusalToDrop: Connection['refusalToDrop'];
+  /** Called before a transaction that drops the database is proposed. */
+  readonly onDropping: () => void;
   /**
    * Identifies the client, so that the SQL threads can be shared fairly among clients. See
    * `LongStatement`.

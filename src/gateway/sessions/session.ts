@@ -1,22 +1,29 @@
 import { SessionBug } from '../../base/assert.ts';
 import { DqliteError, type ErrorName, WireError } from '../../base/errors.ts';
+import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { MessageTooLarge, type ProtocolVersion } from '../../protocol/framer.ts';
+import { importTargetOf } from '../../protocol/internal-files.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Writer } from '../../protocol/words.ts';
 import type { Requester } from '../execution/context.ts';
 import {
+  accessFor,
   checkDatabase,
   checkRequest,
   concernsOpenDatabase,
+  type DatabaseUser,
   type Identity,
   readerOf,
+  refusalToDrop,
+  refusalToRead,
 } from '../ports/access.ts';
 import { newest } from '../ports/freshness.ts';
 import type { Output } from '../ports/output.ts';
 import type { Routing } from '../ports/relay.ts';
 import type { Interruption } from '../ports/session-status.ts';
+import { firstValidSecond, untilIssuedFrom } from '../waiting/revocation-time.ts';
 import { type Steps, Task } from '../waiting/task.ts';
 import { waitFor, waitForTurn } from '../waiting/waits.ts';
 import { type MemoryHolder, MemoryShare, unsentPollMs } from './client-memory.ts';
@@ -71,10 +78,15 @@ export class Session implements MemoryHolder, Requester {
   requestBytes = 0;
   /** The SQLite file that the client is uploading. */
   arriving: NewContent | undefined;
+  /** The database that the request in flight is sending without having opened it. */
+  streamed: string | undefined;
   routing: Routing = 'unknown';
   readonly #events: SessionEvents;
   readonly #transactionMonitor: TransactionMonitor;
   #database: OpenDatabase | undefined;
+  #administers = false;
+  /** True if the previous `enforceAccess` found a request that the client may no longer make. */
+  #wasOverdue = false;
   #ended = false;
 
   constructor(
@@ -103,7 +115,7 @@ export class Session implements MemoryHolder, Requester {
       clock,
       task: this.task,
       limits,
-      expire: (open) => this.#expire(open, 'transactionExpired'),
+      expire: (open) => this.#expire(open, DqliteError.of('transactionExpired')),
     });
   }
 
@@ -134,13 +146,70 @@ export class Session implements MemoryHolder, Requester {
     const { identity, open } = this;
     checkRequest(identity, request);
     if (open === undefined || !concernsOpenDatabase(request)) return;
-    try {
-      checkDatabase(identity, open.name);
-    } catch (error) {
-      this.closeDatabase();
-      throw error;
+    const access = this.accessTo(open.name);
+    const refusal = refusalToRead(identity, open.name, access);
+    if (refusal === undefined) {
+      open.restrict(readerOf(identity, open.name, access));
+      return;
     }
-    open.restrict(readerOf(identity, open.name));
+    // The database stays open, because a suspension may end.
+    if (refusal.code !== 'suspended') this.closeDatabase();
+    else if (open.inTransaction) this.#expire(open, refusal);
+    throw refusal;
+  }
+
+  /** Returns a database's `access` setting as it applies to this client. */
+  accessTo(database: string, administers = this.#administers): DatabaseUser['access'] {
+    const access = this.shared.machine.settings.accessOf(database);
+    if (access === 'read-write') return access;
+    return accessFor(this.identity, { database, access, administers });
+  }
+
+  /** @throws DqliteError unless the client may write to the database at this moment */
+  checkWriter(database: string): void {
+    const { identity } = this;
+    const access = this.accessTo(database);
+    checkDatabase(identity, database, access);
+    const reader = readerOf(identity, database, access);
+    if (reader !== undefined)
+      throw DqliteError.refusal('mayOnlyRead', reader, textOfName(database));
+  }
+
+  /**
+   * Applies a loss of access without waiting for the client's next request. Must be called every
+   * second. An idle transaction is rolled back. A request in flight has until the following call to
+   * finish, and then the session ends.
+   */
+  enforceAccess(): void {
+    const { identity, open, streamed, task } = this;
+    const name = streamed ?? open?.name;
+    const wasOverdue = this.#wasOverdue;
+    this.#wasOverdue = false;
+    if (name === undefined || !(task.busy || open?.inTransaction === true)) return;
+    const access = this.accessTo(name, streamed !== undefined || this.#administers);
+    let refusal = refusalToRead(identity, name, access);
+    const reader = open?.holdsLock === true ? readerOf(identity, name, access) : undefined;
+    if (reader !== undefined)
+      refusal ??= DqliteError.refusal('mayOnlyRead', reader, textOfName(name));
+    if (refusal === undefined) return;
+    this.#wasOverdue = task.busy;
+    if (task.busy && !wasOverdue) return;
+    this.login.audit('refused', { reason: refusal.message });
+    // Send no error, because the client would conclude that its request was not executed.
+    if (task.busy) this.end();
+    else if (open !== undefined) this.#expire(open, refusal);
+  }
+
+  /** Audits a drop, and revokes the database's tokens in a log entry that precedes it. */
+  #dropping(name: string): void {
+    const { clock, machine, servesTokens } = this.shared;
+    this.login.audit('database dropped', { database: textOfName(name) });
+    const mayHaveTokens = servesTokens?.() === true && importTargetOf(name) === undefined;
+    if (!mayHaveTokens || name === settingsDatabase) return;
+    if (!machine.settings.isReserved(settingsDatabase)) return;
+    const second = firstValidSecond(clock);
+    machine.settings.revoke('database', name, second, 'drop');
+    this.#database?.conditions.delayBy(untilIssuedFrom(second, clock, this.task));
   }
 
   /**
@@ -157,11 +226,17 @@ export class Session implements MemoryHolder, Requester {
    * Opens the session's database. A session can have only one.
    * @throws DqliteError
    */
-  openDatabase(name: string, { follows, format }: Pick<OpenOptions, 'follows' | 'format'>): void {
+  openDatabase(
+    name: string,
+    { follows, format }: Pick<OpenOptions, 'follows' | 'format'>,
+    administers = false,
+  ): void {
     if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
     if (name === '' || name === ':memory:') throw DqliteError.of('badDatabaseName');
     if (this.shared.machine.settings.isReserved(name)) throw DqliteError.of('reservedDatabaseName');
-    const readOnlyFor = readerOf(this.identity, name);
+    const access = this.accessTo(name, administers);
+    checkDatabase(this.identity, name, access);
+    const readOnlyFor = readerOf(this.identity, name, access);
     if (readOnlyFor !== undefined && !this.shared.machine.replicas.has(name)) {
       throw DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(name));
     }
@@ -172,13 +247,17 @@ export class Session implements MemoryHolder, Requester {
       name,
       format,
       follows,
-      readOnlyFor,
+      checkWriter: () => this.checkWriter(name),
+      refusalToDrop: () => refusalToDrop(this.identity, name),
+      onDropping: () => this.#dropping(name),
       requester: this,
       trace: this.trace,
       client: this.login.userOrHost,
       accepted: () => this.accepted,
       cancelled: () => this.input.cancelled(),
     });
+    this.#administers = administers;
+    this.#database.restrict(readOnlyFor);
   }
 
   /** Closes the session's database, if it has one, and rolls back its transaction. */
@@ -204,7 +283,9 @@ export class Session implements MemoryHolder, Requester {
     const open = this.#database;
     if (open?.follows === true) {
       yield* open.conditions.untilProven();
-      // The entries that the follower has just applied may have changed the setting.
+      // The entries that the follower has just applied may have changed the settings, or revoked
+      // the client's token.
+      checkDatabase(this.identity, open.name, this.accessTo(open.name));
       return open.chooseQuotingRule();
     }
     if (machine.leadershipPending) {
@@ -324,7 +405,7 @@ export class Session implements MemoryHolder, Requester {
     }
     const open = this.#database;
     if (open?.inTransaction !== true) return 'nothing';
-    this.#expire(open, 'transactionKilled');
+    this.#expire(open, DqliteError.of('transactionKilled'));
     return 'transaction';
   }
 
@@ -421,9 +502,9 @@ export class Session implements MemoryHolder, Requester {
     return open;
   }
 
-  #expire(open: OpenDatabase, reason: 'transactionExpired' | 'transactionKilled'): void {
+  #expire(open: OpenDatabase, cause: DqliteError): void {
     try {
-      open.abort(DqliteError.of(reason));
+      open.abort(cause);
     } catch (error) {
       if (error instanceof SessionBug) {
         this.discard(error);

@@ -13,6 +13,9 @@ import { WriteLock } from '../writes/write-lock.ts';
  */
 const maxCountedTables = 50;
 
+/** The time constant of the moving average of a database's activity. */
+const activityWindowMs = 300_000;
+
 /** The locks, read connections and counters shared by all sessions of one database. */
 export class SharedDatabase {
   readonly locks: WriteLocks;
@@ -26,11 +29,13 @@ export class SharedDatabase {
    */
   readonly conflicts = new Map<string, number>();
   #sessions = 0;
+  #sampled: { readonly at: number; readonly spentMs: number; readonly activity: number };
 
   constructor(replica: Replica, clock: Clock, budget: ReadConnectionBudget) {
     const lock = new WriteLock(replica, clock);
     const longWrites = new WriteLock({ hasCapacity: true, onCapacity: undefined }, clock);
     replica.waitingWriters = () => lock.waiting;
+    this.#sampled = { at: clock.now(), spentMs: 0, activity: 0 };
     this.locks = { lock, longWrites };
     this.readers = new ReadConnections(replica.database, budget);
     this.reservations = new IdReservations(replica.database);
@@ -40,6 +45,19 @@ export class SharedDatabase {
     const { conflicts } = this;
     const key = conflicts.has(table) || conflicts.size < maxCountedTables ? table : '';
     conflicts.set(key, (conflicts.get(key) ?? 0) + 1);
+  }
+
+  /**
+   * Returns `DatabaseUsage.activity`. To cost requests nothing, it is only updated here, as if the
+   * work since the previous call had been spread evenly.
+   */
+  activityAt(now: number): number {
+    const { activity: before, at, spentMs } = this.#sampled;
+    if (now <= at) return before;
+    const rate = (this.use.spentMs - spentMs) / (now - at);
+    const activity = rate + (before - rate) * Math.exp((at - now) / activityWindowMs);
+    this.#sampled = { at: now, spentMs: this.use.spentMs, activity };
+    return activity;
   }
 
   /** Called when a session opens the database. */

@@ -67,6 +67,8 @@ export interface SharedDependencies {
    * token holders are rejected.
    */
   readonly identifyGrant?: (grant: Grant) => Identity;
+  /** Returns true if clients may use tokens, in which case a drop must revoke them. */
+  readonly servesTokens?: () => boolean;
   /**
    * Verifies a password or token. Rejects with `wrongLogin`, `wrongToken` or `tooManyLogins`, and
    * resolves to undefined if this server requires neither. If omitted, there are no users.
@@ -113,6 +115,7 @@ export class Shared {
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
   readonly identify: (user: string) => Identity;
   readonly identifyGrant: SharedDependencies['identifyGrant'];
+  readonly servesTokens: SharedDependencies['servesTokens'];
   readonly logIn: SharedDependencies['logIn'];
   /**
    * The server's weight, a number that clients set with the WEIGHT request and read with DESCRIBE.
@@ -152,6 +155,7 @@ export class Shared {
     this.onSessionBug = deps.onSessionBug ?? rethrow;
     this.onAudit = deps.onAudit;
     this.logIn = deps.logIn;
+    this.servesTokens = deps.servesTokens;
     this.identifyGrant = deps.identifyGrant;
     this.identify = deps.identify ?? ((name) => ({ name, proof: 'server', rights: undefined }));
     this.leaderProof = new LeaderProof(consensus);
@@ -206,6 +210,11 @@ export class Shared {
   /** Returns the request counters of a database. */
   useOf(replica: Replica): Readonly<DatabaseUse> {
     return this.#databases.get(replica)?.use ?? { reads: 0, writes: 0, spentMs: 0 };
+  }
+
+  /** See `DatabaseUsage.activity`. */
+  activityOf(replica: Replica): number {
+    return this.#databases.get(replica)?.activityAt(this.clock.now()) ?? 0;
   }
 
   /** See `SharedDatabase.conflicts`. */

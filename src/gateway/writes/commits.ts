@@ -23,6 +23,8 @@ export interface CommitsDependencies {
   readonly tracedAs: () => string | undefined;
   /** Called when the session has created a new head. */
   readonly onPublished: () => void;
+  /** See `OpenOptions.onDropping`. */
+  readonly onDropping: () => void;
   /** See `Connection.dropReports`. */
   readonly onDropped: (report: DropReport) => void;
 }
@@ -64,7 +66,14 @@ export class Commits {
     const { connection, database, onDropped } = this.#deps;
     for (const table of insertedTables) connection.insertedTables.add(table);
     if (written !== undefined) {
-      yield* this.publish(publishWritten(database, written, touched !== undefined), written);
+      const checkDrop = (): void => {
+        const refusal = connection.refusalToDrop?.();
+        if (refusal !== undefined) throw refusal;
+      };
+      yield* this.publish(
+        publishWritten(database, written, touched !== undefined, checkDrop),
+        written,
+      );
     }
     connection.setCounts(counts);
     for (const report of dropReports) onDropped(report);
@@ -86,6 +95,7 @@ export class Commits {
   propose(transaction: SpeculativeTransaction, command?: Uint8Array, standsAlone = true): void {
     const { conditions, connection, database, machine, onPublished, tracedAs } = this.#deps;
     if (connection.ignoresSchemaErrors) database.noteSchemaEdit();
+    if (transaction.deletes) this.#deps.onDropping();
     machine.submit(transaction, tracedAs(), command, standsAlone);
     this.hasProposed = true;
     conditions.dependOnOwn(transaction.version);

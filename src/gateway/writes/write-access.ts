@@ -29,6 +29,8 @@ export interface WriteAccessDependencies {
   readonly limits: Pick<SessionLimits, 'busyTimeoutMs'>;
   /** Called after each wait for a lock. */
   readonly onWaited?: ((waitedMs: number) => void) | undefined;
+  /** See `OpenOptions.checkWriter`. */
+  readonly checkWriter: () => void;
   /** Returns true if leadership has been lost since the session opened the database. */
   readonly isLost: () => boolean;
 }
@@ -67,6 +69,7 @@ export class WriteAccess {
    */
   checkWrites(): void {
     this.#deps.connection.checkWrites();
+    this.#deps.checkWriter();
     if (!this.#holdsLock || this.lease !== undefined) this.#checkLease();
   }
 
@@ -223,9 +226,14 @@ export class WriteAccess {
     // Recheck leadership. The previous holder may have released the lock because leadership was
     // lost, and this session may not have been notified yet.
     if (this.#deps.isLost()) throw DqliteError.of('notLeader');
-    if (this.#leaseHolder()?.id === this.lease) return;
-    this.release();
-    this.#checkLease();
+    try {
+      // The previous holder may have dropped the database, which revokes this client's token.
+      this.#deps.checkWriter();
+      this.#checkLease();
+    } catch (error) {
+      this.release();
+      throw error;
+    }
   }
 
   /**

@@ -8,12 +8,28 @@ import type { Sample } from './sample.ts';
  */
 const maxNamed = 200;
 
+/** The result of `named` for each sample, since several metrics need it. */
+const chosen = new WeakMap<Sample, readonly DatabaseStatus[]>();
+
 /**
- * Returns the databases that get their own labeled metrics, at most `maxNamed` of them. The oldest
- * databases are chosen, so that the selection does not change as new ones are created.
+ * Returns the databases that get their own labeled metrics, at most `maxNamed` of them. The busiest
+ * take up to half of the places, and the largest take the rest.
  */
-function named({ databases, sees }: Sample): readonly DatabaseStatus[] {
-  return databases.filter(({ name }) => sees(name)).slice(0, maxNamed);
+function named(sample: Sample): readonly DatabaseStatus[] {
+  const known = chosen.get(sample);
+  if (known !== undefined) return known;
+  const visible = sample.databases.filter(({ name }) => sample.sees(name));
+  const busiest = visible
+    .filter(({ activity = 0 }) => activity > 0)
+    .sort((a, b) => (b.activity ?? 0) - (a.activity ?? 0))
+    .slice(0, maxNamed / 2);
+  const largest = visible.toSorted((a, b) => b.sizeBytes - a.sizeBytes).slice(0, maxNamed);
+  const places = new Set([...new Set([...busiest, ...largest])].slice(0, maxNamed));
+  chosen.set(
+    sample,
+    visible.filter((database) => places.has(database)),
+  );
+  return named(sample);
 }
 
 export const databaseMetrics: readonly Metric[] = [
@@ -26,7 +42,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_size_bytes',
     type: 'gauge',
-    help: `Size of a database. This metric and the next three cover the first ${maxNamed} databases that the client may read`,
+    help: `Size of a database. This metric and the next three cover ${maxNamed} of the databases that the client may read: the ${maxNamed / 2} busiest, and then the largest`,
     read: (sample) =>
       named(sample).map(({ name, sizeBytes }) => ({
         labels: { database: name },

@@ -30,14 +30,14 @@ const roles: { readonly [role: string]: Rights | undefined } = {
     changesCluster: true,
     rightTo: () => 'write',
     commitsPages: () => true,
+    ignoresSuspension: true,
   },
 };
 
-/** A level of access to one database. `pages` is `write` plus the right to commit raw pages. */
-type Level = DatabaseRight | 'pages';
+/** The levels of access to one database. `pages` and `manage` each add to `write`. */
+const levels = ['read', 'write', 'pages', 'manage'] as const;
 
-/** The wildcard that matches every database. */
-const allDatabases = '*';
+type Level = (typeof levels)[number];
 
 const entryForm = 'server, admin, or database permissions such as { shop: write }';
 
@@ -93,12 +93,11 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
     // password, so don't quote the key.
     if (text === '')
       return fail(`"${name}" has a name without a value: a space must follow each colon`);
-    const right = text.toLowerCase();
+    const level = levels.find((one) => one === text.toLowerCase());
     // A key is normally a database name, but `role` and `password` are keywords. A database may
     // have one of those names too, so first check whether the value is an access level,
     // and only then treat the key as a keyword.
-    if (right === 'read' || right === 'write' || right === 'pages')
-      databases.set(nameOfText(what), right);
+    if (level !== undefined) databases.set(nameOfText(what), level);
     else if (what.toLowerCase() === 'role' && roleNamed(text) !== undefined) role = roleNamed(text);
     else if (what.toLowerCase() === 'password') {
       password = parsePasswordHash(text);
@@ -106,7 +105,7 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
       if (password === undefined) return fail(`the password of "${name}" is not a hash: ${next}`);
     } else
       return fail(
-        `the permission of "${name}" for "${what}" must be read or write, or pages for dqlited run`,
+        `the permission of "${name}" for "${what}" must be read, write or manage, or pages for dqlited run`,
       );
   }
   if (role !== undefined && databases.size > 0) {
@@ -120,12 +119,21 @@ function roleNamed(text: string | undefined): Rights | undefined {
   return Object.hasOwn(roles, name) ? roles[name] : undefined;
 }
 
+/** A name that ends in `*` is a pattern. An exact name wins, and after it the longest pattern. */
 function rightsTo(databases: ReadonlyMap<string, Level>): Rights {
-  const others = databases.get(allDatabases);
-  const levelOf = (name: string): Level | undefined => databases.get(name) ?? others;
+  const patterns = [...databases]
+    .filter(([name]) => name.endsWith('*'))
+    .map(([name, level]) => ({ prefix: name.slice(0, -1), level }))
+    .sort((a, b) => b.prefix.length - a.prefix.length);
+  const levelOf = (name: string): Level | undefined =>
+    databases.get(name) ?? patterns.find(({ prefix }) => name.startsWith(prefix))?.level;
   const rightTo = (name: string): DatabaseRight | undefined => {
     const level = levelOf(name);
-    return level === 'pages' ? 'write' : level;
+    return level === 'pages' || level === 'manage' ? 'write' : level;
   };
-  return { ...databaseRights(rightTo), commitsPages: (name) => levelOf(name) === 'pages' };
+  return {
+    ...databaseRights(rightTo),
+    commitsPages: (name) => levelOf(name) === 'pages',
+    manages: (name) => levelOf(name) === 'manage',
+  };
 }

@@ -12,7 +12,13 @@ import {
   type Rights,
   serverRights,
 } from '../../gateway/ports/access.ts';
-import { type Grant, hasExpired, parseGrant, TokenIdentity } from '../../gateway/ports/grant.ts';
+import {
+  type Grant,
+  hasExpired,
+  parseGrant,
+  type Revocations,
+  TokenIdentity,
+} from '../../gateway/ports/grant.ts';
 import { Audit } from '../../observe/audit.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
@@ -34,6 +40,18 @@ export interface AccessSettings extends MemberSettings {
   readonly maxWrongPasswords: number;
 }
 
+/** The revocations of the state machine, which starts later than `ClientAccess`. */
+class LateRevocations implements Revocations {
+  source: Revocations = { revocations: new Map(), validFrom: () => undefined };
+
+  get revocations(): Revocations['revocations'] {
+    return this.source.revocations;
+  }
+
+  readonly validFrom: Revocations['validFrom'] = (scope, name) =>
+    this.source.validFrom(scope, name);
+}
+
 /** Authenticates the clients of a server and writes the audit trail. */
 export class ClientAccess {
   readonly audit: Audit;
@@ -43,6 +61,8 @@ export class ClientAccess {
   /** Undefined without an access file, in which case every admitted client has full permissions. */
   readonly #access: Access | undefined;
   readonly #tokens: Tokens | undefined;
+  readonly #revoked: LateRevocations;
+  #hasSeenGrant = false;
   /** What a plaintext connection may do without a token, if there are keys but no access file. */
   readonly #plaintextRights: Rights;
   /**
@@ -63,9 +83,11 @@ export class ClientAccess {
       maxWrongPasswords: settings.maxWrongPasswords,
       onLocked: (client) => audit.record('locked out', { client }),
     });
-    const deps = { audit, lockout, logger, policy: memberPolicy(settings) };
+    const revoked = new LateRevocations();
+    const deps = { audit, lockout, logger, policy: memberPolicy(settings), revoked };
     const tokens =
-      paths && (await (await import('./tokens.ts')).Tokens.open({ paths, audiences }, deps));
+      paths &&
+      (await (await import('./tokens.ts')).Tokens.open({ paths, audiences, revoked }, deps));
     if (path === undefined) return new ClientAccess(undefined, tokens, deps);
     const { Access } = await import('./access.ts');
     try {
@@ -79,10 +101,16 @@ export class ClientAccess {
   private constructor(
     access: Access | undefined,
     tokens: Tokens | undefined,
-    { audit, lockout, policy }: AccessDependencies & { readonly policy: MemberPolicy },
+    {
+      audit,
+      lockout,
+      policy,
+      revoked,
+    }: AccessDependencies & { readonly policy: MemberPolicy; readonly revoked: LateRevocations },
   ) {
     this.#access = access;
     this.#tokens = tokens;
+    this.#revoked = revoked;
     this.#plaintextRights = policy(anybody.name, serverRights);
     this.audit = audit;
     this.lockout = lockout;
@@ -102,6 +130,14 @@ export class ClientAccess {
   /** Whether token keys are configured. */
   get takesTokens(): boolean {
     return this.#tokens !== undefined;
+  }
+
+  /** Whether this server takes tokens, or another one has forwarded a token's requests to it. */
+  readonly servesTokens = (): boolean => this.takesTokens || this.#hasSeenGrant;
+
+  /** Applies the cluster's revocations to all tokens. Call this before serving clients. */
+  enforce(revocations: Revocations): void {
+    this.#revoked.source = revocations;
   }
 
   /** Whether a client without a certificate can authenticate, by password or by token. */
@@ -217,11 +253,12 @@ export class ClientAccess {
    * if this server has never seen its signing key, because a new key is rolled out to one server at
    * a time. It is rejected if this server has removed that key.
    */
-  readonly identifyGrant = (grant: Grant): Identity =>
-    new TokenIdentity(
-      grant,
-      () => !hasExpired(grant, Date.now()) && this.#tokens?.hasRemoved(grant.key) !== true,
-    );
+  readonly identifyGrant = (grant: Grant): Identity => {
+    this.#hasSeenGrant = true;
+    const isValid = (): boolean =>
+      !hasExpired(grant, Date.now()) && this.#tokens?.hasRemoved(grant.key) !== true;
+    return new TokenIdentity(grant, isValid, this.#revoked);
+  };
 
   /** Verifies a password or a token. See `SharedDependencies.logIn`. */
   readonly logIn = async (login: Login, client: string): Promise<Identity | undefined> => {

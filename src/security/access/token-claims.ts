@@ -26,6 +26,9 @@ const scopeWords = { read: ['ro', 'roa'], write: ['rw', 'rwa', 'ddl'] } as const
 /** Longer names are truncated in messages and logs. */
 const maxNameLength = 100;
 
+/** A token whose `iat` is further ahead of this server's clock is treated as having none. */
+const maxIssuerLeadMs = 60_000;
+
 /**
  * Validates the registered claims of RFC 7519, section 4.1. Like libSQL's server, it treats a null
  * claim as absent, because libSQL's tools write `"exp": null` for a token that never expires.
@@ -54,7 +57,7 @@ export function checkClaims(claims: Claims, audiences: readonly string[], nowMs:
  * @throws InvalidClaim if a claim is malformed
  */
 export function grantOf(claims: Claims, key: string): Grant {
-  const { dqlited_pages: pages, sub } = claims;
+  const { dqlited_pages: pages, iat, sub } = claims;
   // Parse the older claims `a` (access level) and `id` (database) even if the claim `p`
   // (per-database permissions) overrides them, so that a malformed value is still rejected.
   const legacy = byAccess(claims);
@@ -63,7 +66,14 @@ export function grantOf(claims: Claims, key: string): Grant {
   const holder = typeof sub === 'string' ? sub : databases;
   const name = `token:${holder.slice(0, maxNameLength).replace(/[\p{Cc}\p{Cs}]/gu, '?')}`;
   const expiresAtMs = timeIn(claims, 'exp') ?? null;
-  return { name, all, read, write, expiresAtMs, key, ...(pages === true && { pages }) };
+  // A time of issue in the future, such as one in milliseconds, would outlast every revocation.
+  const isPast = typeof iat === 'number' && iat * 1000 <= Date.now() + maxIssuerLeadMs;
+  return {
+    ...{ name, all, read, write, expiresAtMs, key },
+    ...(pages === true && { pages }),
+    ...(isPast && { issuedAt: iat }),
+    ...(typeof sub === 'string' && { holder: sub }),
+  };
 }
 
 type Scope = Pick<Grant, 'all' | 'read' | 'write'>;

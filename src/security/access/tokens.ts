@@ -5,8 +5,13 @@ import { decodeJwt } from 'jose/jwt/decode';
 import { LRUCache } from 'lru-cache';
 import { DqliteError, UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
-import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
+import { accessDeniedError, hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
+import {
+  type Grant,
+  hasExpired,
+  type Revocations,
+  TokenIdentity,
+} from '../../gateway/ports/grant.ts';
 import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import type { AccessDependencies } from './access.ts';
 import { checkClaims, grantOf, InvalidClaim } from './token-claims.ts';
@@ -29,10 +34,11 @@ interface Refusal {
   readonly isForged: boolean;
 }
 
-/** The values of --jwt-key-file and --jwt-audience. */
+/** The values of --jwt-key-file and --jwt-audience, and the cluster's revocations. */
 export interface TokenSettings {
   readonly paths: readonly string[];
   readonly audiences: readonly string[];
+  readonly revoked: Revocations;
 }
 
 /**
@@ -42,6 +48,7 @@ export interface TokenSettings {
 export class Tokens {
   readonly #paths: readonly string[];
   readonly #audiences: readonly string[];
+  readonly #revoked: Revocations;
   readonly #deps: AccessDependencies;
   readonly #watch: FileWatcher;
   /** Serializes reloads, so that a slow one cannot overwrite the result of a later one. */
@@ -61,12 +68,13 @@ export class Tokens {
   }
 
   private constructor(
-    { audiences, paths }: TokenSettings,
+    { audiences, paths, revoked }: TokenSettings,
     byFile: Map<string, TokenKeys>,
     deps: AccessDependencies,
   ) {
     this.#audiences = audiences;
     this.#paths = paths;
+    this.#revoked = revoked;
     this.#byFile = byFile;
     this.#keys = this.#allKeys();
     this.#deps = deps;
@@ -76,7 +84,7 @@ export class Tokens {
   /**
    * Verifies a token and returns the identity of its holder.
    * @param client the client's address
-   * @throws DqliteError `wrongToken`
+   * @throws DqliteError `wrongToken`, `tokenRevoked`
    */
   async logIn(token: string, client: string): Promise<Identity> {
     const { audit, lockout } = this.#deps;
@@ -86,6 +94,11 @@ export class Tokens {
       const error = DqliteError.of('wrongToken', found.reason);
       audit.record('refused', { name: '(unknown)', proof: 'token', client, reason: error.message });
       if (found.isForged) lockout.wrongPassword(client);
+      throw error;
+    }
+    if (found !== known && hasNoAccess(found)) {
+      const error = accessDeniedError(found);
+      audit.record('refused', { name: found.name, proof: 'token', client, reason: error.message });
       throw error;
     }
     lockout.recordLogin(client);
@@ -152,7 +165,7 @@ export class Tokens {
   #remember(token: string, grant: Grant): Identity {
     const isValid = (): boolean => this.#keys.has(grant.key) && !hasExpired(grant, Date.now());
     const tokenId = createHash('sha256').update(token).digest('base64url').slice(0, 22);
-    const identity = new TokenIdentity(grant, isValid, tokenId);
+    const identity = new TokenIdentity(grant, isValid, this.#revoked, tokenId);
     this.#checked.set(token, identity);
     return identity;
   }

@@ -1,7 +1,7 @@
 // The requests of `dqlited run --exclusive`. See src/protocol/leases.ts.
 
 import { DqliteError, WireError } from '../../base/errors.ts';
-import { checkCommitsPages, checkDatabase } from '../../gateway/ports/access.ts';
+import { checkCommitsPages } from '../../gateway/ports/access.ts';
 import { untilProvenLeader } from '../../gateway/requests/settings.ts';
 import type { Session } from '../../gateway/sessions/session.ts';
 import type { Steps } from '../../gateway/waiting/task.ts';
@@ -66,6 +66,8 @@ export function* renewLease(
   const claim = claimOf(server, session, request.id);
   if (claim?.cluster !== clusterName || claim.state === 'standby')
     return yield* respond(session, 'none');
+  // The holder reads from its own cache, so only the end of its lease can suspend it.
+  for (const database of claim.databases) session.checkWriter(database);
   server.leaseKeeper.renew(claim, isStopping);
   yield* respond(session, claim.state, claim);
 }
@@ -152,7 +154,8 @@ function claimOf(server: PageServer, { identity }: Session, id: string): StoredC
   return claim;
 }
 
-function checkClaim({ identity, shared }: Session, claim: Claim): void {
+function checkClaim(session: Session, claim: Claim): void {
+  const { identity, shared } = session;
   const { databases, durationMs, id, name } = claim;
   const isValid =
     isClaimId(id) &&
@@ -166,7 +169,7 @@ function checkClaim({ identity, shared }: Session, claim: Claim): void {
     if (database === '' || database === ':memory:') throw DqliteError.of('badDatabaseName');
     if (database.length > maxNameBytes) throw DqliteError.of('databaseNameTooLong');
     if (shared.machine.settings.isReserved(database)) throw DqliteError.of('reservedDatabaseName');
-    checkDatabase(identity, database);
+    session.checkWriter(database);
     checkCommitsPages(identity, database);
   }
 }

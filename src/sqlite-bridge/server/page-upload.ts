@@ -89,8 +89,8 @@ export class PageUpload {
   }
 
   #checkLimits(morePages: number): void {
-    const { head, store } = this.#database;
-    const { capacityOnDisk, limits } = store;
+    const { capacityOnDisk, head, store } = this.#database;
+    const { limits } = store;
     // If pages can spill, they only pile up in memory when the disk has no room for them.
     const noRoom = store.memory.deps.createSpillFile ? 'temporaryDiskFull' : 'memoryFull';
     const refusal =

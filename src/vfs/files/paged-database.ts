@@ -9,6 +9,7 @@ export type WriteRefusal =
   | 'transactionTooLarge'
   | 'tooLargeForMembers'
   | 'databaseFull'
+  | 'overMaxSize'
   | 'memoryFull'
   | 'temporaryDiskFull';
 

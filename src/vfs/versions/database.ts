@@ -42,6 +42,8 @@ export class Database implements PagedDatabase {
   schemaEpoch = 0;
   /** The transaction that holds SQLite's write lock. */
   writer: OpenWrite | undefined;
+  /** The `max-size` setting, in pages. A session sets it before each of its requests. */
+  maxPages: number | undefined;
   /**
    * Tracks the pinned versions, and the pages and page map nodes that only they still need. Both
    * kinds of object share one number space: a page is stored as its slot number, and a node as its
@@ -103,7 +105,17 @@ export class Database implements PagedDatabase {
   }
 
   get capacity(): PageCapacity {
-    return this.store.capacity;
+    return this.#withinMaxSize(this.store.capacity);
+  }
+
+  /** See `PageStore.capacityOnDisk`. */
+  get capacityOnDisk(): PageCapacity {
+    return this.#withinMaxSize(this.store.capacityOnDisk);
+  }
+
+  #withinMaxSize(capacity: PageCapacity): PageCapacity {
+    const { maxPages } = this;
+    return maxPages === undefined ? capacity : { ...capacity, maxPages };
   }
 
   /** The number of pinned versions. */

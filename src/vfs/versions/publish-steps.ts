@@ -26,6 +26,7 @@ export type PublishSteps = Generator<undefined, readonly SpeculativeTransaction[
  * If they started from an older version, they could undo other sessions' writes. In that case they
  * are only accepted if `isCompared` is true, meaning that the caller has checked that their pages
  * do not conflict with those writes.
+ * @param checkDrop may refuse transactions that drop the database
  * @throws SQLite's "database is locked" if they started from an older version and `isCompared` is
  * false
  */
@@ -33,6 +34,7 @@ export function* publishWritten(
   database: Database,
   { base, slabs, spill, transactions }: WrittenPages,
   isCompared = false,
+  checkDrop?: () => void,
 ): PublishSteps {
   const adoption = database.store.memory.adopt(slabs, spill);
   const published: SpeculativeTransaction[] = [];
@@ -41,6 +43,7 @@ export function* publishWritten(
     if (!isCompared && base !== database.headVersion) {
       throw DqliteError.fromSqlite(resultCode.busySnapshot, 'database is locked');
     }
+    if (transactions.some(({ deletion }) => deletion)) checkDrop?.();
     const changedPages = transactions.reduce((sum, { pages }) => sum + pages.length, 0);
     checkRoom(database, changedPages);
     for (const transaction of transactions) {

@@ -87,7 +87,7 @@ export class MemberCapabilities {
     if (this.#isStopped) return;
     this.#publishAt = 0;
     for (const member of this.#members.values())
-      if (!hasExtensions(member.report)) member.askAt = 0;
+      if (member.report?.limits !== true) member.askAt = 0;
     this.#poll();
   }
 
@@ -118,7 +118,7 @@ export class MemberCapabilities {
       this.#members.set(id, member);
       member.isUnconfirmed ||= isNewLeader;
       const isWanted =
-        this.#leads || !hasExtensions(member.report) || (acceptsDeltas && !member.acceptsDeltas);
+        this.#leads || member.report?.limits !== true || (acceptsDeltas && !member.acceptsDeltas);
       // Only a leader notices a restart, and not that of a spare.
       const isQuiet =
         this.#leads && role !== 'spare' && count !== undefined && count === member.settledCount;

@@ -6,7 +6,12 @@ import type {
   SubscriptionKind,
   Subscriptions,
 } from '../../../changes/live/subscriptions.ts';
-import { accessDeniedError, hasNoAccess, type Identity } from '../../../gateway/ports/access.ts';
+import {
+  accessDeniedError,
+  accessFor,
+  hasNoAccess,
+  refusalToRead,
+} from '../../../gateway/ports/access.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { certificateEndEvent } from '../../../security/tls/certificate-end.ts';
 import type { Exchange } from '../exchange.ts';
@@ -221,10 +226,14 @@ class HttpSubscription implements Stream, Subscription {
 
   #checkRights(): void {
     const { identity } = this.#exchange;
-    const { name, proof, rights } = identity;
-    if (rights === undefined || rights.rightTo(this.#name) !== undefined) return;
-    if (this.signal.aborted) return;
-    const error = refusalOf(identity, this.database);
+    const { name, proof } = identity;
+    const database = this.#name;
+    const access = this.#subscriptions.shared.machine.settings.accessOf(database);
+    const refusal = refusalToRead(identity, database, accessFor(identity, { database, access }));
+    if (refusal === undefined || this.signal.aborted) return;
+    const error = hasNoAccess(identity)
+      ? new HttpError(401, 'LOGIN_NEEDED', accessDeniedError(identity).message)
+      : failureOf(refusal);
     const details = { reason: error.message };
     const { client } = this;
     this.#subscriptions.shared.onAudit?.({ event: 'refused', name, proof, client, details });
@@ -244,12 +253,6 @@ function certificateEnded(): HttpError {
   const message =
     'the certificate of this connection has expired, or its CA is no longer trusted: subscribe again with a valid one';
   return new HttpError(401, 'CERTIFICATE_ENDED', message);
-}
-
-function refusalOf(identity: Identity, database: string): HttpError {
-  if (hasNoAccess(identity))
-    return new HttpError(401, 'LOGIN_NEEDED', accessDeniedError(identity).message);
-  return failureOf(DqliteError.refusal('mayNotOpen', identity.name, database));
 }
 
 function stopping(): HttpError {

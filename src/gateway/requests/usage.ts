@@ -1,0 +1,100 @@
+import { DqliteError } from '../../base/errors.ts';
+import { pageBytes } from '../../protocol/commands.ts';
+import type { DatabaseUsage, UsagePage, UsageQuery } from '../../protocol/database-usage.ts';
+import { textOfName } from '../../protocol/kinds.ts';
+import type { RequestOf } from '../../protocol/requests.ts';
+import { peekAt } from '../../replica/freed-pages.ts';
+import type { Replica } from '../../replica/replica.ts';
+import { countTables } from '../../vfs/count-tables.ts';
+import { manages, sees } from '../ports/access.ts';
+import type { Session } from '../sessions/session.ts';
+import type { Shared } from '../sessions/shared.ts';
+import type { Steps } from '../waiting/task.ts';
+import { sliceMs } from './execute.ts';
+import { untilProvenLeader } from './settings.ts';
+
+const defaultPageSize = 100;
+const maxPageSize = 1000;
+
+/** The value by which each order ranks a database. Names break ties. */
+const ranks: Record<Required<UsageQuery>['sort'] & {}, (of: Replica, shared: Shared) => number> = {
+  name: () => 0,
+  size: ({ database }) => database.committedPageCount,
+  activity: (replica, shared) => shared.activityOf(replica),
+  written: ({ lastWriteMs }) => lastWriteMs,
+};
+
+/** Responds with a page of the databases that the client may see. */
+export function* usage(session: Session, request: RequestOf<'usage'>): Steps {
+  if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
+  const query = parseQuery(request.query);
+  const { cursor, limit = defaultPageSize, prefix = '', sort = 'name' } = query;
+  const search = query.search?.toLowerCase() ?? '';
+  yield* untilProvenLeader(session);
+  const { identity, shared } = session;
+  const found = [];
+  for (const [exactName, replica] of shared.machine.visibleReplicas()) {
+    const name = textOfName(exactName);
+    const matches =
+      name === (query.name ?? name) &&
+      name.startsWith(prefix) &&
+      name.toLowerCase().includes(search);
+    if (matches && replica.replicated && sees(identity, name))
+      found.push({ name, replica, rank: ranks[sort](replica, shared) });
+  }
+  found.sort((a, b) => b.rank - a.rank || (a.name < b.name ? -1 : 1));
+  // In the order of names, a cursor is the last name, so that creating or dropping a database moves
+  // no other between pages. Ranks change all the time anyway, so there it is a position.
+  const isByName = sort === 'name';
+  const start = isByName
+    ? found.findLastIndex(({ name }) => name <= (cursor ?? '')) + 1
+    : Number(cursor ?? 0);
+  const databases = [];
+  let pauseAt = shared.clock.now() + sliceMs;
+  for (const { name, replica } of found.slice(start, start + limit)) {
+    if (shared.clock.now() > pauseAt) {
+      yield* session.yieldToOthers('notLeader');
+      pauseAt = shared.clock.now() + sliceMs;
+    }
+    if (replica.replicated) databases.push(usageOf(session, name, replica));
+  }
+  const end = start + limit;
+  const next = end >= found.length ? null : String(isByName ? found[end - 1]?.name : end);
+  const page: UsagePage = { databases, total: found.length, next };
+  session.reply({ kind: 'report', format: 0n, report: JSON.stringify(page) });
+}
+
+function usageOf({ identity, shared }: Session, name: string, replica: Replica): DatabaseUsage {
+  const { database, lastWriteMs } = replica;
+  const { access, maxBytes } = shared.machine.settings.of(database.name);
+  return {
+    name,
+    sizeBytes: database.committedPageCount * pageBytes,
+    maxSizeBytes: maxBytes ?? null,
+    access,
+    tables: countTables((page) => peekAt(database, page, database.committed)),
+    lastWrite: lastWriteMs === 0 ? null : new Date(lastWriteMs).toISOString(),
+    ...shared.useOf(replica),
+    activity: shared.activityOf(replica),
+    mayManage: manages(identity, database.name),
+  };
+}
+
+/** @throws DqliteError `badUsageQuery` */
+function parseQuery(text: string): UsageQuery {
+  const refusal = (problem: string): DqliteError => DqliteError.of('badUsageQuery', problem);
+  let query: UsageQuery;
+  try {
+    query = { ...JSON.parse(text) };
+  } catch {
+    throw refusal('it is not JSON');
+  }
+  const { cursor = '0', limit = 1, name = '', prefix = '', search = '', sort = 'name' } = query;
+  if (![cursor, name, prefix, search, sort].every((field) => typeof field === 'string'))
+    throw refusal('every field except limit is a string');
+  if (!Object.hasOwn(ranks, sort)) throw refusal(`sort is ${Object.keys(ranks).join(' or ')}`);
+  if (!Number.isInteger(limit) || limit < 1 || limit > maxPageSize)
+    throw refusal(`limit is a whole number from 1 to ${maxPageSize}`);
+  if (sort !== 'name' && !/^\d+$/.test(cursor)) throw refusal('the cursor is of another order');
+  return query;
+}
