@@ -147,6 +147,6 @@ export function sqlThreadCreator(
  * Returns the buffer to transfer. Nothing else references it, because the main thread copied the
  * values for this job.
  */
-function valuesOf({ values }: Job): ArrayBuffer {
+function valuesOf({ values }: Pick<Job, 'values'>): ArrayBuffer {
   return values.buffer as ArrayBuffer;
 }

@@ -43,7 +43,9 @@ export function excessIn(sql: Uint8Array): string | undefined {
 /** Returns true if the statement at `offset` is longer than `limitBytes`. */
 export function isLongerThan(sql: Uint8Array, offset: number, limitBytes: number): boolean {
   const end = offset + limitBytes;
-  return sql.length > end && endOfStatement(sql.subarray(0, end), offset) === undefined;
+  if (sql.length <= end) return false;
+  const start = sql.subarray(offset, end);
+  return !start.includes(0x3b) || endOfStatement(start) === undefined;
 }
 
 const keys = new WeakMap<Uint8Array, string>();

@@ -16,7 +16,13 @@ const credit = 'UPDATE accounts SET n = n + 10 WHERE id = 2';
 const balances = 'SELECT n FROM accounts';
 
 async function open(options = {}) {
-  const limits = { busyTimeoutMs: 0, idleTransactionTimeoutMs: 1000, ...options.limits };
+  // With `maxCopiedPages`, a long read takes its transaction along if that has written.
+  const limits = {
+    busyTimeoutMs: 0,
+    idleTransactionTimeoutMs: 1000,
+    maxCopiedPages: 0,
+    ...options.limits,
+  };
   const harness = new Harness({ moving: 'long', ...options, limits });
   const [a, b] = [await harness.open(), await harness.open()];
   await b.exec(`CREATE TABLE accounts (id INTEGER PRIMARY KEY, n); INSERT INTO accounts VALUES (1, 100), (2, 100);

@@ -6,7 +6,7 @@ import { SqliteConnection } from '../../src/sql/connection.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { warmBytes } from '../../src/sql/thread/warm-connections.ts';
-import { DatabaseView } from '../../src/vfs/versions/database-view.ts';
+import { DatabaseView, maxSmallPages } from '../../src/vfs/versions/database-view.ts';
 import { GivenIdentity } from '../support/identities.ts';
 import { request } from '../support/wire.ts';
 import { Harness, type HarnessOptions, show } from './harness.ts';
@@ -194,3 +194,15 @@ t.test(
     t.equal(await movesFor(1), 0);
   },
 );
+
+t.test('a small write hands no slab of page memory to the main thread', async (t) => {
+  const { a, harness } = await open(t);
+  const { frames } = harness.store.memory;
+  const adopted = t.capture(frames, 'adopt', frames.adopt);
+  for (let i = 0; i < 20; i++) await a.exec(insert, i);
+  t.equal(adopted().length, 0);
+  await a.exec(insert, 'x'.repeat((maxSmallPages + 1) * 4096));
+  t.equal(adopted().length, 1);
+  t.equal(await a.query(count), '21');
+  t.equal(await a.query('PRAGMA integrity_check'), 'ok');
+});

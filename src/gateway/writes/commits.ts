@@ -84,8 +84,11 @@ export class Commits {
    * `WriteAccess.publish`.
    */
   *publish(steps: PublishSteps, written?: WrittenPages): Steps {
-    for (const [i, transaction] of (yield* this.#deps.writeAccess.publish(steps)).entries())
-      this.propose(transaction, written?.transactions[i]?.command);
+    for (const [i, transaction] of (yield* this.#deps.writeAccess.publish(steps)).entries()) {
+      const { command, contents } = written?.transactions[i] ?? {};
+      // A small transaction may share a log entry, like one from the main thread.
+      this.propose(transaction, command, !(contents instanceof Uint8Array));
+    }
   }
 
   /**

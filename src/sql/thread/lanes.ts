@@ -14,6 +14,7 @@ export class Lanes {
   /** Runs the jobs without a lane. */
   readonly #common: StatementRunner;
   #current: StatementRunner;
+  #stop: Int32Array = new Int32Array(1);
   /** The runner of the last lane that has closed, for the next one. */
   #spare: StatementRunner | undefined;
 
@@ -38,7 +39,8 @@ export class Lanes {
       this.#spare.close();
     } else {
       this.#current = this.#runnerOf(message.job.lane);
-      this.#current.run(message.job);
+      this.#stop = message.stop ?? this.#stop;
+      this.#current.run(Object.assign(message.job, { stop: this.#stop }));
     }
   }
 

@@ -171,7 +171,12 @@ export interface StepsRan extends LastStep {
 
 /** A message from the main thread to an SQL thread, which runs one job at a time. */
 export type ToSqlThread =
-  | { readonly type: 'run'; readonly job: Job }
+  /** Only a thread's first job has `stop`, because sharing memory takes longer than a small job. */
+  | {
+      readonly type: 'run';
+      readonly job: Omit<Job, 'stop'>;
+      readonly stop?: Int32Array | undefined;
+    }
   /**
    * Tells the thread that the client has read one batch of rows. It is also sent to wake a paused
    * read after `Job.stop` has been set.

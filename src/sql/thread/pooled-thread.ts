@@ -68,6 +68,8 @@ export class PooledThread {
   usedSlabs = 0;
   /** How many changes to page memory have been sent to the thread. */
   seenSlabs = 0;
+  /** See `Job.stop`. */
+  readonly stop = new Int32Array(new SharedArrayBuffer(4));
   idle: Timer | undefined;
   readonly handle: SqlThread;
   readonly slice: SlicedThread;

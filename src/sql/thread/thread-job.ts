@@ -27,8 +27,7 @@ export class ThreadJob implements ThreadStatement {
   stoppedBy: ErrorName | undefined;
   /** Set by the pool if the statement was short the last time it ran. */
   isShort = false;
-  /** Shared with the thread. Setting it to 1 interrupts the statement. */
-  readonly stop = new Int32Array(new SharedArrayBuffer(4));
+  #isInterrupted = false;
   readonly #pool: JobCalls;
   readonly #messages: FromSqlThread[] = [];
   #wait: PendingWait | undefined;
@@ -97,16 +96,16 @@ export class ThreadJob implements ThreadStatement {
   }
 
   interrupt(reason?: ErrorName): void {
-    if (!this.#running || this.stop[0] === 1) return;
+    if (!this.#running || this.#isInterrupted) return;
     this.stoppedBy = reason;
-    Atomics.store(this.stop, 0, 1);
+    this.#isInterrupted = true;
     this.#pool.stop();
   }
 
   next(statement: LongStatement): void {
     assertSession(!this.unfinished, 'a statement never gets the messages of the one before');
     this.#pin(statement);
-    Atomics.store(this.stop, 0, 0);
+    this.#isInterrupted = false;
     this.stoppedBy = undefined;
     this.#running = true;
     this.#pool.run(statement);

@@ -446,9 +446,11 @@ export class ThreadPool implements SqlThreads {
     } = next;
     const thread = this.#threadOf(job);
     if (thread === undefined) return;
+    const stop = thread.statement === undefined ? thread.stop : undefined;
+    Atomics.store(thread.stop, 0, 0);
     thread.statement = next;
     job.beganAt = this.#deps.clock.now();
-    const { id, stop } = job;
+    const { id } = job;
     const named = { number: this.#numberOf(database), name: database.name };
     const mayWrite = next.kind === 'write' || next.transaction !== undefined;
     const wasShort = this.#texts.wasShort(next);
@@ -457,9 +459,9 @@ export class ThreadPool implements SqlThreads {
     const shared = database.shared(version);
     const lane = this.#laneOf(job);
     const place = lane && { lane: lane.number, keepsConnection: lane.owner === session };
-    const whole = { ...statement, ...place, id, stop, changes, database: named, version: shared };
+    const whole = { ...statement, ...place, id, changes, database: named, version: shared };
     this.#slices.begin(thread.slice, { client, locks: mayWrite || holdsLock, wasShort });
-    thread.handle.post({ type: 'run', job: whole });
+    thread.handle.post({ type: 'run', job: whole, stop });
   }
 
   #threadOf(job: ThreadJob): PooledThread | undefined {
@@ -614,7 +616,6 @@ export class ThreadPool implements SqlThreads {
     this.#started(thread);
   }
 
-  /** Interrupts a job whose `stop` word has been set. */
   #stop(job: ThreadJob): void {
     if (this.#queue.delete(job)) {
       this.#rollBack(job);
@@ -623,7 +624,10 @@ export class ThreadPool implements SqlThreads {
       return;
     }
     const thread = this.#threadOf(job);
-    if (thread !== undefined) this.#slices.release(thread.slice);
+    if (thread !== undefined) {
+      Atomics.store(thread.stop, 0, 1);
+      this.#slices.release(thread.slice);
+    }
     // A running statement polls `job.stop`, but a read that is waiting for its client has to be
     // woken up.
     thread?.handle.post({ type: 'more', id: job.id });

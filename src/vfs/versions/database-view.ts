@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Annotation } from '../../protocol/annotation.ts';
-import { encodeFrames } from '../../protocol/commands.ts';
+import { encodeFrames, pageBytes } from '../../protocol/commands.ts';
 import type { Spill } from '../backing/transaction-source.ts';
 import type {
   OpenWrite,
@@ -15,6 +15,12 @@ import { TransactionBuffer, type WrittenLocations } from '../pool/transaction-bu
 import { CapturedTransaction } from './captured-transaction.ts';
 import { slotOf, type Tree } from './page-map.ts';
 import { Version } from './version.ts';
+
+/**
+ * Transactions of up to this many pages go to the main thread as copies. Handing over a whole slab
+ * for each would make both threads spend most of their time on collecting garbage.
+ */
+export const maxSmallPages = 64;
 
 /**
  * A version in a form that can be sent to another thread. The sender keeps it pinned until that
@@ -38,7 +44,7 @@ export interface UncommittedPages {
 
 /**
  * The transactions that an SQL thread has committed, ready to be published as versions of the
- * database. All their memory is shared.
+ * database.
  */
 export interface WrittenPages {
   /** The slabs that hold the pages. */
@@ -52,12 +58,14 @@ export interface WrittenPages {
   readonly spill?: Spill | undefined;
 }
 
-export interface WrittenTransaction extends WrittenLocations {
+export interface WrittenTransaction {
+  /** The contents of `pages`, or where they are in the slabs and the spill file. */
+  readonly contents: Uint8Array | WrittenLocations;
   readonly pages: Int32Array;
   readonly pageCount: number;
   /**
-   * The Raft command that replicates the transaction. Undefined if the transaction is split into
-   * several log entries, which are encoded one at a time later.
+   * The Raft command that replicates the transaction. Undefined if the transaction is small, or
+   * is split into several log entries, which are encoded one at a time later.
    */
   readonly command: Uint8Array | undefined;
   readonly deletion: boolean;
@@ -65,7 +73,7 @@ export interface WrittenTransaction extends WrittenLocations {
 }
 
 /** A transaction whose pages are still in its thread's memory. */
-interface OwnTransaction extends Omit<WrittenTransaction, keyof WrittenLocations> {
+interface OwnTransaction extends Omit<WrittenTransaction, 'contents'> {
   readonly slots: readonly number[];
 }
 
@@ -218,12 +226,22 @@ export class DatabaseView implements PagedDatabase {
       return undefined;
     }
     const { spills } = memory;
+    const isSmall = !spills && written.every(({ slots }) => slots.length <= maxSmallPages);
     const transactions = written.map(({ slots, ...rest }) => ({
       ...rest,
-      ...memory.locationsOf(slots),
+      contents: isSmall ? this.#takeCopy(slots) : memory.locationsOf(slots),
     }));
-    const base = this.#base;
-    return { slabs: memory.handOver(), transactions, base, spills };
+    return { slabs: isSmall ? [] : memory.handOver(), transactions, base: this.#base, spills };
+  }
+
+  #takeCopy(slots: readonly number[]): Uint8Array {
+    const { memory } = this.store;
+    const copy = new Uint8Array(slots.length * pageBytes);
+    for (const [at, slot] of slots.entries()) {
+      copy.set(memory.page(slot), at * pageBytes);
+      memory.free(slot);
+    }
+    return copy;
   }
 
   /** Discards the written pages. */
@@ -247,14 +265,15 @@ export class DatabaseView implements PagedDatabase {
     const own = { numbers, slots: [...slots.values()] };
     const transaction = new CapturedTransaction(this, before, version, own);
     const isWhole = !this.#capacity.takesParts || numbers.length <= this.store.limits.entryPages;
-    if (isWhole) this.store.memory.gather(own.slots);
+    const encodes = isWhole && numbers.length > maxSmallPages;
+    if (encodes) this.store.memory.gather(own.slots);
     this.#written.push({
       pages: Int32Array.from(numbers),
       slots: own.slots,
       pageCount,
       // Encode the Raft command on this thread, so that the main thread does not have to copy the
       // pages.
-      command: isWhole ? encodeFrames(this.name, transaction.pages, sharedBytes) : undefined,
+      command: encodes ? encodeFrames(this.name, transaction.pages, sharedBytes) : undefined,
       deletion,
       annotation,
     });

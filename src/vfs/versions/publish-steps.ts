@@ -1,4 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
+import { pageBytes } from '../../protocol/commands.ts';
 import type { CheckpointSource } from '../backing/checkpoint-source.ts';
 import { slotsPerGroup } from '../backing/slot-table.ts';
 import type { CheckpointedDatabase } from '../checkpoint/checkpoint-port.ts';
@@ -47,13 +48,16 @@ export function* publishWritten(
     const changedPages = transactions.reduce((sum, { pages }) => sum + pages.length, 0);
     checkRoom(database, changedPages);
     for (const transaction of transactions) {
-      const { deletion, pageCount, pages, annotation } = transaction;
+      const { contents, deletion, pageCount, pages, annotation } = transaction;
       draft = database.draft();
       for (let at = 0; at < pages.length; at++) {
         // Yield periodically to let other work run, but not once one of the transactions has been
         // published. A published transaction must be proposed to Raft in the same event loop turn.
         if (at > 0 && at % pagesPerStep === 0 && published.length === 0) yield undefined;
-        draft.put(pages[at] ?? 0, adoption.take(transaction, at));
+        const number = pages[at] ?? 0;
+        if ('frames' in contents) draft.put(number, adoption.take(contents, at));
+        else
+          draft.copy({ number, content: contents.subarray(at * pageBytes, (at + 1) * pageBytes) });
       }
       if (deletion) database.schemaEpoch++;
       published.push(database.publishDraft(draft, pageCount, annotation));
