@@ -23,9 +23,8 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/gateway/execution/deferred-transaction.ts',
     patches: [
       {
-        find: '  if (snapshot === undefined || snapshot === head) return;\n',
-        replace:
-          '  if (snapshot === undefined || snapshot === head) return;\n  transaction.replay.dropChecks();\n',
+        find: 'if (yield* movesToHead(',
+        replace: 'transaction.replay.dropChecks();\n  if (yield* movesToHead(',
       },
     ],
     why: 'write skew: a plain BEGIN writes although what it has read has changed',
