@@ -107,3 +107,22 @@ t.test('so does a concurrent transaction that is replayed at its commit', async 
   t.match(await a.exec('COMMIT'), /^result/);
   t.equal(await b.query('SELECT n FROM t'), `${seen} 2`);
 });
+
+t.test('validating a plain BEGIN never calls a non-deterministic function again', async (t) => {
+  const { a, b } = await open('long');
+  await a.exec('CREATE TABLE t (n); INSERT INTO t VALUES (1); CREATE TABLE u (n)');
+  for (const [read, change, outcome] of [
+    ['SELECT ticket(), twice(n) FROM t', 'INSERT INTO u VALUES (1)', /^result/],
+    ['SELECT ticket() FROM t', 'INSERT INTO t VALUES (2)', /^failure 517/],
+    // These are more calls than the server records.
+    [`${counting(1000)} SELECT min(ticket()) > 0 FROM c, t`, 'DELETE FROM u', /^failure 517/],
+  ] as const) {
+    await a.exec('BEGIN');
+    t.notMatch(await a.query(read), /^failure/);
+    await b.exec(change);
+    const before = tickets;
+    t.match(await a.exec('INSERT INTO u VALUES (0)'), outcome, read);
+    t.equal(tickets, before);
+    t.match(await a.exec('COMMIT'), /^result/);
+  }
+});
