@@ -18,8 +18,9 @@ const overheadBytes = 1024;
 const maxStatementShare = 1 / 8;
 
 /**
- * A cache that is smaller than this keeps every statement. A larger one keeps only those that have
- * been compiled before, or SQL with inlined values would fill the memory and never be used again.
+ * A cache that is smaller than this keeps every statement, while half of the total is free. Otherwise
+ * it keeps only those that its connection has compiled before, or SQL that is never used again would
+ * fill the memory, and make garbage of what it evicts.
  */
 const freeBytes = 64 * 1024;
 
@@ -38,6 +39,7 @@ export class StatementCaches {
   readonly #entries: LRUCache<Entry, Entry>;
   /** Hashes of the SQL that was compiled but not kept, as many as there is room for statements. */
   readonly #missed: LRUCache<number, true>;
+  #lastId = 0;
 
   /** @param maxBytes 0 disables the caches */
   constructor(maxBytes: number) {
@@ -61,9 +63,18 @@ export class StatementCaches {
     return this.#entries.size;
   }
 
-  /** Returns true if this SQL has been compiled recently, and notes that it is compiled now. */
-  isRepeated(text: string): boolean {
-    let hash = 0;
+  get isHalfFree(): boolean {
+    return 2 * this.#entries.calculatedSize < this.#entries.maxSize;
+  }
+
+  /** Returns a number that tells one cache from the others. */
+  newId(): number {
+    return ++this.#lastId;
+  }
+
+  /** Returns true if a cache has recently missed this SQL, and notes that it misses it now. */
+  isRepeated(cacheId: number, text: string): boolean {
+    let hash = Math.imul(cacheId, 0x9e3779b1);
     for (let at = 0; at < text.length; at++)
       hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
     if (this.#missed.has(hash)) return true;
@@ -92,6 +103,7 @@ export class StatementCaches {
  */
 export class StatementCache {
   readonly #caches: StatementCaches;
+  readonly #id: number;
   readonly #entries = new Map<string, Entry>();
   #bytes = 0;
   /** The cached statement that is in use by the current request. */
@@ -100,6 +112,7 @@ export class StatementCache {
 
   constructor(caches: StatementCaches) {
     this.#caches = caches;
+    this.#id = caches.newId();
   }
 
   /**
@@ -155,7 +168,8 @@ export class StatementCache {
   #keep(text: string, statement: Statement): boolean {
     // The caller may have compiled a second copy of a statement that is already cached.
     if (this.#closed || this.#entries.has(text) || !isKeptKind(text)) return false;
-    if (this.#bytes >= freeBytes && !this.#caches.isRepeated(text)) return false;
+    const isFree = this.#bytes < freeBytes && this.#caches.isHalfFree;
+    if (!isFree && !this.#caches.isRepeated(this.#id, text)) return false;
     // The SQL is held as the key, and again as `Statement.sql`.
     const bytes = statement.memoryBytes + 2 * text.length + overheadBytes;
     const entry = { cache: this, text, statement, bytes };

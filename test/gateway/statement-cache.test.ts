@@ -145,7 +145,7 @@ t.test('all sessions share one limit, and idle ones give way', async (t) => {
   for (let i = 0; i < 40; i++) {
     const client = await harness.open();
     clients.push(client);
-    await client.query('SELECT 1');
+    for (const _ of [1, 2]) await client.query('SELECT 1');
     await busy.query('SELECT 2');
   }
   t.ok(statementCaches.count > 8 && statementCaches.count < 30, `${statementCaches.count} cached`);
@@ -169,12 +169,12 @@ t.test('a query continues after its statement has been evicted', async (t) => {
   t.equal((await reader.query(many)).split(' ').length, 50_000);
   reader.stalled = true;
   reader.send(request.querySql(many));
-  for (let i = 0; i < 50; i++) await other.query(`SELECT ${i}`);
+  for (let i = 0; i < 100; i++) await other.query(`SELECT ${i >> 1}`);
   reader.drain();
   const rows = (await reader.rows()).split(' ');
   t.equal(rows.length, 50_000);
-  await reader.query(many);
-  t.equal(compiled.filter((sql) => sql === many).length, 1, 'it was cached again');
+  t.equal((await reader.query(many)).split(' ').length, 50_000);
+  t.equal(compiled.filter((sql) => sql === many).length, 2, 'it had been evicted');
 });
 
 t.test('with a limit of 0 no statement is cached', async (t) => {
