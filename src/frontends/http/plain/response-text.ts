@@ -23,6 +23,7 @@ export interface ResultTarget extends RowTarget {
 export interface Mark {
   readonly pieces: number;
   readonly tail: string;
+  readonly newline: string;
 }
 
 /** Buffers the results of several statements, as bytes outside the JavaScript heap or on disk. */
@@ -32,6 +33,8 @@ export class HeldText implements ResultTarget {
   readonly #pieces: (Buffer | Text)[] = [];
   /** The text written after the last of `#pieces`. */
   #tail = '';
+  /** The newline that follows the tail, if any. Cutting it off would make V8 copy the whole tail. */
+  #newline = '';
   #startOfResult = this.mark;
 
   constructor(size: ResponseSize) {
@@ -39,13 +42,14 @@ export class HeldText implements ResultTarget {
   }
 
   get mark(): Mark {
-    return { pieces: this.#pieces.length, tail: this.#tail };
+    return { pieces: this.#pieces.length, tail: this.#tail, newline: this.#newline };
   }
 
   /** Discards everything written after the mark. */
-  rewind({ pieces, tail }: Mark): void {
+  rewind({ newline, pieces, tail }: Mark): void {
     this.#pieces.length = pieces;
     this.#tail = tail;
+    this.#newline = newline;
   }
 
   /**
@@ -53,25 +57,26 @@ export class HeldText implements ResultTarget {
    * @param separator replaces the newline that ends the previous result
    */
   beginResult(separator: string): void {
-    this.#tail = (this.#tail.endsWith('\n') ? this.#tail.slice(0, -1) : this.#tail) + separator;
+    this.#newline = '';
+    this.#append(separator);
     this.#startOfResult = this.mark;
   }
 
   /** Returns the whole response, with `closing` in place of its final newline. */
   end(closing: string): Text {
-    this.beginResult(closing);
+    this.#tail += closing;
     return this.#pieces.length === 0 ? this.#tail : this.#all();
   }
 
   /** @throws HttpError if the response grows too large */
   async write(text: string): Promise<void> {
-    if (text === byteOrderMark && this.#tail !== '') return;
+    if (text === byteOrderMark && this.#tail.length + this.#newline.length > 0) return;
     this.#size.add(text.length);
     if (text !== '' && this.#tail.length > pieceLength) {
       this.#pieces.push((await this.#size.spool(this.#tail)) ?? Buffer.from(this.#tail));
       this.#tail = '';
     }
-    this.#tail += text;
+    this.#append(text);
     const pause = yieldIfSliceExpired(writeWork + text.length);
     if (pause !== undefined) await pause;
   }
@@ -83,6 +88,13 @@ export class HeldText implements ResultTarget {
   restart(): boolean {
     this.rewind(this.#startOfResult);
     return true;
+  }
+
+  #append(text: string): void {
+    if (text === '') return;
+    const endsLine = text.endsWith('\n');
+    this.#tail += this.#newline + (endsLine ? text.slice(0, -1) : text);
+    this.#newline = endsLine ? '\n' : '';
   }
 
   *#all(): Generator<string> {
