@@ -2,9 +2,17 @@
 
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
+import { noNames } from '../../src/frontends/forwarding/bound-statement.ts';
+import { ClientSession } from '../../src/frontends/forwarding/client-session.ts';
+import { ForeignKeyRequests } from '../../src/frontends/forwarding/foreign-key-requests.ts';
+import { LocalLink } from '../../src/frontends/forwarding/local-link.ts';
+import { runSteps } from '../../src/frontends/forwarding/run-steps.ts';
+import type { Sessions } from '../../src/frontends/forwarding/sessions.ts';
+import { noReader, WireSession } from '../../src/frontends/forwarding/wire-session.ts';
+import { anybody } from '../../src/gateway/ports/access.ts';
 import { BatchWriter } from '../../src/protocol/batch.ts';
 import { openFlag } from '../../src/protocol/open-flags.ts';
-import { encodeParameters } from '../../src/protocol/parameters.ts';
+import { encodeParameters, noParameters } from '../../src/protocol/parameters.ts';
 import { type Request, requests } from '../../src/protocol/requests.ts';
 import type { Value } from '../../src/protocol/values.ts';
 import { Writer } from '../../src/protocol/words.ts';
@@ -205,4 +213,39 @@ t.test('a batch that refers to bytes that it lacks closes the connection', async
     await harness.settle();
     t.ok(client.closed);
   }
+});
+
+t.test('a step that a front end skips has no effect, even if it was sent ahead', async (t) => {
+  const { client, harness } = await opened({ moving: 'none' });
+  const leader = {
+    take: () =>
+      WireSession.open((user) => new LocalLink(harness.gateway, '', anybody, user), 'test.db'),
+    takeIdle: () => undefined,
+    isOutdated: () => false,
+    giveBack: (_target: unknown, session: WireSession) => session.close(),
+  };
+  const foreignKeyRequests = new ForeignKeyRequests();
+  const sessions = { leader, follower: {}, foreignKeyRequests, maxStatementBytes: 1000 };
+  const session = new ClientSession(sessions as unknown as Sessions, {
+    database: 'test.db',
+    identity: anybody,
+  });
+  const [kept, skipped] = [1, 2].map((n) => `INSERT INTO log VALUES (${n})`);
+  const texts = ['BEGIN', kept, 'SELECT 1', skipped, kept, 'COMMIT'];
+  const rejecting = { ...noReader, take: () => Promise.reject(new Error('no memory')) };
+  const running = runSteps(session, {
+    count: texts.length,
+    async run(step) {
+      const sql = texts[step] ?? '';
+      if (step === 2) await t.rejects(session.run(sql, noParameters, rejecting), /no memory/);
+      else if (sql !== skipped) await session.run(sql, noParameters, noReader);
+    },
+    rewind: () => true,
+    forecast: {
+      statementAt: (step) => ({ sql: texts[step] ?? '', values: [], named: noNames }),
+      roomBytes: () => 2 ** 30,
+    },
+  });
+  await Promise.all([running, harness.advance(100)]);
+  t.match(await runAlone(client, { sql: 'SELECT n FROM log' }), /^1 1 \[/);
 });

@@ -8,6 +8,9 @@ import { aborted, HttpError } from './http-error.ts';
 import type { Spool } from './spool.ts';
 import { SpooledTexts } from './spooled-texts.ts';
 
+/** See `HeldMemory.roomBytes`. */
+const safeShare = 7 / 8;
+
 /**
  * Accounts for the memory held by one request or stream, which counts against
  * `--max-client-memory`.
@@ -45,6 +48,15 @@ export class HeldMemory implements MemoryHolder {
     if (!this.#all.isScarce || this.#spool === undefined) return undefined;
     this.#spooled ??= new SpooledTexts(this.#spool);
     return this.#spooled;
+  }
+
+  /**
+   * How much more this holder can take without coming near the limit, where the rows that wait in its
+   * session could get it evicted. With pacing, others make room.
+   */
+  get roomBytes(): number {
+    const { heldBytes, isPaced, limitBytes } = this.#all;
+    return limitBytes * safeShare - (isPaced ? this.#bytes : heldBytes);
   }
 
   /** Sets `upload`. See `ClientMemory.upload`. */

@@ -14,7 +14,7 @@ import { sendRan } from './run.ts';
  * How long a batch runs before it yields to other sessions. It is shorter than a script's slice,
  * because the HTTP server formats the results in the same turn of the event loop.
  */
-const sliceMs = 2;
+const sliceMs = 1;
 
 /**
  * Runs steps in order, until one fails or the response has grown beyond `maxBytes`. The last step

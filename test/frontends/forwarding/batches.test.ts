@@ -10,6 +10,7 @@ import { daemonFor } from '../../support/daemon.ts';
 import { ask, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
 import { HranaSocket } from '../../support/web-client.ts';
 
 const rounds = numberSetting('BATCHES', { short: 3, full: 5, nightly: 200 });
@@ -257,4 +258,39 @@ t.test('a step that meets a limit fails alone, and its dependents do not run', a
       t.match(outcomes.at(-1), [[[{ value: '0,1,3' }]]]);
     }
   }
+});
+
+t.test('a batch gets as far as the memory for clients allows', async (t) => {
+  const flags = ['--max-client-memory', '8MiB', '--max-message-size', '8MiB'];
+  const { address } = await daemonFor(t, flags);
+  const place = `${address}/${await newDatabase(address)}`;
+  const pairs = inserts(300).flatMap((insert, i) => [
+    stepOf(bare('SELECT zeroblob(40000)')),
+    stepOf(insert, ok(2 * i + 1)),
+  ]);
+  const steps = [stepOf(bare('BEGIN IMMEDIATE')), ...pairs, stepOf(bare('COMMIT'))];
+  const outcomes = (await libsqlBatches.pipeline?.(place, steps)) ?? [];
+  const failed = outcomes.findIndex((one) => typeof one === 'string');
+  t.match(outcomes.slice(failed, failed + 2), [/--max-client-memory/, null]);
+  t.ok(failed > 250, `step ${failed} failed`);
+});
+
+t.test('a batch that loses its leader halfway runs again as a whole', async (t) => {
+  const name = await newDatabase();
+  const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
+  const logged = Array.from({ length: 1000 }, () => bare('INSERT INTO log VALUES (1)'));
+  const slow = bare(`${endless} SELECT count(*) FROM (SELECT x FROM c LIMIT 5e6)`);
+  const all = [...logged, slow, ...logged, bare('SELECT count(*) FROM log')];
+  const running = atomicBatches.libSQL?.(name, all);
+  await until(
+    async () => {
+      const sessions = await (await fetch(`http://${leader}/api/sessions`)).json();
+      return sessions.some(
+        (one: Json) => one.database === name && one.waitsFor === 'an SQL thread',
+      );
+    },
+    () => 'the batch has reached its slow step',
+  );
+  await cluster.at(leader).process.kill();
+  t.strictSame((await running).at(-1), [['2000']]);
 });

@@ -47,5 +47,8 @@ t.test(
     const { rows } = await database.run('DELETE FROM n WHERE id = 1 RETURNING v');
     t.strictSame(rows, [{ v: 'a1' }]);
     t.strictSame(await database.query('SELECT v FROM n'), [{ v: 'b1' }]);
+    const results = await database.batch([sql`UPDATE n SET v = ${'c'}`, 'SELECT v FROM n']);
+    t.strictSame(results, [[], [{ v: 'c' }]]);
+    t.strictSame(await database.batch(['SELECT 1 AS a']), [[{ a: 1 }]]);
   },
 );

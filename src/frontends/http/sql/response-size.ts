@@ -36,7 +36,8 @@ export class ResponseSize {
 
   /** How much the response may still grow. */
   get roomBytes(): number {
-    return this.#refusal === undefined ? Math.max(0, this.#limitBytes - this.#bytes) : 0;
+    if (this.#refusal !== undefined) return 0;
+    return Math.max(0, Math.min(this.#limitBytes - this.#bytes, this.#memory.roomBytes));
   }
 
   /**
