@@ -2,7 +2,6 @@ import { hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
 import { aborted, type HttpError, timedOut } from './http-error.ts';
 import type { SafeResponse } from './safe-response.ts';
 import type { SpooledBody } from './spooled-body.ts';
-import { isSubscription } from './subscriptions/subscribe.ts';
 
 /** The timeout for receiving a request body. */
 const bodyMs = 300_000;
@@ -65,7 +64,7 @@ export class RequestMonitor {
    */
   outlastsEndOfInput(): boolean {
     const isPrompt = idleTimeMs() - this.#arrivedAt < halfCloseMs;
-    this.#isHalfClosed = isPrompt && !isSubscription(this.response);
+    this.#isHalfClosed = isPrompt && !this.response.isSubscription;
     return this.#isHalfClosed;
   }
 
@@ -76,7 +75,7 @@ export class RequestMonitor {
   reasonToEnd(now: number, stallMs: number): HttpError | undefined {
     // Subscriptions check their own credentials and stalls, so that they can tell the client why
     // they are ending.
-    if (isSubscription(this.response)) return this.#isHalfClosed ? clientGone() : undefined;
+    if (this.response.isSubscription) return this.#isHalfClosed ? clientGone() : undefined;
     if (this.#isBodyLate(now)) return timedOut();
     if (this.#hasLostCredential()) return aborted("the client's credential is no longer valid");
     return this.#hasStalled(now, stallMs) ? clientGone() : undefined;

@@ -16,6 +16,8 @@ export const safeHeaders = {
 
 /** A response whose headers tell browsers to withhold it from other origins. */
 export class SafeResponse extends ServerResponse {
+  /** A subscription ends itself, and reports the reason, when the client loses its permissions. */
+  isSubscription = false;
   #added: Readonly<Record<string, string>> | undefined;
 
   /**

@@ -1,4 +1,3 @@
-import type { ServerResponse } from 'node:http';
 import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { LiveMemoryFull } from '../../../changes/live/live-memory.ts';
 import type {
@@ -68,16 +67,6 @@ const memoryMessages: readonly string[] = [
   errorTable.memoryLimit.message,
 ];
 
-const subscribed = new WeakSet<ServerResponse>();
-
-/**
- * Returns true if the response belongs to a subscription. A subscription ends itself, and reports
- * the reason, when the client loses its permissions.
- */
-export function isSubscription(response: ServerResponse): boolean {
-  return subscribed.has(response);
-}
-
 /**
  * Streams the lines that `produce` sends, for as long as the client may read the database. An error
  * before the first line becomes an ordinary error response. A later one is sent as the last line:
@@ -97,7 +86,7 @@ export async function subscribe(
   const timer = setInterval(() => stream.check(), checkMs).unref();
   const leave = (): void => stream.end(undefined);
   const onCertificateEnd = (): void => stream.end(certificateEnded());
-  subscribed.add(response);
+  response.isSubscription = true;
   memory.upload?.end();
   socket.once(certificateEndEvent, onCertificateEnd);
   response.once('close', leave);
