@@ -248,6 +248,7 @@ const sharedWithClient = {
     'text-file',
   ],
   protocol: [
+    'database-usage',
     'batch',
     'framer',
     'kinds',

@@ -1,7 +1,6 @@
-import { errorTable, Failure } from '../base/errors.ts';
+import { fetchSettings } from '../../packages/client/src/internal.ts';
+import { Failure } from '../base/errors.ts';
 import { settingsFormats } from '../protocol/database-settings.ts';
-import { nameOfText } from '../protocol/kinds.ts';
-import { ClientError } from '../wire/client-error.ts';
 import { isUnknownRequest } from '../wire/queries/cluster.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
@@ -22,19 +21,19 @@ export function askForSettings(
   change?: { readonly name: string; readonly value: string },
   format: keyof typeof settingsFormats = 'effective',
 ): Promise<Settings | undefined> {
-  const named = { format: settingsFormats[format], filename: nameOfText(database) };
   // Changing a setting is idempotent, so the request is safe to retry.
   return leader.withRetries(() =>
     leader.withConnection(async (connection) => {
-      if (change === undefined) connection.send({ kind: 'settings', ...named });
-      else connection.send({ kind: 'changeSetting', ...named, ...change });
-      const response = await connection.receive(leader.signal);
       try {
-        const { settings } = connection.expect(response, 'settings');
-        return Object.fromEntries(settings.map(({ name, value }) => [name, value]));
+        return await fetchSettings(
+          connection,
+          database,
+          leader.signal,
+          change,
+          settingsFormats[format],
+        );
       } catch (error) {
         if (isUnknownRequest(error)) throw unsupportedBy(connection.address);
-        if (error instanceof ClientError && error.wire === errorTable.databaseNotFound.wire) return;
         throw error;
       }
     }),

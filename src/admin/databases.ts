@@ -1,4 +1,8 @@
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
+import {
+  DatabaseConnection,
+  fetchUsage,
+  revokeTokens,
+} from '../../packages/client/src/internal.ts';
 import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import {
@@ -10,11 +14,10 @@ import {
 import type { UsagePage, UsageQuery } from '../protocol/database-usage.ts';
 import { importScratchOf } from '../protocol/internal-files.ts';
 import { nameOfText } from '../protocol/kinds.ts';
-import type { Request } from '../protocol/requests.ts';
-import type { ResponseOf } from '../protocol/responses.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
 import { ClientError } from '../wire/client-error.ts';
+import type { Connection } from '../wire/connection.ts';
 import type { ListedDatabase } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
 import { asStandaloneFile } from './dump.ts';
@@ -90,33 +93,18 @@ export class Databases {
   }
 
   /** Revokes the tokens that have been issued so far for a database, or to a holder. */
-  async revoke(scope: 'database' | 'holder', name: string): Promise<void> {
-    await this.#ask({ kind: 'revoke', format: 0n, scope, name: nameOfText(name) }, 'empty');
+  revoke(scope: 'database' | 'holder', name: string): Promise<void> {
+    return this.#ask((leader) => revokeTokens(leader, scope, name, this.#leader.signal));
   }
 
   /** Fetches a page of the databases that the client may see, with their usage. */
-  async usage(query: UsageQuery): Promise<UsagePage> {
-    const request = { kind: 'usage', format: 0n, query: JSON.stringify(query) } as const;
-    return JSON.parse((await this.#ask(request, 'report')).report);
+  usage(query: UsageQuery): Promise<UsagePage> {
+    return this.#ask((leader) => fetchUsage(leader, query, this.#leader.signal));
   }
 
-  /** Sends an idempotent request that leaders support from release 0.8.0 on. */
-  #ask<Kind extends 'empty' | 'report'>(request: Request, kind: Kind): Promise<ResponseOf<Kind>> {
-    const leader = this.#leader;
-    return leader.withRetries(() =>
-      leader.withConnection(async (connection) => {
-        connection.send(request);
-        const response = await connection.receive(leader.signal);
-        const isOlder =
-          response.kind === 'metadata' ||
-          (response.kind === 'failure' &&
-            response.message === errorTable.unrecognizedSchema.message);
-        if (!isOlder) return connection.expect(response, kind);
-        throw new UsageError(
-          `the leader runs a release before 0.8.0, or C dqlite: upgrade ${connection.address}`,
-        );
-      }),
-    );
+  /** Sends an idempotent request to the leader. */
+  #ask<T>(send: (leader: Connection) => Promise<T>): Promise<T> {
+    return this.#leader.withRetries(() => this.#leader.withConnection(send));
   }
 
   /** Fetches a database's settings. */

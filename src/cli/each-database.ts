@@ -1,13 +1,12 @@
 import {
   type DatabaseConnection,
   effectsOf,
+  fetchSettings,
   LeaderPool,
 } from '../../packages/client/src/internal.ts';
 import type { Settings } from '../admin/database-settings.ts';
 import { LeaderAccess } from '../admin/leader-access.ts';
-import { errorTable, Failure, isExpected } from '../base/errors.ts';
-import { settingsFormats } from '../protocol/database-settings.ts';
-import { nameOfText } from '../protocol/kinds.ts';
+import { Failure, isExpected } from '../base/errors.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { Deadline, signalOf } from '../wire/deadline.ts';
 import { ServerList } from '../wire/leader.ts';
@@ -86,15 +85,7 @@ export async function forEachDatabase(
 
 /** Returns the settings of a session's database, or undefined if the database does not exist. */
 export function settingsOf(runner: SqlRunner, signal?: AbortSignal): Promise<Settings | undefined> {
-  const filename = nameOfText(runner.database);
-  const request = { kind: 'settings', format: settingsFormats.effective, filename } as const;
-  return runner.use(effectsOf('SELECT 1'), signal, async (connection) => {
-    try {
-      const { settings } = await connection.ask(request, 'settings', signal);
-      return Object.fromEntries(settings.map(({ name, value }) => [name, value]));
-    } catch (error) {
-      if (error instanceof ClientError && error.wire === errorTable.databaseNotFound.wire) return;
-      throw error;
-    }
-  });
+  return runner.use(effectsOf('SELECT 1'), signal, (connection) =>
+    fetchSettings(connection, runner.database, signal),
+  );
 }

@@ -9,7 +9,7 @@ import { FaultyProxy } from '../support/faulty-proxy.ts';
 t.setTimeout(300_000);
 
 t.test('1000 databases are served by 32 connections, and none sees another', async (t) => {
-  const daemon = await daemonFor(t, ['--max-connections', '33']);
+  const daemon = await daemonFor(t);
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   const cluster = await connectCluster(`dqlite://${proxy.addresses}?timeoutMs=200000`);
   t.teardown(() => cluster.close());
@@ -26,7 +26,11 @@ t.test('1000 databases are served by 32 connections, and none sees another', asy
     found,
     names.map((name) => [{ name }]),
   );
-  t.ok(proxy.counts.connections <= 33, `${proxy.counts.connections} connections were ever opened`);
+  await cluster.create('one-more-page');
+  let listed = 0;
+  for await (const _database of cluster.list()) listed++;
+  t.equal(listed, 1001);
+  t.ok(proxy.counts.connections <= 34, `${proxy.counts.connections} connections were ever opened`);
 });
 
 t.test('a database that waits for its lock leaves connections to the others', async (t) => {
@@ -49,6 +53,27 @@ t.test('a database that waits for its lock leaves connections to the others', as
   cluster.close();
   t.match(await live.next(), { done: true });
   await t.rejects(locked.query('SELECT 1'), { code: 'misuse' });
+});
+
+t.test('databases are created, copied, configured, listed and dropped', async (t) => {
+  const cluster = await connectCluster({ servers: [(await daemonFor(t)).address], connections: 1 });
+  t.teardown(() => cluster.close());
+  await cluster.create('größe');
+  await cluster.database('größe').exec('CREATE TABLE t (x); INSERT INTO t VALUES (1)');
+  t.match(await cluster.configure('größe', { 'max-size': 2 ** 20, ids: 'reserved' }), {
+    ids: 'reserved',
+  });
+  await cluster.copy('größe', 'copy');
+  t.strictSame(await cluster.database('copy').query('SELECT * FROM t'), [{ x: 1 }]);
+  await t.rejects(cluster.create('copy'), { code: 'refused', message: /exists/ });
+  await t.rejects(cluster.copy('größe', 'copy'), { code: 'refused', message: /exists/ });
+  await t.rejects(cluster.configure('copy', { maxSize: '1MB' }), { message: /max-size/ });
+  await cluster.revoke({ holder: 'ann' });
+  await cluster.drop('größe');
+  await t.rejects(cluster.configure('größe'), { message: 'there is no database "größe"' });
+  const listed = [];
+  for await (const { maxSizeBytes, name } of cluster.list()) listed.push({ maxSizeBytes, name });
+  t.strictSame(listed, [{ maxSizeBytes: 2 ** 20, name: 'copy' }]);
 });
 
 t.test('a mistake in the options of a token never widens it', async (t) => {

@@ -1,9 +1,13 @@
+import { errorTable } from '../../../src/base/error-table.ts';
 import { textCache } from '../../../src/base/text-cache.ts';
+import type { DatabaseUsage, UsageQuery } from '../../../src/protocol/database-usage.ts';
+import { ClientError } from '../../../src/wire/client-error.ts';
 import { Deadline } from '../../../src/wire/deadline.ts';
 import { clusterOptionsOf } from './connection-url.ts';
 import { Database } from './database.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import { Links } from './links.ts';
+import { fetchSettings, fetchUsage, manage, revokeTokens } from './management.ts';
 import type { CallOptions, ClusterOptions } from './options.ts';
 import { PoolShare } from './pool-share.ts';
 import { isLeaderGone, notExecuted, pauseAfter, shouldRetry } from './retry.ts';
@@ -13,6 +17,7 @@ const defaultConnections = 32;
 const perDatabase = { share: 1 / 4, min: 4 } as const;
 /** The memory for the `Database` objects that are kept for reuse. An evicted one keeps working. */
 const keptDatabases = { totalBytes: 16 * 1024 ** 2, bytesEach: 1500 } as const;
+const databasesPerPage = 1000;
 
 /**
  * Connects to the leader of a cluster, for an application that uses many databases.
@@ -62,6 +67,73 @@ export class Cluster {
       this.#databases.set(name, database);
     }
     return database;
+  }
+
+  /** Creates an empty database, and fails if it exists. */
+  create(name: string, options: CallOptions = {}): Promise<void> {
+    return this.#onLeader(options, 'once', (leader, deadline) =>
+      manage(leader, { action: 'create', name }, deadline),
+    );
+  }
+
+  /** Copies a database with its settings, except `access`, and fails if `name` exists. */
+  copy(source: string, name: string, options: CallOptions = {}): Promise<void> {
+    return this.#onLeader(options, 'once', (leader, deadline) =>
+      manage(leader, { action: 'copy', name, source }, deadline),
+    );
+  }
+
+  /** Deletes a database, and revokes its tokens. */
+  drop(name: string, options: CallOptions = {}): Promise<void> {
+    return this.#onLeader(options, 'once', (leader, deadline) =>
+      manage(leader, { action: 'drop', name }, deadline),
+    );
+  }
+
+  /** Revokes all tokens that have been issued so far for a database, or to a holder. */
+  revoke(what: string | { readonly holder: string }, options: CallOptions = {}): Promise<void> {
+    return this.#onLeader(options, 'repeatable', (leader, deadline) =>
+      typeof what === 'string'
+        ? revokeTokens(leader, 'database', what, deadline)
+        : revokeTokens(leader, 'holder', what.holder, deadline),
+    );
+  }
+
+  /**
+   * Changes a database's settings one after the other, and returns all of its settings. The value
+   * `default` removes the database's own value.
+   */
+  configure(
+    name: string,
+    settings: Readonly<Record<string, string | number>> = {},
+    options: CallOptions = {},
+  ): Promise<Record<string, string>> {
+    return this.#onLeader(options, 'repeatable', async (leader, deadline) => {
+      for (const [setting, value] of Object.entries(settings))
+        await fetchSettings(leader, name, deadline, { name: setting, value: String(value) });
+      const all = await fetchSettings(leader, name, deadline);
+      if (all !== undefined) return all;
+      throw ClientError.ofFailure(
+        errorTable.databaseNotFound.wire,
+        `there is no database "${name}"`,
+      );
+    });
+  }
+
+  /** Yields the databases that this client may see, with their size and usage. */
+  async *list(
+    filter: Omit<UsageQuery, 'cursor' | 'limit'> = {},
+    options: CallOptions = {},
+  ): AsyncGenerator<DatabaseUsage, void> {
+    let cursor: string | undefined;
+    do {
+      const query = { ...filter, cursor, limit: databasesPerPage };
+      const page = await this.#onLeader(options, 'repeatable', (leader, deadline) =>
+        fetchUsage(leader, query, deadline),
+      );
+      yield* page.databases;
+      cursor = page.next ?? undefined;
+    } while (cursor !== undefined);
   }
 
   /** Resolves once the leader has accepted a connection. */

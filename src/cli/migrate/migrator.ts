@@ -24,6 +24,7 @@ export interface MigratorOptions {
 
 const createRecord = `CREATE TABLE IF NOT EXISTS dqlited_migrations (
   name TEXT PRIMARY KEY NOT NULL, hash TEXT NOT NULL, applied_at TEXT NOT NULL) WITHOUT ROWID`;
+const readRecord = 'SELECT name, hash FROM dqlited_migrations';
 const countTables = `SELECT sum(name = 'dqlited_migrations'), sum(name NOT GLOB 'dqlited_*')
   FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*'`;
 const countOrphans = `SELECT 'rows of ' || "table" || ' refer to missing rows of ' || parent, count(*)
@@ -53,7 +54,7 @@ export class Migrator {
 
   /** Finds out what is pending, and changes nothing. */
   plan(): Promise<Plan> {
-    return this.#inSession(() => this.#readPlan());
+    return this.#inSession(() => this.#readPlan(true));
   }
 
   /**
@@ -70,7 +71,7 @@ export class Migrator {
         ? await this.#query(countOrphans).catch(ignoreMismatch)
         : undefined;
       await this.#query('BEGIN EXCLUSIVE');
-      const plan = await this.#readPlan();
+      const plan = await this.#readPlan(expected.last !== undefined);
       const { baseline, last, pending } = plan;
       const mayBeGone = last === undefined && !this.#options.creates;
       if (mayBeGone && (await settingsOf(this.#runner, this.#signal)) === undefined) return;
@@ -112,12 +113,12 @@ export class Migrator {
     }
   }
 
-  async #readPlan(): Promise<Plan> {
-    const [[hasRecord, tables] = []] = await this.#query(countTables);
-    const rows = Number(hasRecord)
-      ? await this.#query('SELECT name, hash FROM dqlited_migrations')
-      : [];
-    const hashes = new Map(rows.map(([name = '', hash = '']) => [name, hash]));
+  /** @param expectsRecord saves a request if it is right */
+  async #readPlan(expectsRecord: boolean): Promise<Plan> {
+    let rows = expectsRecord ? await this.#query(readRecord).catch(ignoreRefusal) : undefined;
+    const [[hasRecord, tables] = []] = rows?.length ? [] : await this.#query(countTables);
+    if (Number(hasRecord)) rows = await this.#query(readRecord);
+    const hashes = new Map(rows?.map(([name = '', hash = '']) => [name, hash]));
     const { baseline, migrations } = this.#options;
     return planOf({ hashes, hasTables: Number(tables) > 0 }, migrations, baseline);
   }
@@ -193,6 +194,10 @@ export class Migrator {
 function canBeBatched({ effects, sql }: Statement): boolean {
   const isPlain = effects.returns === 'none' && effects.control === undefined;
   return isPlain && sql.length < maxBatch.statementBytes;
+}
+
+function ignoreRefusal(error: unknown): undefined {
+  if (!(error instanceof SqlError)) throw error;
 }
 
 function ignoreMismatch(error: unknown): undefined {
