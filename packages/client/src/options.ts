@@ -90,7 +90,7 @@ export interface TransactionOptions extends CallOptions {
    *   the setting `transactions concurrent`.
    * - `exclusive`: takes the lock regardless of that setting.
    * - `concurrent`: takes no lock, and is retried if it conflicts with another transaction.
-   * - `deferred`: for transactions that only read.
+   * - `deferred`: takes the lock at the first write, which conflicts if an earlier read is outdated.
    */
   readonly mode?: 'immediate' | 'deferred' | 'concurrent' | 'exclusive';
   /**
