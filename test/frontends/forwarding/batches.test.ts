@@ -240,8 +240,9 @@ t.test('a step that meets a limit fails alone, and its dependents do not run', a
   const flags = ['--max-message-size', '1MiB', '--statement-timeout', '500ms'];
   const { address } = await daemonFor(t, flags);
   const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
-  // The long sum moves the transaction to an SQL thread.
-  for (const start of ['SELECT 1', `${endless} SELECT sum(x) FROM (SELECT x FROM c LIMIT 1e5)`]) {
+  // The long write moves the transaction to an SQL thread.
+  const long = `${endless} INSERT INTO items (n) SELECT x FROM (SELECT x FROM c LIMIT 1e5) WHERE x < 0`;
+  for (const start of ['SELECT 1', long]) {
     for (const [sql, message] of [
       [`${endless} SELECT x FROM c`, /response is too large/],
       [`${endless} SELECT count(*) FROM c`, /--statement-timeout/],
