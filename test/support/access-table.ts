@@ -1,3 +1,6 @@
+import { BatchWriter } from '../../src/protocol/batch.ts';
+import { requests } from '../../src/protocol/requests.ts';
+import { Writer } from '../../src/protocol/words.ts';
 import type { GivenRights } from './identities.ts';
 import { frame, parameters, request, text, uint64 } from './wire.ts';
 
@@ -90,6 +93,8 @@ export const rows: Readonly<Record<string, Row>> = {
   },
   'run SELECT': { send: sqlFrame(9, 'SELECT * FROM t', parameters([])), allowed: readers },
   'run INSERT': { send: sqlFrame(9, 'INSERT INTO t VALUES (7)', parameters([])), allowed: writers },
+  'batch SELECT': { send: batchFrame('SELECT * FROM t'), allowed: readers },
+  'batch INSERT': { send: batchFrame('INSERT INTO t VALUES (7)'), allowed: writers },
   'inspect SELECT': { send: sqlFrame(4, 'SELECT * FROM t'), allowed: readers },
   pinPages: { send: pageFrame(136), allowed: readers },
   'resumePages to read': { send: pageFrame(137, 0, 0, 0, 0), allowed: readers },
@@ -205,4 +210,12 @@ export function isRefusal(response: string): boolean {
   return / may (not|only) | not authorized | has no entry | needs the permission |failure 12 no database opened/.test(
     response,
   );
+}
+
+function batchFrame(sql: string): Buffer {
+  const steps = new BatchWriter();
+  steps.add(sql, []);
+  const to = new Writer(64);
+  requests.write(to, { kind: 'batch', database: 0n, maxBytes: 0, following: 0, ...steps.finish() });
+  return to.takeBytes();
 }
