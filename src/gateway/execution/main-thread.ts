@@ -31,10 +31,10 @@ const flushMs = 50;
 
 /**
  * A statement that has exceeded its time budget this many times in a row is no longer tried on the
- * main thread, for as long as it takes more than this share of the budget on SQL threads. With the
- * whole budget, one that is just about as long would keep running twice.
+ * main thread, for as long as it takes more than this share of the budget on SQL threads. That is
+ * the current budget, because each failed attempt would shrink it further.
  */
-const knownLong = { overruns: 2, budgetShare: 1 / 2 } as const;
+const knownLong = { overruns: 2, budgetShare: 0.9 } as const;
 
 /** Runs statements on the main thread, as long as they are short and their pages are in memory. */
 export class MainThread {
@@ -151,9 +151,9 @@ export class MainThread {
 
   /** Returns true if the statement that has just been started is known to need an SQL thread. */
   skips(statement: Statement): boolean {
-    const { limits, running, sqlThreads } = this.#context;
+    const { running, sqlThreads } = this.#context;
     if ((statement.overruns ?? 0) < knownLong.overruns) return false;
-    if (sqlThreads?.wasLong(statement, knownLong.budgetShare * limits.budgetMs) !== true)
+    if (sqlThreads?.wasLong(statement, knownLong.budgetShare * running.budgetMs) !== true)
       return false;
     running.forfeit();
     return true;

@@ -70,6 +70,11 @@ export class RunningTime {
     return this.#seenAt;
   }
 
+  /** The time budget of the last statement that could move. */
+  get budgetMs(): number {
+    return this.#budgetMs;
+  }
+
   /** True if the last statement was interrupted for running too long on the main thread. */
   get overBudget(): boolean {
     return this.#overBudget;
