@@ -70,6 +70,20 @@ for (const moving of ['none', 'long', 'all'] as const) {
     }
   });
 
+  t.test(`only a read of the database takes the snapshot (moving: ${moving})`, async (t) => {
+    const { a, b } = await open({ moving });
+    const slow = `${numbers(100_000)} SELECT count(*) FROM n`;
+    for (let round = 0; round < 4; round++) {
+      await a.exec('BEGIN');
+      await a.query(slow);
+      await b.exec(changeFirst);
+      t.equal(await a.query(`${numbers(100_000)} SELECT max(v) FROM n, t`), `${2 * round + 1}`);
+      await b.exec(changeFirst);
+      t.equal(await a.query(first), `${2 * round + 1}`);
+      await a.exec('COMMIT');
+    }
+  });
+
   t.test(`the schema may have changed since the snapshot (moving: ${moving})`, async (t) => {
     const { a, b } = await open({ moving });
     await b.exec('CREATE TABLE old (v)');

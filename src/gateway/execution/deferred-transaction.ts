@@ -90,16 +90,25 @@ export function snapshotAfter(context: ExecutionContext, stopped: Stopped): Vers
   return snapshot;
 }
 
-/** Begins the transaction again on `version`, with its savepoints and settings but no reads. */
-function restart(context: ExecutionContext, version: Version, settings: Settings): void {
+/**
+ * Begins the transaction again, with its savepoints and settings but no reads.
+ * @param version its new snapshot, if it is to have one
+ */
+export function restart(
+  context: ExecutionContext,
+  version: Version | undefined,
+  settings: Settings,
+): void {
   const { connection, transaction } = context;
   const texts = transaction.replay.texts.filter(({ isCheck }) => !isCheck);
+  const begin = (): void => {
+    const failure = replayHere(context, texts, false);
+    if (failure !== undefined) throw failure.error;
+  };
   transaction.rewind();
   try {
-    connection.startOn(version, () => {
-      const failure = replayHere(context, texts, false);
-      if (failure !== undefined) throw failure.error;
-    });
+    if (version === undefined) begin();
+    else connection.startOn(version, begin);
     connection.applySettings(settings);
   } catch (error) {
     if (sessionSurvives(context, error)) transaction.abort(error);

@@ -6,7 +6,7 @@ import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
 import type { Stopped } from './attempt.ts';
 import { type ExecutionContext, sessionSurvives } from './context.ts';
-import { snapshotAfter } from './deferred-transaction.ts';
+import { restart, snapshotAfter } from './deferred-transaction.ts';
 import { readOnThread } from './thread-call.ts';
 
 /*
@@ -65,17 +65,34 @@ export function* readAlone(
 ): Steps {
   const { connection, record, transaction } = context;
   transaction.limitValidation('replayOnThread');
+  let isWithoutTables = false;
+  // As in SQLite, a transaction has no snapshot until a statement has read the database.
+  const dropUnusedSnapshot = (): void => {
+    const isFirst = transaction.state.kind === 'local' && stopped.version === undefined;
+    if (isFirst && isWithoutTables && !transaction.replay.hasWritten)
+      restart(context, undefined, connection.settings);
+  };
   try {
-    const isWhole = yield* readOnThread(context, stopped, version, uncommitted, (bytes, count) =>
-      record.addRows(bytes, count, false),
+    const isWhole = yield* readOnThread(
+      context,
+      stopped,
+      version,
+      uncommitted,
+      (bytes, count) => record.addRows(bytes, count, false),
+      (end) => {
+        isWithoutTables = end.isWithoutTables === true;
+      },
     );
     if (isWhole) record.addRows(new Uint8Array(0), 0, true);
     if (connection.foreignKeyMode === 'auto') connection.noteQueried(statement.reads ?? []);
     record.ran(statement, stopped.text, true);
   } catch (error) {
-    if (sessionSurvives(context, error)) record.failed(statement, stopped.text, true, error);
+    if (!sessionSurvives(context, error)) throw error;
+    record.failed(statement, stopped.text, true, error);
+    dropUnusedSnapshot();
     throw error;
   }
+  dropUnusedSnapshot();
 }
 
 /**

@@ -91,12 +91,13 @@ export function restartOnThread(
   context: ExecutionContext,
   { preconditions, skipsTemporary }: Stopped,
   job: () => LongStatement,
+  onEnd?: (end: Ended) => void,
 ): Steps<ThreadCall> {
   const withState = (state: ConnectionState): LongStatement => ({
     ...job(),
     state: { ...state, settings: preconditions?.settings ?? state.settings },
   });
-  return startOnThread(context, withState, undefined, skipsTemporary);
+  return startOnThread(context, withState, onEnd, skipsTemporary);
 }
 
 /** Called with each batch of complete row messages before it is sent. */
@@ -112,6 +113,7 @@ export function* readOnThread(
   version: Version,
   uncommitted?: UncommittedPages,
   onRows?: OnRows,
+  onEnd?: (end: Ended) => void,
 ): Steps<boolean> {
   const { conditions, connection, database, writeAccess } = context;
   const { touched } = connection;
@@ -125,11 +127,16 @@ export function* readOnThread(
   conditions.dependOn(version.number);
   database.pin(version);
   try {
-    const call = yield* restartOnThread(context, stopped, () => ({
-      ...longStatement(context, stopped.text, version, how, stopped),
-      uncommitted,
-      holdsLock: writeAccess.holdsLock,
-    }));
+    const call = yield* restartOnThread(
+      context,
+      stopped,
+      () => ({
+        ...longStatement(context, stopped.text, version, how, stopped),
+        uncommitted,
+        holdsLock: writeAccess.holdsLock,
+      }),
+      onEnd,
+    );
     done = yield* call.sendRows(onRows);
     // The read may be replayed, and must then get the same results from the operator's functions.
     const seed = stopped.preconditions?.seed;

@@ -218,6 +218,8 @@ export interface Ended {
   readonly open: boolean;
   /** True if the open transaction has read or written, and so has taken its snapshot. */
   readonly hasVersion: boolean;
+  /** True if a read outside a transaction is known not to have opened the database. */
+  readonly isWithoutTables?: boolean;
   /** True if the open transaction has written, and so needs the write lock until it ends. */
   readonly writing: boolean;
   /**

@@ -69,6 +69,8 @@ export class StatementRunner {
   #failedCounts: Counts | undefined;
   /** See `Ended.defersForeignKeys`. */
   #defersForeignKeys: boolean | undefined;
+  /** See `Ended.isWithoutTables`. */
+  #isWithoutTables = false;
   /** The number of bytes of SQL that precede the failed statement. */
   #takenBefore = 0;
   /** The earlier statement of the transaction that is currently being replayed. */
@@ -90,6 +92,7 @@ export class StatementRunner {
     this.#takenBefore = 0;
     this.#stop = undefined;
     this.#defersForeignKeys = undefined;
+    this.#isWithoutTables = false;
     if (this.#transaction === undefined) this.#useSpillFile(job.changes.spill);
     this.#report(job.id, () => {
       const used = this.#connectionFor(job);
@@ -295,6 +298,7 @@ export class StatementRunner {
     return {
       executions: this.#executions.take(),
       defersForeignKeys: this.#defersForeignKeys,
+      isWithoutTables: this.#isWithoutTables,
       open: transaction !== undefined,
       hasVersion: transaction?.connection.version !== undefined,
       writing: transaction?.connection.writing === true,
@@ -417,6 +421,7 @@ export class StatementRunner {
     if (this.#deps.engine.broken) return;
     if (running !== undefined) this.#executions.end(running.statement);
     const { connection } = used;
+    this.#isWithoutTables = connection.takeDependency() < job.version.number;
     // As in SQLite, stopping a write ends its transaction. A function may have written in any statement.
     const isLost =
       this.#stop !== undefined &&
@@ -471,6 +476,8 @@ function startStatement(
   if (job.kind === 'inspect') return inspect(job, used);
   const compiled = compileBound(used, job, before);
   const { statement, taken } = compiled;
+  // Loading the schema does not count as a read. See `Ended.isWithoutTables`.
+  connection.takeDependency();
   executions.begin(statement);
   const run = () => firstStep(job, used, compiled, post);
   try {
