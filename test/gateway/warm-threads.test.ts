@@ -208,35 +208,20 @@ t.test('a small write hands no slab of page memory to the main thread', async (t
   t.equal(await a.query('PRAGMA integrity_check'), 'ok');
 });
 
-t.test(
-  'a statement comes back once the budget, which its moves have shrunk, fits it',
-  async (t) => {
-    const { a, harness } = await open(t, { moving: 'long', limits: { budgetMs: 3 } });
-    const pool = harness.pool as ThreadPool;
-    const runs = t.capture(pool, 'run', pool.run);
-    pool.wasLong = (_, minMs = Number.POSITIVE_INFINITY) => 2 > minMs;
-    const { clock } = harness;
-    const now = clock.now.bind(clock);
-    const { mustStop } = RunningTime.prototype;
-    let spentMs = 0;
-    clock.now = () => (now() + spentMs) as Instant;
-    // Each check of the time finds that half a millisecond has passed.
-    RunningTime.prototype.mustStop = function (beforeLongStep) {
-      spentMs += 0.5;
-      return mustStop.call(this, beforeLongStep);
-    };
-    t.teardown(() => {
-      RunningTime.prototype.mustStop = mustStop;
-    });
-    const movesFor = async (rows: number): Promise<number> => {
-      t.equal(await a.query('SELECT count(*) FROM generate_series(1, ?)', rows), String(rows));
-      return runs().length;
-    };
-    for (let i = 0; i < 2; i++) t.equal(await movesFor(50_000), 1);
-    const before = spentMs;
-    t.equal(await movesFor(1), 1);
-    t.equal(spentMs, before, 'it was not tried');
-    spentMs += 100;
-    t.equal(await movesFor(1), 0);
-  },
-);
+t.test('a statement comes back once the current budget fits it', async (t) => {
+  const { a, harness } = await open(t, { moving: 'long' });
+  const pool = harness.pool as ThreadPool;
+  const runs = t.capture(pool, 'run', pool.run);
+  pool.wasLong = (_, minMs = Number.POSITIVE_INFINITY) => minMs < 2;
+  let budgetMs = 0;
+  t.capture(MainThreadBudget.prototype, 'at', () => budgetMs);
+  const movesFor = async (rows: number): Promise<number> => {
+    t.equal(await a.query('SELECT count(*) FROM generate_series(1, ?)', rows), String(rows));
+    return runs().length;
+  };
+  for (let i = 0; i < 2; i++) t.equal(await movesFor(50_000), 1);
+  budgetMs = 1;
+  t.equal(await movesFor(1), 1, 'a statement of 2 ms is not tried');
+  budgetMs = 3;
+  t.equal(await movesFor(1), 0);
+});
