@@ -224,3 +224,31 @@ function stateAfter(state: State, token: SqlLexer): State {
       return 'trigger';
   }
 }
+
+/** The highest parameter index that SQLite accepts. */
+const maxParameters = 250_000;
+
+/**
+ * Lists the parameters of a statement as SQLite numbers them: a repeated name reuses its index, and
+ * `?` takes the next one. SQLite itself needs quadratic time to list them.
+ * @returns the name at each index, or undefined for an unnamed parameter
+ */
+export function parameterNamesIn(sql: SqlText): (string | undefined)[] {
+  const placeholders: (string | undefined)[] = [];
+  const names = new Set<string>();
+  const lexer = new SqlLexer(sql);
+  while (lexer.next()) {
+    if (lexer.kind !== 'parameter') continue;
+    const text = lexer.text();
+    if (text.startsWith('?')) {
+      const last =
+        text === '?' ? placeholders.length + 1 : Math.min(Number(text.slice(1)), maxParameters);
+      while (placeholders.length < last) placeholders.push(undefined);
+      if (text !== '?' && last > 0) placeholders[last - 1] ??= text;
+    } else if (!names.has(text)) {
+      names.add(text);
+      placeholders.push(text);
+    }
+  }
+  return placeholders;
+}

@@ -445,11 +445,6 @@ export interface Statement extends ParameterSink {
   /** The normalized statement, which is computed on first use. */
   readonly fingerprint: StatementFingerprint;
   readonly parameterCount: number;
-  /**
-   * Returns a parameter's name including its prefix, such as `:id` or `?2`, or undefined for a bare
-   * `?`. Indexes start at 1.
-   */
-  parameterName(index: number): string | undefined;
   /** True for an EXPLAIN statement. */
   readonly explains: boolean;
   readonly columnCount: number;

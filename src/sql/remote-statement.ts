@@ -1,5 +1,6 @@
 import { assertSession } from '../base/assert.ts';
 import { changesRows, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
+import { parameterNamesIn } from '../base/sql-statements.ts';
 import type { PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Statement, StatementDetails, StorageClass } from './engine.ts';
 import type { StatementFingerprint } from './statement-fingerprint.ts';
@@ -14,9 +15,7 @@ export function detailsOf(statement: Statement): StatementDetails {
     readOnly,
     reads: readOnly ? statement.reads : undefined,
     ...(statement.writesTemporaryOnly && { writesTemporaryOnly: true }),
-    parameterNames: Array.from({ length: parameterCount }, (_, i) =>
-      statement.parameterName(i + 1),
-    ),
+    parameterNames: parameterCount === 0 ? [] : parameterNamesIn(statement.sql),
     columns: Array.from({ length: columnCount }, (_, column) => ({
       name: Buffer.from(statement.columnName(column)).toString(),
       declaredType: statement.columnDeclaredType(column),
@@ -89,10 +88,6 @@ export class RemoteStatement implements Statement {
 
   get columnCount(): number {
     return this.details.columns.length;
-  }
-
-  parameterName(index: number): string | undefined {
-    return this.details.parameterNames[index - 1];
   }
 
   columnName(column: number): Uint8Array {

@@ -53,10 +53,6 @@ export class ServerStatement implements Statement {
     return this.#names.length;
   }
 
-  parameterName(): undefined {
-    return undefined;
-  }
-
   bindInteger(): void {
     throw outOfRange();
   }

@@ -253,11 +253,6 @@ export class SqliteStatement implements Statement {
     return this.#api().sqlite3_column_count(this.#live());
   }
 
-  parameterName(index: number): string | undefined {
-    const name = this.#bytesAt(this.#api().sqlite3_bind_parameter_name(this.#live(), index) >>> 0);
-    return name.length === 0 ? undefined : Buffer.from(name).toString();
-  }
-
   bindInteger(index: number, value: bigint): void {
     this.#recordedBindings()?.push(['bindInteger', index, value]);
     this.#bound(this.#connection.core.build.bindInteger(this.#live(), index, value));

@@ -38,7 +38,7 @@ def prepare(text):
             'end': at,
             'onlyReads': bool(sqlite.sqlite3_stmt_readonly(statement)),
             'hasRows': sqlite.sqlite3_column_count(statement) > 0,
-            'parameters': [name.decode() if name and name[:1] != b'?' else None for name in names],
+            'parameters': [name.decode() if name else None for name in names],
         })
         sqlite.sqlite3_finalize(statement)
     return statements

@@ -2,11 +2,15 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
 import { effectsOf } from '../../packages/client/src/effects.ts';
-import { parameterNamesIn } from '../../packages/client/src/parameters.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { firstKeyword, mainKeyword } from '../../src/base/sql-kinds.ts';
 import { mayContain } from '../../src/base/sql-lexer.ts';
-import { isBlankFrom, StatementSplitter, statementSpans } from '../../src/base/sql-statements.ts';
+import {
+  isBlankFrom,
+  parameterNamesIn,
+  StatementSplitter,
+  statementSpans,
+} from '../../src/base/sql-statements.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 
 t.setTimeout(600_000);

@@ -1,4 +1,4 @@
-import { statementsOf } from '../../../src/base/sql-statements.ts';
+import { parameterNamesIn, statementsOf } from '../../../src/base/sql-statements.ts';
 import { BatchWriter } from '../../../src/protocol/batch.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
@@ -8,7 +8,7 @@ import type { DatabaseConnection } from './database-connection.ts';
 import { type Effects, effectsOfText } from './effects.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
 import { commitOf, type WriteId } from './outcomes.ts';
-import { bound, parameterNamesIn } from './parameters.ts';
+import { bound } from './parameters.ts';
 import type { Queries } from './queries.ts';
 import { notExecuted } from './retry.ts';
 import { addObjects, type Row } from './rows.ts';

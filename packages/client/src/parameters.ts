@@ -1,4 +1,4 @@
-import { SqlLexer } from '../../../src/base/sql-lexer.ts';
+import { parameterNamesIn } from '../../../src/base/sql-statements.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
 import { toWire } from './conversions.ts';
@@ -25,39 +25,13 @@ export function bound(statement: string | Sql, parameters: Parameters = []): Bou
 /** Returns the values for the parameters of `sql`, in index order. */
 function valuesFor(sql: string, parameters: Parameters): Value[] {
   if (isList(parameters)) return parameters.map(toWire);
-  return parameterNamesIn(sql).map((name) => {
+  return parameterNamesIn(sql).map((given) => {
+    const name = given?.startsWith('?') ? undefined : given;
     const key = name?.slice(1) ?? '';
     if (name !== undefined && Object.hasOwn(parameters, key)) return toWire(parameters[key]);
     const what = name === undefined ? 'unnamed parameters: pass an array' : `no value for ${name}`;
     throw new ClientError('misuse', `the statement has ${what}`);
   });
-}
-
-/** The highest parameter index that SQLite accepts. */
-const maxParameters = 250_000;
-
-/**
- * Lists the parameters of a statement as SQLite numbers them: a repeated name reuses its index, and
- * `?` takes the next one.
- * @returns the name at each index, or undefined for an unnamed parameter
- */
-export function parameterNamesIn(sql: string): (string | undefined)[] {
-  const placeholders: (string | undefined)[] = [];
-  const names = new Set<string>();
-  const lexer = new SqlLexer(sql);
-  while (lexer.next()) {
-    if (lexer.kind !== 'parameter') continue;
-    const text = lexer.text();
-    if (text.startsWith('?')) {
-      const last =
-        text === '?' ? placeholders.length + 1 : Math.min(Number(text.slice(1)), maxParameters);
-      while (placeholders.length < last) placeholders.push(undefined);
-    } else if (!names.has(text)) {
-      names.add(text);
-      placeholders.push(text);
-    }
-  }
-  return placeholders;
 }
 
 function isList(parameters: Parameters): parameters is readonly Parameter[] {

@@ -37,7 +37,6 @@ export const apiNames = [
   'sqlite3_next_stmt',
   'sqlite3_clear_bindings',
   'sqlite3_bind_parameter_count',
-  'sqlite3_bind_parameter_name',
   'sqlite3_bind_blob',
   'sqlite3_bind_double',
   'sqlite3_bind_null',
