@@ -3,7 +3,7 @@ import type { Value } from '../protocol/values.ts';
 import { isNull, textOf } from './cells.ts';
 import { enclosed, encodedText, joined, pieceLength, type Text, writeText } from './long-text.ts';
 import type { RowPrinter, RowTarget } from './row-printer.ts';
-import { byteOrderMark, looksLikeFormula } from './spreadsheet.ts';
+import { byteOrderMark, looksLikeFormula, looksLikeNumber } from './spreadsheet.ts';
 
 /**
  * Prints CSV with a header row, following RFC 4180 except that lines end in LF. NULL is an empty
@@ -42,8 +42,8 @@ export class CsvPrinter implements RowPrinter {
 }
 
 /**
- * Prints CSV that is safe to open in a spreadsheet. Strings are never interpreted as formulas, and
- * numbers remain numbers.
+ * Prints CSV that is safe to open in a spreadsheet. Strings are never interpreted as formulas or
+ * numbers, and numbers remain numbers.
  */
 export class SpreadsheetPrinter extends CsvPrinter {
   override async begin(columns: readonly string[]): Promise<void> {
@@ -54,7 +54,8 @@ export class SpreadsheetPrinter extends CsvPrinter {
   protected override field(value: Value): Text {
     if (value.type === 'float' && value.value === Number.NEGATIVE_INFINITY) return `"'-Inf"`;
     if (value.type === 'null' || typeof value.value !== 'string') return super.field(value);
-    if (looksLikeFormula(value.value)) return quoted("'", value.value);
+    if (looksLikeFormula(value.value) || looksLikeNumber(value.value))
+      return quoted("'", value.value);
     // In many locales, spreadsheets also treat these characters as delimiters.
     return hasAny(value.value, ';\t') ? quoted('', value.value) : super.field(value);
   }

@@ -58,6 +58,14 @@ t.test('in a spreadsheet no text is a formula, and CSV stays exact', async (t) =
   );
 });
 
+t.test('in a spreadsheet, text that looks like a number stays text', async (t) => {
+  const converted = ['01234', '1e5', '3/4', '(5)', '$1,000.50', '5 %', 'TRUE'];
+  const plain = ['2024-01-31', '2024-01-31 10:00:00', '3 apples', 'e5'];
+  const rows = [...converted, ...plain].map((one) => [text(one)]);
+  const lines = ['\ufeffa', ...converted.map((one) => `"'${one}"`), ...plain, ''];
+  t.equal(await printed('spreadsheet', ['a'], rows), lines.join('\n'));
+});
+
 t.test('long values leave unchanged, in short pieces', async (t) => {
   const prose = 'Die "Bücher", 日本 😀.'.repeat(20_000);
   const blob = Buffer.from(prose);

@@ -84,6 +84,7 @@ function withoutPadding(base64: string): string {
 
 /** JSON has no literal for infinity, but parsers read an out-of-range number as infinity. */
 function floatText(value: number): string {
+  if (Object.is(value, -0)) return '-0.0';
   if (Number.isFinite(value)) return String(value);
   return value > 0 ? '1e999' : '-1e999';
 }
