@@ -36,6 +36,9 @@ export class RequestLoop {
    * session drops its reference when leadership is lost.
    */
   #open: OpenDatabase | undefined;
+  #requestNumber = 0;
+  /** The last request that arrived outside a transaction, and so began the one that is open. */
+  #transactionNumber = 0;
   #working = false;
   /**
    * While true, no new request starts until the next event loop turn, or until the client has read
@@ -75,11 +78,13 @@ export class RequestLoop {
     const { statement } = this;
     const isOpen = open?.inTransaction === true;
     const otherwise = routing === 'relaying' ? 'relay' : 'nothing';
+    const doing = statement !== undefined ? 'statement' : isOpen ? 'transaction' : otherwise;
     return {
       client: this.#output.client,
       user: identity.name,
       database: open && textOfName(open.name),
-      doing: statement !== undefined ? 'statement' : isOpen ? 'transaction' : otherwise,
+      doing,
+      work: `${doing}-${doing === 'transaction' ? this.#transactionNumber : this.#requestNumber}`,
       forMs: statement?.forMs ?? (isOpen ? idleMs : undefined),
       waitsFor: statement?.waitsFor,
       isRunning: statement !== undefined && this.session.task.isRunning,
@@ -174,6 +179,8 @@ export class RequestLoop {
   #serve(frame: Frame): void {
     const { session } = this;
     this.#open = session.open;
+    this.#requestNumber++;
+    if (this.#open?.inTransaction !== true) this.#transactionNumber = this.#requestNumber;
     this.#open?.startRequest(session.replies.toldState !== undefined);
     this.#watch.arrive();
     let steps: Steps | undefined;

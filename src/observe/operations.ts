@@ -92,12 +92,16 @@ export const operationTable = {
     ...diagnostic('/api/sessions', 'login'),
     serve: async (run, { identity }) => (await run()).filter(isVisibleTo(identity)),
   }),
-  /** Ends a connection's subscription, or else its running statement, or else its transaction. */
-  kill: operation<{ readonly ended: Killed }, [id: number, by?: string]>({
+  /**
+   * Ends a connection's subscription, or else its running statement, or else its transaction. With
+   * the `work` that `sessions` has listed, it ends nothing else.
+   */
+  kill: operation<{ readonly ended: Killed }, [id: number, by?: string, work?: string]>({
     method: 'POST',
     ...diagnostic('/api/sessions/:id/kill', 'admin'),
-    encode: (id) => ({ names: { id: String(id) } }),
-    serve: (run, { identity, names }) => run(Number(names.id), identity.name),
+    encode: (id, _by, work) => ({ names: { id: String(id) }, ...inQuery({ work }) }),
+    serve: (run, { identity, names, query }) =>
+      run(Number(names.id), identity.name, query.get('work') ?? undefined),
   }),
   /** Lists what the archive holds, which is nothing if backups are off. */
   backups: operation<ArchiveContents>(diagnostic('/api/backups', 'login')),

@@ -1,5 +1,4 @@
 import { parseSize } from '../base/quantities.ts';
-import { pageBytes } from './commands.ts';
 
 /**
  * The internal database that stores the settings of all other databases. Clients cannot open, list
@@ -30,6 +29,9 @@ export const settingsFormats = {
    */
   ignoredBy: 3n,
 } as const;
+
+/** One page. The console loads this module, so it cannot import `pageBytes` with the codecs. */
+const minSizeBytes = 4096;
 
 /** Stands for any size in a list of values. */
 const anySize: string = 'SIZE';
@@ -120,6 +122,6 @@ export function isLimit(name: string, value: string): boolean {
 function isValueOf(name: DatabaseSettingName, value: string): boolean {
   const values: readonly string[] = databaseSettingTable[name].values;
   // The length is bounded because a row must fit in a page.
-  const isSize = (): boolean => value.length < 32 && (parseSize(value) ?? 0) >= pageBytes;
+  const isSize = (): boolean => value.length < 32 && (parseSize(value) ?? 0) >= minSizeBytes;
   return values.some((one) => (one === anySize ? isSize() : one === value));
 }

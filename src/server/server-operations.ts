@@ -355,8 +355,10 @@ export class ServerOperations implements Operations {
       .slice(0, maxSessions);
   }
 
-  async kill(id: number, by = localOperator): Promise<{ readonly ended: Killed }> {
+  async kill(id: number, by = localOperator, work?: string): Promise<{ readonly ended: Killed }> {
     const { gateway, subscriptions } = this.#modules;
+    if (work !== undefined && !gateway.sessions().some((one) => one.id === id && one.work === work))
+      return { ended: 'nothing' };
     const ended = subscriptions.kill(id) ? 'subscription' : gateway.interrupt(id);
     if (['statement', 'transaction', 'subscription', 'relay'].includes(ended)) {
       this.#modules.resources.access.audit.record('client interrupted', {

@@ -84,12 +84,13 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
   const replaces = replacesOf(exchange);
   if (request.headers['content-range'] !== undefined)
     throw malformed('send the whole file, without Content-Range');
+  const name = exchange.query.get('filename') || 'FILE';
   let warnings: string[] = [];
   await withUpload(exchange, deps.maxFileBytes, (path) =>
     withDatabases(exchange, deps, (databases, signal) =>
       withSoundFile(
         path,
-        { signal, askServer: () => databases.sqlFeatures(database) },
+        { name, signal, askServer: () => databases.sqlFeatures(database) },
         async (file) => {
           warnings = file.warnings(database);
           // The leader checks too, but not in 0.7.0, and not if the schema is unreadable.
@@ -158,20 +159,16 @@ async function withUpload(
  */
 async function withSoundFile(
   path: string,
-  options: Pick<SqliteFileOptions, 'askServer' | 'signal'>,
+  options: Pick<SqliteFileOptions, 'askServer' | 'name' | 'signal'>,
   work: (file: SqliteFile) => Promise<void>,
 ): Promise<void> {
   let isSound = false;
   try {
-    await withSqliteFile(
-      path,
-      { force: false, isQuick: false, name: 'FILE', ...options },
-      async (file) => {
-        await file.sound;
-        isSound = true;
-        await work(file);
-      },
-    );
+    await withSqliteFile(path, { force: false, isQuick: false, ...options }, async (file) => {
+      await file.sound;
+      isSound = true;
+      await work(file);
+    });
   } catch (error) {
     throw !isSound && error instanceof Failure ? malformed(error.message) : error;
   }

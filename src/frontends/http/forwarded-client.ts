@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { Identity } from '../../gateway/ports/access.ts';
+import type { Exchange } from './exchange.ts';
 
 /**
  * A client that was authenticated by its connection rather than by a password or token. Its
@@ -21,9 +22,15 @@ const header = 'dqlited-client';
 const proofs = ['certificate', 'unix socket', 'same process', 'nothing'] as const;
 
 /** Returns the headers that identify the original client of a forwarded request. */
-export function headersFor({ name, proof }: Identity): OutgoingHttpHeaders {
-  if (!proofs.some((one) => one === proof)) return {};
-  return { [header]: encodeURIComponent(`${proof}:${name}`) };
+export function headersFor({ identity, request, sender }: Exchange): OutgoingHttpHeaders {
+  const { name, proof } = identity;
+  const { authorization } = request.headers;
+  const isVouchedFor = proofs.some((one) => one === proof);
+  return {
+    ...(isVouchedFor && { [header]: encodeURIComponent(`${proof}:${name}`) }),
+    ...(authorization && { authorization }),
+    ...(sender?.forwardedFor && { 'x-forwarded-for': sender.forwardedFor }),
+  };
 }
 
 /** Returns the original client named in these headers, if any. */

@@ -1,4 +1,5 @@
 import { type Health, withoutSql } from '../../observe/health.ts';
+import { mayWrite } from '../../observe/operation-requests.ts';
 import { type OperationRow, Refusal, type Run } from '../../observe/operation-row.ts';
 import { type OperationName, type Operations, operationTable } from '../../observe/operations.ts';
 import type { Exchange } from './exchange.ts';
@@ -40,7 +41,14 @@ export function operationsRoutes(operations: Operations, address: string): reado
       isDiagnostic: true,
       handle: (exchange) => {
         const { name, rights } = exchange.identity;
-        exchange.json({ name, mayChange: rights === undefined || rights.changesCluster });
+        const mayChange = rights === undefined || rights.changesCluster;
+        const database = exchange.query.get('database');
+        exchange.json({
+          name,
+          mayChange,
+          mayCreate: mayChange || rights.manages !== undefined,
+          mayWrite: database === null ? undefined : mayWrite(exchange.identity, database),
+        });
       },
     },
   ];

@@ -28,7 +28,9 @@ import { webSocketRoutes } from './libsql/websocket/websocket-routes.ts';
 import { memberRoutes } from './member-routes.ts';
 import { namedDatabase } from './named-database.ts';
 import { operationsRoutes } from './operations-routes.ts';
+import { peerRoutes } from './peer-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
+import { refusingRepeats } from './repeated-requests.ts';
 import type { Route } from './route.ts';
 import type { Spool } from './spool.ts';
 import { responseTooLarge } from './sql/response-size.ts';
@@ -114,15 +116,16 @@ export function routeTable(
   const witness = { gateway, mayRedirect, waitMs: leaderWaitMs };
   const unlessWitness = (routes: Route[]): Route[] =>
     config.witness ? redirectedRoutes(routes, witness) : routes;
-  const routes = [
+  const routes = refusingRepeats([
     ...operationsRoutes(server.operations, address),
     enrollmentRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes(links),
+    ...peerRoutes(gateway, dial),
     ...serverRoutes(server.version),
     ...unlessWitness(forSql),
     ...unlessWitness(forSubscriptions).map(withRetryableErrorsAsEvents),
-  ];
+  ]);
   const upgrades = webSocketRoutes(libsql, server.logger);
   return { routes, upgrades: config.witness ? refusedUpgrades(upgrades) : upgrades };
 }

@@ -108,7 +108,7 @@ export interface Rights {
    * cannot validate such pages, so a faulty client could corrupt every replica.
    */
   commitsPages?(database: string): boolean;
-  /** Returns whether the client has the permission `manage`. See `manages`. */
+  /** Returns whether the client has the permission `manage`. Absent if it has it nowhere. */
   manages?(database: string): boolean;
   /** Set if the client may drop every database, although it manages none. */
   readonly dropsAll?: boolean;

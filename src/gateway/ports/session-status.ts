@@ -36,6 +36,8 @@ export type SessionStatus = {
    * in a transaction. `relay` means that this server relays the session to the leader.
    */
   readonly doing: 'statement' | 'transaction' | 'relay' | 'nothing';
+  /** Identifies that statement or transaction among all that the connection ever has. */
+  readonly work?: string;
   /**
    * How long the statement has been running, or how long the client has been idle in its
    * transaction, in whole milliseconds.

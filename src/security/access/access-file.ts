@@ -134,6 +134,8 @@ function rightsTo(databases: ReadonlyMap<string, Level>): Rights {
   return {
     ...databaseRights(rightTo),
     commitsPages: (name) => levelOf(name) === 'pages',
-    manages: (name) => levelOf(name) === 'manage',
+    ...([...databases.values()].includes('manage') && {
+      manages: (name) => levelOf(name) === 'manage',
+    }),
   };
 }

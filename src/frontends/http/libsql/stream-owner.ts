@@ -40,7 +40,7 @@ export async function forwardRequest(
   }: { readonly address: string; readonly body: Buffer; readonly database: string },
   dial: Dial,
 ): Promise<void> {
-  const { identity, request, response, sender } = exchange;
+  const { request, response } = exchange;
   const socket = await openSocket(address, AbortSignal.timeout(connectMs), dial).catch(() => {
     throw expired();
   });
@@ -55,10 +55,8 @@ export async function forwardRequest(
     headers: {
       host: address,
       'content-length': body.length,
-      ...headersFor(identity),
-      ...(request.headers.authorization && { authorization: request.headers.authorization }),
+      ...headersFor(exchange),
       ...(request.headers[driverHeader] && { [driverHeader]: request.headers[driverHeader] }),
-      ...(sender?.forwardedFor && { 'x-forwarded-for': sender.forwardedFor }),
     },
   });
   outgoing.end(body);
