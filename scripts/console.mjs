@@ -82,10 +82,11 @@ function isCurrent(directory, wanted) {
 
 /** Returns a fingerprint that changes whenever a source file or a package version does. */
 function stateOf(root) {
-  const sources = join(root, 'packages/console/src');
-  const files = readdirSync(sources, { recursive: true }).map((name) => join(sources, name));
+  const files = ['packages/console/src', 'src/base', 'src/formats'].flatMap((sources) =>
+    readdirSync(join(root, sources), { recursive: true }).map((name) => join(root, sources, name)),
+  );
   const others = [
-    'src/base/row-patch.ts',
+    'src/protocol/database-settings.ts',
     'src/observe/explain/explanation.ts',
     'src/observe/load-rates.ts',
     'package-lock.json',

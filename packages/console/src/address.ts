@@ -1,4 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
+import { mayLeave } from './leaving.ts';
 
 /** The current route, parsed from a URL fragment such as `#/databases/shop/orders?page=2`. */
 export interface Address {
@@ -14,7 +15,13 @@ export function addressOf(...parts: readonly string[]): string {
 export function useAddress(): Address {
   const [address, setAddress] = useState(read);
   useEffect(() => {
-    const change = (): void => setAddress(read());
+    let shown = location.href;
+    const change = (): void => {
+      // A page cannot prevent the Back button, so it returns to its address afterwards.
+      if (location.href !== shown && !mayLeave()) history.pushState(null, '', shown);
+      shown = location.href;
+      setAddress(read());
+    };
     addEventListener('hashchange', change);
     change();
     return () => removeEventListener('hashchange', change);

@@ -1,9 +1,9 @@
 import type { ComponentType } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import { useAddress } from './address.ts';
-import { getJson, type Viewer } from './api.ts';
+import { useEffect, useRef } from 'preact/hooks';
+import { addressOf, useAddress } from './address.ts';
+import type { Viewer } from './api.ts';
 import { Notice } from './components/notice.tsx';
-import { useLive } from './live.ts';
+import { useLive, usePolled } from './live.ts';
 import { Activity } from './pages/activity.tsx';
 import { Backups } from './pages/backups.tsx';
 import { Databases } from './pages/databases.tsx';
@@ -24,26 +24,21 @@ const pages: { readonly [name: string]: { title: string; page: ComponentType<Pag
   server: { title: 'Server', page: Server },
 };
 
-const everybody: Viewer = { name: 'nobody', mayChange: false };
-
-function useViewer(): Viewer {
-  const [viewer, setViewer] = useState(everybody);
-  useEffect(() => {
-    getJson<Viewer>('/api/me').then(setViewer, () => {});
-  }, []);
-  return viewer;
-}
+const everybody: Viewer = { name: 'nobody', mayChange: false, mayCreate: false };
 
 export function App() {
   const response = useLive();
   const live = typeof response === 'string' ? undefined : response;
-  const viewer = useViewer();
+  const { value: viewer = everybody } = usePolled<Viewer>('/api/me', 3000);
   const { parts, parameters } = useAddress();
   const [name = '', ...rest] = parts;
   const { page: Page, title } = pages[name] ?? { page: Overview, title: 'Overview' };
   useEffect(() => {
     document.title = `${title} · dqlited`;
   }, [title]);
+  // The link to the SQL editor leads to the database that the user looked at last.
+  const chosen = useRef<string[]>([]);
+  if ((name === 'databases' || name === 'sql') && rest[0]) chosen.current = [rest[0]];
   const state = live && stateOf(live);
   return (
     <>
@@ -60,7 +55,11 @@ export function App() {
         </p>
         <nav aria-label="Pages">
           {Object.entries(pages).map(([key, { title }]) => (
-            <a key={key} href={`#/${key}`} aria-current={key === name ? 'page' : undefined}>
+            <a
+              key={key}
+              href={addressOf(key, ...(key === 'sql' ? chosen.current : []))}
+              aria-current={key === name ? 'page' : undefined}
+            >
               {title}
             </a>
           ))}

@@ -1,4 +1,5 @@
 import { applyPatch, type PatchPiece } from '../../../src/base/row-patch.ts';
+import { internalHint } from '../../../src/base/sql-hints.ts';
 import { failureOf, noResponse, RequestFailed } from './api.ts';
 import type { Cell, Statement } from './sql.ts';
 
@@ -17,13 +18,53 @@ export const heartbeatMs = 500;
  * closes it.
  */
 const silenceMs = 20_000;
+/**
+ * How many connections the live queries of all tabs may keep. A browser opens only six to a server,
+ * and its other requests wait for a free one.
+ */
+const maxStreams = 2;
 
 /**
  * Yields the rows of a SELECT, and yields them again whenever they change. Ends only by throwing.
- * @param onHeard called whenever data arrives from the server, including heartbeats
+ * `onHeard` is called whenever data arrives from the server, including heartbeats.
  * @throws RequestFailed
  */
 export async function* liveRows(
+  ...query: Parameters<typeof streamedRows>
+): ReturnType<typeof streamedRows> {
+  for (;;) {
+    const startedAt = performance.now();
+    const release = await reserveStream();
+    try {
+      for await (const rows of streamedRows(...query)) {
+        yield rows;
+        // A tab that may not keep its connection polls instead.
+        if (release === undefined) break;
+      }
+    } finally {
+      release?.();
+    }
+    const tookMs = performance.now() - startedAt;
+    await new Promise((resolve) => setTimeout(resolve, heartbeatMs + tookMs));
+  }
+}
+
+/** Takes one of the `maxStreams` locks, if any is free, and returns the function that frees it. */
+async function reserveStream(): Promise<(() => void) | undefined> {
+  // Only secure contexts have locks.
+  for (let slot = 0; slot < maxStreams && isSecureContext; slot++) {
+    const release = await new Promise<(() => void) | undefined>((resolve) => {
+      const hold = (lock: Lock | null) => (lock ? new Promise<void>(resolve) : resolve(undefined));
+      navigator.locks
+        .request(`stream ${slot}`, { ifAvailable: true }, hold)
+        .catch(() => hold(null));
+    });
+    if (release !== undefined) return release;
+  }
+  return undefined;
+}
+
+async function* streamedRows(
   database: string,
   { sql, args }: Statement,
   signal: AbortSignal,
@@ -36,7 +77,7 @@ export async function* liveRows(
     const response = await fetch(path, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
-      body: `{"sql":${JSON.stringify(sql)},"args":[${args.map(jsonOf)}]}`,
+      body: `{"sql":${JSON.stringify(internalHint + sql)},"args":[${args.map(jsonOf)}]}`,
       signal: AbortSignal.any([signal, ended.signal]),
     }).catch(() => Promise.reject(noResponse()));
     if (!response.ok || response.body === null) throw await failureOf(response);

@@ -8,13 +8,10 @@ import {
   RequestFailed,
   type Status,
 } from './api.ts';
-import { knownBottlenecks, knownConditions, withClusterView } from './follower-view.ts';
+import { type ClusterView, clusterViewOf } from './cluster-view.ts';
 
 /** The console's latest view of the server. */
-export interface Live {
-  readonly status: Status;
-  readonly conditions: ReturnType<typeof knownConditions>;
-  readonly bottlenecks: ReturnType<typeof knownBottlenecks>;
+export interface Live extends ClusterView {
   readonly load: Load;
   /** The load history, oldest first. */
   readonly moments: readonly HistorySample[];
@@ -61,8 +58,8 @@ export function useLive(): Live | string | undefined {
 
 async function next(before: Live | undefined): Promise<Live | string> {
   try {
-    const [status, load] = await Promise.all([
-      getJson<Status>('/api/status').then(withClusterView),
+    const [view, load] = await Promise.all([
+      getJson<Status>('/api/status').then(clusterViewOf),
       getJson<Load>('/api/load'),
     ]);
     // Normally, each poll extends the load history that the console already has. Fetch the whole
@@ -74,50 +71,57 @@ async function next(before: Live | undefined): Promise<Live | string> {
     const now = Date.now();
     const moments = earlier.filter(({ at }) => at > now - shownMs);
     if (isNext) moments.push({ at: now, rates: ratesBetween(before.load, load) });
-    return {
-      status,
-      conditions: knownConditions(),
-      bottlenecks: knownBottlenecks(),
-      load,
-      moments,
-      problem: undefined,
-    };
+    return { ...view, load, moments, problem: undefined };
   } catch (error) {
     if (!(error instanceof RequestFailed)) throw error;
     return before === undefined ? error.message : { ...before, problem: error.message };
   }
 }
 
-/** Polls `path` at a fixed interval. Calling `again` refreshes the value immediately. */
-export function usePolled<T>(
-  path: string,
-  everyMs: number,
-): {
+/** The state of a polled resource. */
+export interface Polled<T> {
+  /** The last response, which is kept if a later request fails or the path changes. */
   readonly value: T | undefined;
+  /** Whether `value` is a response for the current path. */
+  readonly isCurrent: boolean;
   readonly problem: string | undefined;
+  /** Whether the server has responded that there is no such resource. */
+  readonly isMissing: boolean;
+  /** Refreshes the value immediately. */
   readonly again: () => void;
-} {
-  const [state, setState] = useState<{ value?: T; problem?: string | undefined }>({});
+}
+
+/** Polls `path` at a fixed interval. */
+export function usePolled<T>(path: string, everyMs: number): Polled<T> {
+  const [state, setState] = useState<{ value?: T; of?: string; error?: RequestFailed | undefined }>(
+    {},
+  );
   const [round, setRound] = useState(0);
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;
-    let over = false;
+    const left = new AbortController();
     const pollOnce = async (): Promise<void> => {
       if (!document.hidden) {
-        const response = await getJson<T>(path).then(
-          (value) => ({ value }),
-          (error: Error) => ({ problem: error.message }),
+        const response = await getJson<T>(path, left.signal).then(
+          (value) => ({ value, of: path }),
+          (error: RequestFailed) => ({ error }),
         );
-        if (over) return;
-        setState((last) => ({ ...last, problem: undefined, ...response }));
+        if (left.signal.aborted) return;
+        setState((last) => ({ ...last, error: undefined, ...response }));
       }
       timer = setTimeout(pollOnce, everyMs);
     };
     void pollOnce();
     return () => {
-      over = true;
+      left.abort();
       clearTimeout(timer);
     };
   }, [path, everyMs, round]);
-  return { value: state.value, problem: state.problem, again: () => setRound(round + 1) };
+  return {
+    value: state.value,
+    isCurrent: state.of === path,
+    problem: state.error?.message,
+    isMissing: state.error?.code === 'NOT_FOUND',
+    again: () => setRound((last) => last + 1),
+  };
 }

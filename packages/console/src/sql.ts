@@ -1,5 +1,7 @@
 import { internalHint } from '../../../src/base/sql-hints.ts';
-import { RequestFailed, sendCommand } from './api.ts';
+import { onlyReads } from '../../../src/base/sql-kinds.ts';
+import { textOf as printed } from '../../../src/formats/cells.ts';
+import { RequestFailed, sendCommand, sendQuery } from './api.ts';
 
 /**
  * A value in a result. Integers are strings, because a JavaScript number would round large ones.
@@ -26,6 +28,7 @@ export interface Result {
 
 interface StepError {
   readonly message: string;
+  readonly code?: string;
 }
 
 interface BatchResult {
@@ -43,11 +46,17 @@ export class ScriptStopped extends RequestFailed {
   readonly failed: number | undefined;
   /** Whether an open transaction was rolled back. */
   readonly wasOpen: boolean;
+  /** The results of the statements that succeeded. */
+  readonly results: readonly Result[];
 
-  constructor(message: string, failed: number | undefined, wasOpen: boolean) {
-    super(message);
+  constructor(
+    { code, message }: StepError,
+    { failed, results, wasOpen }: Pick<ScriptStopped, 'failed' | 'results' | 'wasOpen'>,
+  ) {
+    super(message, code);
     this.failed = failed;
     this.wasOpen = wasOpen;
+    this.results = results;
   }
 }
 
@@ -62,32 +71,32 @@ export async function runSql(
   statements: readonly (string | Statement)[],
   signal?: AbortSignal,
 ): Promise<readonly Result[]> {
+  const all = statements.map((one) => (typeof one === 'string' ? { sql: one } : one));
   const steps = [
-    ...statements.map((statement, i) => ({
+    ...all.map((statement, i) => ({
       condition: i === 0 ? null : { type: 'ok', step: i - 1 },
-      stmt: {
-        ...(typeof statement === 'string' ? { sql: statement } : statement),
-        want_rows: true,
-      },
+      stmt: { ...statement, want_rows: true },
     })),
     { condition: { type: 'not', cond: { type: 'is_autocommit' } }, stmt: { sql: 'ROLLBACK' } },
   ];
   const requests = [{ type: 'batch', batch: { steps } }, { type: 'close' }];
   const path = `/db/${encodeURIComponent(database)}/v3/pipeline`;
-  const response = await sendCommand<{ results: readonly Reply[] }>(
-    'POST',
-    path,
-    { requests },
-    signal,
-  );
+  const response: { results: readonly Reply[] } = all.every(({ sql }) => onlyReads(sql))
+    ? await sendQuery(path, { requests }, signal)
+    : await sendCommand('POST', path, { requests }, signal);
   const [reply] = response.results;
-  if (reply?.type === 'error') throw new RequestFailed(reply.error.message);
-  const { step_errors: errors = [], step_results: results = [] } = reply?.response.result ?? {};
-  const wasOpen = Boolean(results[statements.length] ?? errors[statements.length]);
-  const failed = errors.slice(0, statements.length).findIndex((error) => error !== null);
-  if (failed >= 0) throw new ScriptStopped(errors[failed]?.message ?? '', failed, wasOpen);
-  if (wasOpen) throw new ScriptStopped('COMMIT is missing', undefined, wasOpen);
-  return results.filter((result) => result !== null);
+  if (reply?.type === 'error') throw new RequestFailed(reply.error.message, reply.error.code);
+  const { step_errors: errors = [], step_results: replies = [] } = reply?.response.result ?? {};
+  const wasOpen = Boolean(replies[all.length] ?? errors[all.length]);
+  const results = replies.slice(0, all.length).filter((result) => result !== null);
+  const failed = errors.slice(0, all.length).findIndex((error) => error !== null);
+  const error = errors[failed];
+  if (error) throw new ScriptStopped(error, { failed, results, wasOpen });
+  if (!wasOpen) return results;
+  throw new ScriptStopped(
+    { message: 'COMMIT is missing' },
+    { failed: undefined, results, wasOpen },
+  );
 }
 
 /** Like `runSql`, for the console's own queries, which stay out of the statement statistics. */
@@ -109,8 +118,10 @@ export function textOf(cell: Cell): string {
       return 'NULL';
     case 'blob':
       return `x'${bytesOf(cell.base64)}'`;
+    case 'float':
+      return printed(cell) as string;
     default:
-      return String(cell.value);
+      return cell.value;
   }
 }
 

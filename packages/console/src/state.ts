@@ -55,7 +55,7 @@ export function stalenessReason({ conditions, problem, status }: Live): string |
   return hasLeader ? undefined : 'This server cannot reach a leader.';
 }
 
-function stateOfMembers({ problem, status }: Live): State {
+function stateOfMembers({ isSettling, problem, status }: Live): State {
   if (problem !== undefined) return { tone: 'bad', short: 'No response', long: problem };
   const { leader, noLeaderBecause, servers, stoppedBecause, toleratedFailures } = status;
   if (stoppedBecause !== undefined) {
@@ -78,6 +78,10 @@ function stateOfMembers({ problem, status }: Live): State {
       short: 'Disk full',
       long: 'This server rejects writes until disk space is freed.',
     };
+  }
+  if (isSettling) {
+    const long = `${capital(nameOf(leader))} is now the leader. Checking the other servers…`;
+    return { tone: 'warn', short: 'New leader', long };
   }
   const voters = servers.filter(({ role }) => role === 'voter').length;
   const missing = servers.filter((member) => problemOf(member) !== undefined);

@@ -67,16 +67,11 @@ t.test(
       t.equal(tooWide, 0);
     });
 
-    await t.test(
-      'a follower shows no count of writes, and links to that of the leader',
-      async (t) => {
-        await page.goto(`http://${follower}/#/databases`);
-        await page.getByRole('link', { name: 'shop' }).waitFor();
-        t.equal(await page.getByRole('columnheader', { name: 'Writes' }).count(), 0);
-        await page.getByRole('link', { name: 'View them on the leader' }).click();
-        await page.getByRole('columnheader', { name: 'Writes' }).waitFor();
-      },
-    );
+    await t.test("a follower shows the leader's count of writes", async (t) => {
+      await page.goto(`http://${follower}/#/databases`);
+      const cells = page.getByRole('row', { name: /^shop/ }).getByRole('cell');
+      t.ok(Number(await cells.nth(4).innerText()) > 0);
+    });
 
     await t.test('a script stops at its first error, and is rolled back', async (t) => {
       await page.goto(`http://${follower}/#/sql/shop`);
@@ -99,7 +94,7 @@ t.test(
 
     await t.test('downloads have every column, and no formula', async (t) => {
       await run(`SELECT '=1+1' AS a, -1 AS a, '@b;c' AS "+c", -1.5 AS "1"`, '=1+1');
-      t.equal(await download('CSV'), `\ufeffa,a,"'+c",1\r\n"'=1+1",-1,"'@b;c",-1.5\r\n`);
+      t.equal(await download('Spreadsheet'), `\ufeffa,a,"'+c","'1"\n"'=1+1",-1,"'@b;c",-1.5\n`);
       t.equal(
         (await download('JSON')).replaceAll(/\s/g, ''),
         '[{"a:1":"=1+1","a":-1,"+c":"@b;c","1":-1.5}]',

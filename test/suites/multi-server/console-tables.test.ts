@@ -371,16 +371,15 @@ t.test(
     await t.test('a view, and a viewer who may only read, get no editor', async (t) => {
       await goTo('databases', 'shop', 'few');
       await page.getByText('Views are read-only.').waitFor();
-      const listed = await (await fetch(`http://${follower.address}/api/databases`)).json();
-      const json = listed.map((one) => ({ ...one, mayWrite: false }));
-      await page.route('**/api/databases', (route) => route.fulfill({ json }));
+      const json = { name: 'reader', mayChange: false, mayCreate: false, mayWrite: false };
+      await page.route('**/api/me?*', (route) => route.fulfill({ json }));
       await goTo('databases', 'shop', 'orders');
       await page.getByText('You have read-only access.').waitFor();
       await click('View row 1');
       t.notOk(await field('item').isEditable());
       t.equal(await page.getByRole('button', { name: /^(Add row|Save|Delete)$/ }).count(), 0);
       await finish('Close');
-      await page.unroute('**/api/databases');
+      await page.unroute('**/api/me?*');
     });
 
     await t.test('a database is created, imported and downloaded, and its URLs work', async (t) => {

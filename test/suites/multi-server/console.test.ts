@@ -128,18 +128,15 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     await page.keyboard.press('Control+Enter');
     const cells = page.locator('.result td');
     await cells.first().waitFor();
-    t.same(await cells.allTextContents(), ['30', '4', '100']);
+    t.same(await cells.allTextContents(), ['30.0', '4.0', '100.0']);
     await page.getByRole('button', { name: 'total' }).press('Enter');
     await until(
-      async () => (await cells.allTextContents()).join() === '4,30,100',
+      async () => (await cells.allTextContents()).join() === '4.0,30.0,100.0',
       () => 'the rows are sorted',
     );
     const download = page.waitForEvent('download');
     await page.getByRole('button', { name: 'CSV' }).click();
-    t.equal(
-      readFileSync(await (await download).path(), 'utf8'),
-      '\ufefftotal\r\n4\r\n30\r\n100\r\n',
-    );
+    t.equal(readFileSync(await (await download).path(), 'utf8'), 'total\n4.0\n30.0\n100.0\n');
     await page.getByRole('textbox', { name: 'SQL' }).press('Control+a');
     await page.keyboard.type('SELECT 1; SELECT missing');
     await page.keyboard.press('Control+Enter');

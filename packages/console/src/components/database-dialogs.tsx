@@ -33,8 +33,12 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
   const load = async (form: FormData): Promise<void> => {
     const name = database ?? nameIn(form);
     const headers = database === undefined ? { 'if-none-match': '*' } : {};
-    const path = `${managedPath(name)}/file${database === undefined ? '' : '?replace=true'}`;
-    const warnings = await upload(path, form.get('file') as File, headers);
+    const file = form.get('file') as File;
+    const query = new URLSearchParams({
+      filename: file.name,
+      replace: `${database !== undefined}`,
+    });
+    const warnings = await upload(`${managedPath(name)}/file?${query}`, file, headers);
     loaded.current = { name, warnings };
     if (warnings.length === 0) leave();
   };
@@ -96,7 +100,8 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
   );
 }
 
-function nameIn(form: FormData): string {
+/** @throws RequestFailed unless the form's field `name` can name a database */
+export function nameIn(form: FormData): string {
   const name = String(form.get('name')).trim();
   // Reject an empty name, `.` and `..`, because a browser would interpret them as part of the URL's
   // path rather than as a name.

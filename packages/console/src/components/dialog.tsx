@@ -1,5 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { isUnknownOutcome } from '../api.ts';
+import { useLeaveGuard } from '../leaving.ts';
 import { Notice } from './notice.tsx';
 
 export interface DialogProps {
@@ -15,22 +17,27 @@ export interface DialogProps {
   readonly otherButtons?: ComponentChildren;
   /** The label of the button that closes the dialog without running its action. */
   readonly cancelText?: string;
-  /** Whether there are unsaved changes. If so, Escape asks for confirmation. */
+  /** Whether there are unsaved changes. If so, Escape and navigation ask first. */
   readonly hasEdits?: boolean;
   /** Runs the action. The dialog closes when the promise resolves. */
   readonly run?: (form: FormData) => Promise<unknown>;
   readonly close: () => void;
 }
 
-/** A modal form. If its action fails, it stays open and shows the error. */
+/**
+ * A modal form. If its action fails, it stays open and shows the error. An action that may have
+ * taken effect nevertheless cannot be repeated.
+ */
 export function Dialog(props: DialogProps) {
   const { title, children, action, isDangerous, isWide, otherButtons, run, close } = props;
   const { cancelText = action === undefined ? 'Close' : 'Cancel', hasEdits = false } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [isAsking, setAsking] = useState(false);
   const titleId = useId();
-  const [problem, setProblem] = useState<string>();
+  const [problem, setProblem] = useState<Error>();
   const [isBusy, setBusy] = useState(false);
+  const mayRun = !isBusy && !isUnknownOutcome(problem);
+  useLeaveGuard(hasEdits);
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const isClosed = useRef(false);
   const end = (): void => {
@@ -45,11 +52,11 @@ export function Dialog(props: DialogProps) {
   };
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
-    if (isBusy || run === undefined) return;
+    if (!mayRun || run === undefined) return;
     setBusy(true);
     setProblem(undefined);
     run(new FormData(event.currentTarget as HTMLFormElement)).then(end, (error: Error) => {
-      setProblem(error.message);
+      setProblem(error);
       setBusy(false);
     });
   };
@@ -84,15 +91,15 @@ export function Dialog(props: DialogProps) {
         <form onSubmit={submit}>
           <h2 id={titleId}>{title}</h2>
           <div class="content">{children}</div>
-          {problem && <Notice tone="bad">{problem}</Notice>}
+          {problem && <Notice tone="bad">{problem.message}</Notice>}
           <div class="buttons">
             {otherButtons}
             <span class="space" />
             <button type="button" disabled={isBusy} onClick={end}>
-              {cancelText}
+              {isUnknownOutcome(problem) ? 'Close' : cancelText}
             </button>
             {action !== undefined && (
-              <button type="submit" class={isDangerous ? 'danger' : 'main'} disabled={isBusy}>
+              <button type="submit" class={isDangerous ? 'danger' : 'main'} disabled={!mayRun}>
                 {isBusy ? 'Please wait…' : action}
               </button>
             )}

@@ -3,7 +3,7 @@ import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
 import { SQLite, type SQLNamespace, sql } from '@codemirror/lang-sql';
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from '@codemirror/language';
 import { Compartment, EditorState } from '@codemirror/state';
-import { EditorView, keymap, placeholder } from '@codemirror/view';
+import { drawSelection, EditorView, keymap, placeholder } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 import { useEffect, useRef } from 'preact/hooks';
 
@@ -13,8 +13,10 @@ interface EditorProps {
   /** The tables and their columns, for autocompletion. */
   readonly schema: SQLNamespace;
   readonly changed: (text: string) => void;
-  /** Called on Ctrl+Enter with the selection, or with the whole text if nothing is selected. */
-  readonly run: (text: string) => void;
+  /** Called with the selected text, which may be empty, whenever it changes. */
+  readonly selected: (text: string) => void;
+  /** Called on Ctrl+Enter. */
+  readonly run: () => void;
 }
 
 const colours = HighlightStyle.define([
@@ -29,9 +31,12 @@ const theme = EditorView.theme({
   '&.cm-focused': { outline: '2px solid var(--accent)', outlineOffset: '1px' },
   '.cm-content': {
     fontFamily: 'var(--mono)',
-    caretColor: 'var(--text)',
     minHeight: '7em',
     padding: '10px',
+  },
+  '.cm-cursor': { borderLeftColor: 'var(--text)' },
+  '.cm-selectionBackground': {
+    background: 'color-mix(in srgb, var(--read) 30%, transparent) !important',
   },
   '.cm-scroller': { maxHeight: '45vh' },
   '.cm-tooltip': {
@@ -56,25 +61,31 @@ function languageOf(schema: SQLNamespace) {
  * An SQL editor. It lives in a shadow DOM, because the content security policy allows its styles
  * there but not in the main document.
  */
-export function Editor({ changed, run, schema, text }: EditorProps) {
+export function Editor({ changed, run, schema, selected, text }: EditorProps) {
   const container = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView | undefined>(undefined);
-  const calls = useRef({ changed, run });
-  calls.current = { changed, run };
+  const calls = useRef({ changed, run, selected });
+  calls.current = { changed, run, selected };
   useEffect(() => {
     const parent = container.current;
     if (parent === null) return;
     const root = parent.shadowRoot ?? parent.attachShadow({ mode: 'open' });
+    const runNow = (): boolean => {
+      calls.current.run();
+      return true;
+    };
     const state = EditorState.create({
       doc: text,
       extensions: [
         keymap.of([
-          { key: 'Mod-Enter', run: runFrom(() => calls.current.run) },
+          { key: 'Mod-Enter', run: runNow },
           ...completionKeymap,
           ...defaultKeymap,
           ...historyKeymap,
         ]),
         history(),
+        // The selection decides what runs, so it must stay visible when a button takes the focus.
+        drawSelection(),
         closeBrackets(),
         bracketMatching(),
         autocompletion({ icons: false }),
@@ -85,8 +96,10 @@ export function Editor({ changed, run, schema, text }: EditorProps) {
         placeholder('SELECT …'),
         replaceSelected,
         EditorView.contentAttributes.of({ 'aria-label': 'SQL' }),
-        EditorView.updateListener.of(({ docChanged, state }) => {
+        EditorView.updateListener.of(({ docChanged, selectionSet, state }) => {
           if (docChanged) calls.current.changed(state.doc.toString());
+          const { from, to } = state.selection.main;
+          if (docChanged || selectionSet) calls.current.selected(state.sliceDoc(from, to));
         }),
       ],
     });
@@ -117,11 +130,3 @@ const replaceSelected = EditorView.domEventHandlers({
     return true;
   },
 });
-
-function runFrom(run: () => EditorProps['run']) {
-  return ({ state }: EditorView): boolean => {
-    const { from, to } = state.selection.main;
-    run()(from === to ? state.doc.toString() : state.sliceDoc(from, to));
-    return true;
-  };
-}

@@ -1,5 +1,5 @@
 import { useMemo, useState } from 'preact/hooks';
-import { csvOf, jsonOf } from '../downloads.ts';
+import { download, downloads } from '../downloads.ts';
 import { counted } from '../format.ts';
 import { type Cell, type Result, textOf } from '../sql.ts';
 
@@ -20,9 +20,6 @@ interface Order {
 export function ResultTable({ result, name }: { result: Result; name: string }) {
   const [order, setOrder] = useState<Order>();
   const rows = useMemo(() => sorted(result.rows, order), [result, order]);
-  if (result.cols.length === 0) {
-    return <p class="quiet">Done. {counted(result.affected_row_count, 'row')} changed.</p>;
-  }
   const sortBy = (column: number): void =>
     setOrder({ column, falls: order?.column === column && !order.falls });
   const more = rows.length > maxShown ? `, showing the first ${maxShown}` : '';
@@ -33,15 +30,15 @@ export function ResultTable({ result, name }: { result: Result; name: string }) 
           {counted(rows.length, 'row')}
           {more}
         </span>
-        <button type="button" onClick={() => save(`${name}.csv`, 'text/csv', csvOf(result, rows))}>
-          CSV
-        </button>
-        <button
-          type="button"
-          onClick={() => save(`${name}.json`, 'application/json', jsonOf(result, rows))}
-        >
-          JSON
-        </button>
+        {downloads.map((format) => (
+          <button
+            key={format.title}
+            type="button"
+            onClick={() => download(format, name, { ...result, rows })}
+          >
+            {format.title}
+          </button>
+        ))}
       </div>
       <div class="scroll">
         <table>
@@ -100,14 +97,12 @@ function compare(a: Cell, b: Cell): number {
   const rank = { null: 0, integer: 1, float: 1, text: 2, blob: 3 };
   const difference = rank[a.type] - rank[b.type];
   if (difference !== 0) return difference;
-  if (isNumber(a)) return Number(textOf(a)) - Number(textOf(b));
-  return textOf(a) < textOf(b) ? -1 : Number(textOf(a) > textOf(b));
+  const [first, second] = [sortKeyOf(a), sortKeyOf(b)];
+  return first < second ? -1 : Number(first > second);
 }
 
-function save(name: string, type: string, text: string): void {
-  const link = document.createElement('a');
-  link.href = URL.createObjectURL(new Blob([text], { type }));
-  link.download = name;
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
+/** JavaScript compares a bigint with a double exactly. */
+function sortKeyOf(cell: Cell): bigint | number | string {
+  if (cell.type === 'integer') return BigInt(cell.value);
+  return cell.type === 'float' ? cell.value : textOf(cell);
 }

@@ -9,8 +9,12 @@ export interface Column<Row> {
   readonly minor?: boolean;
   /** Whether the column holds buttons, which phones show below the other cells. */
   readonly isAction?: boolean;
-  /** Set if a click on the title sorts the rows by this column, largest first. */
-  readonly sorting?: { readonly isActive: boolean; readonly activate: () => void };
+  /** Set if a click on the title sorts the rows by this column, by default largest first. */
+  readonly sorting?: {
+    readonly isActive: boolean;
+    readonly ascends?: boolean;
+    readonly activate: () => void;
+  };
   readonly cell: (row: Row) => ComponentChildren;
 }
 
@@ -39,12 +43,14 @@ export function Table<Row>({ columns, empty, keyOf, label, rows }: TableProps<Ro
                 key={column.title}
                 scope="col"
                 class={classOf(column)}
-                aria-sort={column.sorting?.isActive ? 'descending' : undefined}
+                aria-sort={orderOf(column)}
               >
                 {column.sorting ? (
                   <button type="button" class="plain" onClick={column.sorting.activate}>
                     {column.title}
-                    {column.sorting.isActive && <span aria-hidden="true"> ↓</span>}
+                    {column.sorting.isActive && (
+                      <span aria-hidden="true">{column.sorting.ascends ? ' ↑' : ' ↓'}</span>
+                    )}
                   </button>
                 ) : (
                   column.title
@@ -67,4 +73,9 @@ export function Table<Row>({ columns, empty, keyOf, label, rows }: TableProps<Ro
       </table>
     </section>
   );
+}
+
+function orderOf<Row>({ sorting }: Column<Row>): 'ascending' | 'descending' | undefined {
+  if (!sorting?.isActive) return undefined;
+  return sorting.ascends ? 'ascending' : 'descending';
 }

@@ -1,12 +1,17 @@
 import { useState } from 'preact/hooks';
-import { RequestFailed, type Session, sendCommand } from '../api.ts';
+import type { PeerSessions } from '../../../../src/observe/peer-sessions.ts';
+import { type Json, RequestFailed, type Session, type Status, sendCommand } from '../api.ts';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { counted, time } from '../format.ts';
 import { usePolled } from '../live.ts';
+import { shortAddress } from '../server-names.ts';
 import { Statements } from '../statements/statements.tsx';
 import type { PageProps } from './page-props.ts';
+
+/** A session, with the address of its server unless that is the console's own. */
+type Listed = Session & { readonly server?: string };
 
 /** The confirmation prompts for killing a client's work. */
 const questions = {
@@ -36,15 +41,19 @@ const questions = {
 export function Activity({ live, viewer }: PageProps) {
   return (
     <>
-      <Sessions mayEnd={viewer.mayChange} />
+      <Sessions mayEnd={viewer.mayChange} status={live.status} />
       <Statements bottlenecks={live.bottlenecks} status={live.status} />
     </>
   );
 }
 
-function Sessions({ mayEnd }: { mayEnd: boolean }) {
-  const { again, problem, value = [] } = usePolled<Session[]>('/api/sessions', 1000);
-  const [ending, setEnding] = useState<Session>();
+function Sessions({ mayEnd, status }: { mayEnd: boolean; status: Status }) {
+  const own = usePolled<Session[]>('/api/sessions', 1000);
+  // The others are polled separately, so that a hung member does not delay this server's sessions.
+  const peers = usePolled<Json<PeerSessions>>('/api/peers/sessions', 1000);
+  const value: Listed[] = [...(own.value ?? []), ...(peers.value?.sessions ?? [])];
+  const problem = own.problem ?? peers.problem;
+  const [ending, setEnding] = useState<Listed>();
   const [showsAll, setShowsAll] = useState(false);
   const busy = value
     .filter(({ doing }) => doing === 'statement' || doing === 'transaction')
@@ -54,11 +63,18 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
     <section class="panel">
       <h1>Running now</h1>
       {problem && <Notice tone="bad">{problem}</Notice>}
+      {peers.value?.unanswered.map(({ address, reason }) => (
+        <Notice key={address} tone="warn">
+          The clients of {address} are missing: {reason}.
+        </Notice>
+      ))}
       <Table
         label="Sessions"
         rows={showsAll ? value : busy}
-        keyOf={({ id }) => id}
-        empty="No running statements or open transactions."
+        keyOf={({ id, server }) => `${server} ${id}`}
+        empty={
+          own.value && peers.value ? 'No running statements or open transactions.' : 'Loading…'
+        }
         columns={[
           { title: 'Duration', isNumber: true, cell: ({ forMs }) => time(forMs) },
           {
@@ -67,6 +83,11 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
           },
           { title: 'Statement', cell: (session) => <Doing session={session} /> },
           { title: 'State', cell: stateOf },
+          {
+            title: 'Server',
+            minor: true,
+            cell: ({ server }) => shortAddress(server ?? status.address),
+          },
           {
             title: 'Client',
             minor: true,
@@ -95,7 +116,8 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
           run={() => end(ending)}
           close={() => {
             setEnding(undefined);
-            again();
+            own.again();
+            peers.again();
           }}
         />
       )}
@@ -103,9 +125,16 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
   );
 }
 
-/** @throws RequestFailed if it is too late to kill the statement */
-async function end({ id }: Session): Promise<void> {
-  const { ended } = await sendCommand<{ ended: string }>('POST', `/api/sessions/${id}/kill`);
+/** @throws RequestFailed if it is too late to end the work that the user saw */
+async function end({ doing, id, server, work }: Listed): Promise<void> {
+  const place = server === undefined ? '/api' : `/api/peers/${encodeURIComponent(server)}`;
+  const path = `${place}/sessions/${id}/kill?${new URLSearchParams(work && { work })}`;
+  const { ended } = await sendCommand<{ ended: string }>('POST', path);
+  if (ended === 'nothing' || ended === 'gone') {
+    const what = doing === 'relay' ? 'connection' : doing;
+    const otherwise = doing === 'transaction' ? ', or is running a statement' : '';
+    throw new RequestFailed(`That ${what} has ended${otherwise}.`);
+  }
   if (ended === 'commit') {
     throw new RequestFailed('The statement has already run, and is being replicated.');
   }

@@ -1,26 +1,29 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { quotedName } from '../../../../src/base/sql-names.ts';
+import type { DatabaseUsage } from '../../../../src/protocol/database-usage.ts';
 import { addressOf } from '../address.ts';
+import { useAfterWrites } from '../after-writes.ts';
 import type { Status } from '../api.ts';
 import { Connect } from '../components/connect.tsx';
-import { ImportDatabase, managedPath } from '../components/database-dialogs.tsx';
+import { DatabaseActions } from '../components/database-actions.tsx';
+import { managedPath } from '../components/database-dialogs.tsx';
+import { DatabaseSettings } from '../components/database-settings.tsx';
+import { Figure } from '../components/figure.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
-import { bytes, counted, number } from '../format.ts';
+import { bytes, clock, counted, number, time } from '../format.ts';
+import { usePolled } from '../live.ts';
 import { runInternalSql, ScriptStopped, textOf } from '../sql.ts';
 
 interface DatabasePageProps {
   readonly database: string;
-  readonly sizeBytes: number | undefined;
   readonly status: Status;
-  readonly mayImport: boolean;
 }
 
 interface TableInfo {
   readonly name: string;
   readonly kind: string;
   readonly sql: string;
-  readonly rows: string;
   /**
    * If this is a shadow table (one in which a virtual table stores its data), the name of that
    * virtual table.
@@ -28,12 +31,101 @@ interface TableInfo {
   readonly owner: string | undefined;
 }
 
-/** The page for one database, with its tables, downloads and connection details. */
-export function DatabasePage({ database, sizeBytes, status, mayImport }: DatabasePageProps) {
+/** The page for one database, with its tables, usage, settings and connection details. */
+export function DatabasePage({ database, status }: DatabasePageProps) {
+  const stats = usePolled<DatabaseUsage>(`${managedPath(database)}/stats`, 2000);
+  const { isMissing, problem, value: usage } = stats;
+  const [showsUrls, setShowsUrls] = useState(false);
+  const title = (
+    <h1>
+      <a href="#/databases">Databases</a> / {database}
+    </h1>
+  );
+  if (isMissing) {
+    return (
+      <section class="panel">
+        {title}
+        <Notice tone="warn">This database {usage ? 'has been dropped' : 'does not exist'}.</Notice>
+      </section>
+    );
+  }
+  return (
+    <>
+      <section class="panel">
+        <div class="heading">
+          {title}
+          <div class="buttons">
+            <a class="button" href={addressOf('sql', database)}>
+              SQL editor
+            </a>
+            <a class="button" href={`${managedPath(database)}/file`} download={`${database}.db`}>
+              Download
+            </a>
+            <a
+              class="button"
+              href={`/db/${encodeURIComponent(database)}/dump`}
+              download={`${database}.sql`}
+            >
+              Download as SQL
+            </a>
+            <button type="button" class="main" onClick={() => setShowsUrls(true)}>
+              Connect…
+            </button>
+          </div>
+        </div>
+        {problem && <Notice tone="bad">{problem}</Notice>}
+        {usage && <Usage {...usage} />}
+        {(usage ?? status.databases.includes(database)) && (
+          <Tables database={database} status={status} />
+        )}
+      </section>
+      {usage && <DatabaseSettings database={database} mayManage={usage.mayManage} />}
+      {usage?.mayManage && <DatabaseActions database={database} />}
+      {showsUrls && (
+        <Connect database={database} status={status} close={() => setShowsUrls(false)} />
+      )}
+    </>
+  );
+}
+
+function Usage({ lastWrite, maxSizeBytes, reads, sizeBytes, spentMs, writes }: DatabaseUsage) {
+  return (
+    <dl class="figures usage">
+      <Figure name="Size" value={bytes(sizeBytes)} />
+      {maxSizeBytes && (
+        <Figure name="Share of max-size" value={`${number((100 * sizeBytes) / maxSizeBytes)} %`} />
+      )}
+      <Figure name="Reads on the leader" value={number(reads)} />
+      <Figure name="Writes" value={number(writes)} />
+      <Figure name="Total time" value={time(spentMs)} />
+      <Figure name="Last write" value={lastWrite === null ? '–' : clock(Date.parse(lastWrite))} />
+    </dl>
+  );
+}
+
+/** Shows the list of tables immediately, and then fills in their row counts one at a time. */
+function Tables({ database, status }: DatabasePageProps) {
   const [tables, setTables] = useState<readonly TableInfo[]>();
   const [problem, setProblem] = useState<string>();
-  const [isImporting, setImporting] = useState(false);
-  const [showsUrls, setShowsUrls] = useState(false);
+  const [counts, setCounts] = useState<ReadonlyMap<string, string>>(new Map());
+  useAfterWrites(database, status, async (signal) => {
+    try {
+      setTables(await readTables(database, signal));
+      setProblem(undefined);
+    } catch (error) {
+      setProblem((error as Error).message);
+      throw error;
+    }
+  });
+  useAfterWrites(JSON.stringify(tables), status, async (signal) => {
+    // Shadow tables are hidden in a collapsed section of the page, and views may be slow to count.
+    // Neither should delay the counts of ordinary tables.
+    const rank = ({ kind }: TableInfo): number => ['shadow', 'view'].indexOf(kind);
+    for (const { name } of tables?.toSorted((a, b) => rank(a) - rank(b)) ?? []) {
+      const count = await countOf(database, name, signal);
+      setCounts((last) => new Map(last).set(name, count));
+    }
+  });
   const [unfolded, setUnfolded] = useState<readonly string[]>([]);
   const shadowsOf = (name: string): TableInfo[] =>
     tables?.filter(({ owner }) => owner === name) ?? [];
@@ -61,106 +153,44 @@ export function DatabasePage({ database, sizeBytes, status, mayImport }: Databas
       </>
     );
   };
-  useEffect(() => {
-    if (isImporting) return undefined;
-    const left = new AbortController();
-    const show = (all: readonly TableInfo[]): void => {
-      if (left.signal.aborted) return;
-      setTables(all);
-      setProblem(undefined);
-    };
-    readTables(database, left.signal, show).catch((error: Error) => {
-      if (!left.signal.aborted) setProblem(error.message);
-    });
-    return () => left.abort();
-  }, [database, isImporting]);
   return (
     <>
-      <section class="panel">
-        <div class="heading">
-          <h1>
-            <a href="#/databases">Databases</a> / {database}{' '}
-            {sizeBytes !== undefined && <small>{bytes(sizeBytes)}</small>}
-          </h1>
-          <div class="buttons">
-            <a class="button" href={addressOf('sql', database)}>
-              SQL editor
-            </a>
-            <a class="button" href={`${managedPath(database)}/file`} download={`${database}.db`}>
-              Download
-            </a>
-            <a
-              class="button"
-              href={`/db/${encodeURIComponent(database)}/dump`}
-              download={`${database}.sql`}
-            >
-              Download as SQL
-            </a>
-            {mayImport && (
-              <button type="button" onClick={() => setImporting(true)}>
-                Import…
-              </button>
-            )}
-            <button type="button" class="main" onClick={() => setShowsUrls(true)}>
-              Connect…
-            </button>
-          </div>
-        </div>
-        {problem && <Notice tone="bad">{problem}</Notice>}
-        {listed && (
-          <Table
-            label="Tables"
-            rows={listed}
-            keyOf={({ name }) => name}
-            empty="This database has no tables. Create one in the SQL editor."
-            columns={[
-              { title: 'Name', cell: nameCell },
-              { title: 'Rows', isNumber: true, cell: ({ rows }) => rows },
-              { title: 'Kind', minor: true, cell: ({ kind }) => kind },
-              {
-                title: 'Definition',
-                minor: true,
-                cell: ({ sql }) => <code class="definition">{sql}</code>,
-              },
-            ]}
-          />
-        )}
-      </section>
-      {showsUrls && (
-        <Connect database={database} status={status} close={() => setShowsUrls(false)} />
+      {problem && <Notice tone="bad">{problem}</Notice>}
+      {listed && (
+        <Table
+          label="Tables"
+          rows={listed}
+          keyOf={({ name }) => name}
+          empty="This database has no tables. Create one in the SQL editor."
+          columns={[
+            { title: 'Name', cell: nameCell },
+            { title: 'Rows', isNumber: true, cell: ({ name }) => counts.get(name) ?? '…' },
+            { title: 'Kind', minor: true, cell: ({ kind }) => kind },
+            {
+              title: 'Definition',
+              minor: true,
+              cell: ({ sql }) => <code class="definition">{sql}</code>,
+            },
+          ]}
+        />
       )}
-      {isImporting && <ImportDatabase database={database} close={() => setImporting(false)} />}
     </>
   );
 }
 
-/** Shows the list of tables immediately, and then fills in their row counts one at a time. */
-async function readTables(
-  database: string,
-  signal: AbortSignal,
-  show: (tables: readonly TableInfo[]) => void,
-): Promise<void> {
+async function readTables(database: string, signal: AbortSignal): Promise<TableInfo[]> {
   const list = `SELECT s.name, l.type, s.sql
     FROM pragma_table_list AS l JOIN sqlite_schema AS s ON s.name = l.name AND s.type IN ('table', 'view')
     WHERE l.schema = 'main' AND s.name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY s.name`;
   const [result] = await runInternalSql(database, [list], signal);
   const rows = (result?.rows ?? []).map((row) => row.map(textOf));
   const virtualTables = rows.flatMap(([name = '', kind]) => (kind === 'virtual' ? [name] : []));
-  let tables = rows.map(([name = '', kind = '', sql = '']): TableInfo => {
+  return rows.map(([name = '', kind = '', sql = '']): TableInfo => {
     // SQLite names a shadow table after its virtual table, followed by an underscore and a suffix.
     const prefix = name.slice(0, name.lastIndexOf('_'));
     const owner = kind === 'shadow' ? virtualTables.find((one) => one === prefix) : undefined;
-    return { name, kind, sql, rows: '…', owner };
+    return { name, kind, sql, owner };
   });
-  show(tables);
-  // Count the rows of ordinary tables first. Shadow tables, which store the data of virtual tables,
-  // are hidden in a collapsed section of the page, and views may be slow to count. Neither should
-  // delay the counts of ordinary tables.
-  const rank = ({ kind }: TableInfo): number => ['shadow', 'view'].indexOf(kind);
-  for (const [at, table] of [...tables.entries()].sort(([, a], [, b]) => rank(a) - rank(b))) {
-    tables = tables.with(at, { ...table, rows: await countOf(database, table.name, signal) });
-    show(tables);
-  }
 }
 
 async function countOf(database: string, table: string, signal: AbortSignal): Promise<string> {

@@ -1,142 +1,150 @@
 import { useState } from 'preact/hooks';
-import { addressOf } from '../address.ts';
-import type { Database } from '../api.ts';
+import type {
+  DatabaseUsage,
+  UsagePage,
+  UsageQuery,
+} from '../../../../src/protocol/database-usage.ts';
+import { addressOf, setParameters } from '../address.ts';
 import { CreateDatabase, ImportDatabase } from '../components/database-dialogs.tsx';
 import { Leases } from '../components/leases.tsx';
 import { Notice } from '../components/notice.tsx';
-import { Table } from '../components/table.tsx';
-import { bytes, number, time } from '../format.ts';
+import { type Column, Table } from '../components/table.tsx';
+import { bytes, clock, number } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { DatabasePage } from './database.tsx';
 import type { PageProps } from './page-props.ts';
 import { TablePage } from './table.tsx';
 
-/**
- * The maximum number of databases listed. The page rerenders every two seconds, so more rows would
- * make it slow.
- */
-const maxRows = 200;
+const pageSize = 50;
 
-/**
- * Lists the databases with their size and activity. If the route names a database or a table, shows
- * that instead.
- */
-export function Databases({ live, viewer, rest: [chosen, table], parameters }: PageProps) {
-  const { status } = live;
-  const { problem, value = [] } = usePolled<Database[]>('/api/databases', 2000);
-  const leads = status.state === 'leader';
-  const [filter, setFilter] = useState('');
+/** Lists the databases. If the route names a database or a table, shows that instead. */
+export function Databases(props: PageProps) {
+  const { live, parameters, rest } = props;
+  const [database, table] = rest;
+  const key = addressOf(...rest);
+  if (!database) return <DatabaseList {...props} />;
+  if (!table) return <DatabasePage key={key} database={database} status={live.status} />;
+  return (
+    <TablePage key={key} live={live} database={database} table={table} parameters={parameters} />
+  );
+}
+
+/** The leader searches and sorts, so the browser holds only one page, however many there are. */
+function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
   const [dialog, setDialog] = useState<'create' | 'import'>();
   const close = (): void => setDialog(undefined);
-  const listed = value.find(({ name }) => name === chosen);
-  if (chosen && table) {
-    const key = addressOf(chosen, table);
-    return (
-      <TablePage
-        key={key}
-        live={live}
-        database={chosen}
-        table={table}
-        parameters={parameters}
-        mayWrite={listed?.mayWrite}
-      />
-    );
-  }
-  if (chosen) {
-    return (
-      <DatabasePage
-        key={chosen}
-        database={chosen}
-        sizeBytes={listed?.sizeBytes}
-        status={status}
-        mayImport={viewer.mayChange}
-      />
-    );
-  }
-  const found = value.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
+  /** The cursors of the pages after the first, up to the one that is shown. */
+  const [cursors, setCursors] = useState<readonly string[]>([]);
+  const view = { search: parameters.get('search') ?? '', sort: parameters.get('sort') ?? 'size' };
+  const change = (part: Partial<typeof view>): void => {
+    setCursors([]);
+    setParameters(new URLSearchParams({ ...view, ...part }));
+  };
+  const cursor = cursors.at(-1);
+  const query = new URLSearchParams({ ...view, limit: `${pageSize}`, ...(cursor && { cursor }) });
+  const { isCurrent, problem, value } = usePolled<UsagePage>(`/v1/namespaces?${query}`, 2000);
+  const next = isCurrent ? value?.next : undefined;
+  const sorting = (sort: NonNullable<UsageQuery['sort']>) => ({
+    isActive: view.sort === sort,
+    ascends: sort === 'name',
+    activate: () => change({ sort }),
+  });
+  const columns: Column<DatabaseUsage>[] = [
+    { title: 'Name', sorting: sorting('name'), cell: nameCell },
+    {
+      title: 'Size',
+      isNumber: true,
+      sorting: sorting('size'),
+      cell: (one) => bytes(one.sizeBytes),
+    },
+    {
+      title: 'Activity',
+      isNumber: true,
+      sorting: sorting('activity'),
+      cell: (one) => one.activity.toFixed(3),
+    },
+    { title: 'Reads', isNumber: true, minor: true, cell: ({ reads }) => number(reads) },
+    { title: 'Writes', isNumber: true, minor: true, cell: ({ writes }) => number(writes) },
+    {
+      title: 'Last write',
+      isNumber: true,
+      minor: true,
+      sorting: sorting('written'),
+      cell: ({ lastWrite }) => (lastWrite === null ? '–' : clock(Date.parse(lastWrite))),
+    },
+  ];
+  const whyEmpty = view.search === '' ? 'There are no databases yet.' : 'No databases match.';
   return (
     <>
       <section class="panel">
         <div class="heading">
-          <h1>Databases</h1>
-          {viewer.mayChange && (
-            <div class="buttons">
-              <button type="button" onClick={() => setDialog('import')}>
-                Import…
-              </button>
-              <button type="button" class="main" onClick={() => setDialog('create')}>
-                New database
-              </button>
-            </div>
-          )}
+          <h1>Databases {value && <small>{number(value.total)}</small>}</h1>
+          <div class="buttons">
+            <input
+              type="search"
+              aria-label="Search by name"
+              placeholder="Search by name"
+              value={view.search}
+              onInput={({ currentTarget }) => change({ search: currentTarget.value })}
+            />
+            {viewer.mayCreate && (
+              <>
+                <button type="button" onClick={() => setDialog('import')}>
+                  Import…
+                </button>
+                <button type="button" class="main" onClick={() => setDialog('create')}>
+                  New database
+                </button>
+              </>
+            )}
+          </div>
         </div>
         {dialog === 'create' && <CreateDatabase close={close} />}
         {dialog === 'import' && <ImportDatabase close={close} />}
         {problem && <Notice tone="bad">{problem}</Notice>}
-        {(value.length > maxRows || filter !== '') && (
-          <p>
-            <input
-              type="search"
-              aria-label="Filter by name"
-              placeholder="Filter by name"
-              value={filter}
-              onInput={({ currentTarget }) => setFilter(currentTarget.value)}
-            />{' '}
-            {found.length > maxRows && `Showing the ${maxRows} largest of ${number(found.length)}`}
-          </p>
-        )}
         <Table
           label="Databases"
-          rows={found.sort((a, b) => b.sizeBytes - a.sizeBytes).slice(0, maxRows)}
+          rows={value?.databases ?? []}
           keyOf={({ name }) => name}
-          empty={
-            value.length > 0
-              ? 'No databases match this filter.'
-              : 'No databases yet. A database is created by its first write.'
-          }
-          columns={[
-            {
-              title: 'Name',
-              cell: ({ name }) => (
-                <a class="long-name" href={addressOf('databases', name)}>
-                  {name}
-                </a>
-              ),
-            },
-            { title: 'Size', isNumber: true, cell: ({ sizeBytes }) => bytes(sizeBytes) },
-            {
-              title: leads ? 'Reads' : 'Local reads',
-              isNumber: true,
-              cell: ({ reads }) => number(reads),
-            },
-            ...(leads ? [writesColumn] : []),
-            {
-              title: 'Total time',
-              isNumber: true,
-              minor: true,
-              cell: ({ spentMs }) => time(spentMs),
-            },
-          ]}
+          empty={value === undefined ? 'Loading…' : whyEmpty}
+          columns={columns}
         />
-        {leads ? (
-          <p class="quiet">Reads, writes and time are totals since this server started.</p>
-        ) : (
-          <p class="quiet">
-            Reads and time are totals for this server since it started. Only the leader counts
-            writes.{' '}
-            {status.leader && (
-              <a href={`//${status.leader.address}/#/databases`}>View them on the leader</a>
-            )}
+        {value && (cursor !== undefined || value.total > pageSize) && (
+          <p class="buttons">
+            <button
+              type="button"
+              disabled={cursor === undefined}
+              onClick={() => setCursors(cursors.slice(0, -1))}
+            >
+              Previous
+            </button>
+            <button
+              type="button"
+              disabled={!next}
+              onClick={() => next && setCursors([...cursors, next])}
+            >
+              Next
+            </button>
+            Page {cursors.length + 1} of {number(Math.ceil(value.total / pageSize))}
           </p>
         )}
+        <p class="quiet">
+          Activity is the mean number of requests in flight over about five minutes. The leader
+          counts the requests that it has served since it started.
+        </p>
       </section>
       <Leases status={status} />
     </>
   );
 }
 
-const writesColumn = {
-  title: 'Writes',
-  isNumber: true,
-  cell: ({ writes }: Database) => number(writes),
-};
+function nameCell({ access, name }: DatabaseUsage) {
+  return (
+    <>
+      <a class="long-name" href={addressOf('databases', name)}>
+        {name}
+      </a>{' '}
+      {access !== 'read-write' && <small class="warn">access: {access}</small>}
+    </>
+  );
+}

@@ -54,7 +54,10 @@ export function Members({ live: { status }, viewer }: PageProps) {
                   <button
                     type="button"
                     disabled={
-                      !mayChange || member.role !== 'voter' || member.id === status.leader?.id
+                      !mayChange ||
+                      member.role !== 'voter' ||
+                      member.id === status.leader?.id ||
+                      problemOf(member) !== undefined
                     }
                     onClick={() => setChange(transferTo(member))}
                   >

@@ -1,29 +1,18 @@
 import type { SQLNamespace } from '@codemirror/lang-sql';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { firstKeyword } from '../../../../src/base/sql-kinds.ts';
 import { quotedName } from '../../../../src/base/sql-names.ts';
-import { statementSpans } from '../../../../src/base/sql-statements.ts';
 import { addressOf } from '../address.ts';
+import { useAfterWrites } from '../after-writes.ts';
+import type { Status } from '../api.ts';
+import { Confirm } from '../components/confirm.tsx';
 import { Editor } from '../components/editor.tsx';
-import { Notice } from '../components/notice.tsx';
-import { ResultTable } from '../components/result-table.tsx';
-import { time } from '../format.ts';
-import { type Result, runInternalSql, runSql, ScriptStopped, textOf } from '../sql.ts';
+import { Results } from '../script/results.tsx';
+import { ScriptRun } from '../script/script-run.ts';
+import { runInternalSql, textOf } from '../sql.ts';
 import type { PageProps } from './page-props.ts';
 
-interface Statement {
-  readonly sql: string;
-  readonly line: number;
-}
-
-interface Outcome {
-  readonly results: readonly Result[];
-  readonly problem?: string;
-  readonly tookMs: number;
-}
-
-/** The localStorage key that preserves the editor's text between visits. */
-const textKey = (database: string): string => `sql of ${database}`;
+/** The last run of each draft, which the user finds again after a visit to another page. */
+const runs = new Map<string, ScriptRun>();
 
 /**
  * The SQL editor page, with sortable and exportable results. The route may name a database, and a
@@ -40,14 +29,8 @@ export function Sql({ live: { status }, rest: [chosen, table] }: PageProps) {
       </section>
     );
   }
-  return (
-    <Workbench
-      key={`${database}/${table}`}
-      database={database}
-      databases={status.databases}
-      table={table}
-    />
-  );
+  const draft = table ? `sql at ${addressOf(database, table)}` : `sql of ${database}`;
+  return <Workbench key={draft} draft={draft} database={database} status={status} table={table} />;
 }
 
 function NewDatabase() {
@@ -67,41 +50,51 @@ function NewDatabase() {
 }
 
 interface WorkbenchProps {
+  /** The key under which the editor's text is stored. Each table's query has its own. */
+  readonly draft: string;
   readonly database: string;
-  readonly databases: readonly string[];
+  readonly status: Status;
   readonly table: string | undefined;
 }
 
-function Workbench({ database, databases, table }: WorkbenchProps) {
-  const kept = localStorage.getItem(textKey(database)) ?? '';
-  const [text, setText] = useState(table ? `SELECT * FROM ${quotedName(table)} LIMIT 100` : kept);
-  const [outcome, setOutcome] = useState<Outcome>();
-  const running = useRef<AbortController | undefined>(undefined);
-  const [isRunning, setRunning] = useState(false);
-  const [schema, readAgain] = useSchema(database);
-  const run = async (script: string, prefix = ''): Promise<void> => {
-    if (running.current !== undefined) return;
-    const statements = Array.from(statementSpans(script), ({ end, line, start }) => ({
-      sql: prefix + script.slice(start, end),
-      line,
-    }));
-    running.current = new AbortController();
-    setRunning(true);
-    setOutcome(await outcomeOf(database, statements, running.current.signal));
-    running.current = undefined;
-    setRunning(false);
-    if (statements.some(({ sql }) => ['CREATE', 'ALTER', 'DROP'].includes(firstKeyword(sql))))
-      readAgain();
+function Workbench({ database, draft, status, table }: WorkbenchProps) {
+  // The tab's own copy comes first, because another tab may have edited the same draft.
+  const [kept] = useState(() => sessionStorage.getItem(draft) ?? localStorage.getItem(draft));
+  const text = useRef(kept || (table ? `SELECT * FROM ${quotedName(table)} LIMIT 100` : ''));
+  const selection = useRef('');
+  const [hasSelection, setHasSelection] = useState(false);
+  const [doubt, setDoubt] = useState<string>();
+  const [, setRevision] = useState(0);
+  const rerender = (): void => setRevision((last) => last + 1);
+  const schema = useSchema(database, status);
+  const current = runs.get(draft);
+  const isRunning = current !== undefined && current.outcome === undefined;
+  useEffect(() => void current?.finished.then(rerender), [current]);
+  const script = (): string => selection.current || text.current;
+  const start = (prefix = ''): void => {
+    runs.set(draft, new ScriptRun(database, script(), prefix));
+    rerender();
   };
-  // If the route names a table, run its query once when the page opens.
+  const run = (prefix = ''): void => {
+    const last = runs.get(draft);
+    if (last !== undefined && last.outcome === undefined) return;
+    const reason = last?.doubtAbout(prefix + script());
+    if (reason === undefined) start(prefix);
+    else setDoubt(reason);
+  };
+  // A table's query runs when the page opens, unless the user has edited it.
   useEffect(() => {
-    if (table) void run(text);
-    return () => running.current?.abort();
+    if (table && !kept) run();
   }, []);
   const changed = (next: string): void => {
-    setText(next);
-    localStorage.setItem(textKey(database), next);
+    text.current = next;
+    for (const storage of [sessionStorage, localStorage]) storage.setItem(draft, next);
   };
+  const selected = (next: string): void => {
+    selection.current = next;
+    setHasSelection(next !== '');
+  };
+  const { databases } = status;
   const names = databases.includes(database) ? databases : [database, ...databases];
   return (
     <section class="panel sql">
@@ -119,93 +112,62 @@ function Workbench({ database, databases, table }: WorkbenchProps) {
           ))}
         </select>
         <span class="space" />
-        {isRunning ? (
-          <button type="button" onClick={() => running.current?.abort()}>
-            Stop
-          </button>
-        ) : (
-          <button type="button" class="main" title="Ctrl+Enter" onClick={() => run(text)}>
-            Run
-          </button>
-        )}
-        <button type="button" disabled={isRunning} onClick={() => run(text, 'EXPLAIN QUERY PLAN ')}>
+        <button
+          type="button"
+          class="main"
+          title="Ctrl+Enter"
+          disabled={isRunning}
+          onClick={() => run()}
+        >
+          {hasSelection ? 'Run selection' : 'Run'}
+        </button>
+        <button type="button" disabled={isRunning} onClick={() => run('EXPLAIN QUERY PLAN ')}>
           Explain
         </button>
       </div>
-      <Editor text={text} schema={schema} changed={changed} run={run} />
+      <Editor text={text.current} schema={schema} changed={changed} selected={selected} run={run} />
       <p class="quiet hint">
         Ctrl+Enter runs the script or the selection. Ctrl+Space shows completions. To leave the
         editor, press Escape and then Tab.
       </p>
-      {outcome && <Results outcome={outcome} database={database} />}
+      <div aria-live="polite">
+        {isRunning && (
+          <p class="buttons">
+            Running… It continues if you open another page of the console.
+            <button type="button" onClick={() => current.stop()}>
+              Stop
+            </button>
+          </p>
+        )}
+        {current?.outcome && (
+          <Results key={current} outcome={current.outcome} database={database} />
+        )}
+      </div>
+      {doubt && (
+        <Confirm
+          title="Run this script again?"
+          text={doubt}
+          action="Run again"
+          run={async () => start()}
+          close={() => setDoubt(undefined)}
+        />
+      )}
     </section>
   );
 }
 
-function Results({ database, outcome }: { outcome: Outcome; database: string }) {
-  return (
-    <div aria-live="polite">
-      {outcome.problem && <Notice tone="bad">{outcome.problem}</Notice>}
-      {outcome.results.map((result, i) => (
-        <ResultTable key={`result ${i}`} result={result} name={database} />
-      ))}
-      <p class="quiet">{time(outcome.tookMs)}</p>
-    </div>
-  );
-}
-
-async function outcomeOf(
-  database: string,
-  statements: readonly Statement[],
-  signal: AbortSignal,
-): Promise<Outcome> {
-  const began = performance.now();
-  try {
-    const results = await runSql(
-      database,
-      statements.map(({ sql }) => sql),
-      signal,
-    );
-    return { results, tookMs: performance.now() - began };
-  } catch (error) {
-    const problem = signal.aborted
-      ? 'Stopped. Statements that had already committed remain in effect.'
-      : problemOf(error as Error, statements);
-    return { results: [], problem, tookMs: performance.now() - began };
-  }
-}
-
-/** Describes where a script failed, and what happened to its other statements. */
-function problemOf(error: Error, statements: readonly Statement[]): string {
-  if (!(error instanceof ScriptStopped)) return error.message;
-  const { failed, message, wasOpen } = error;
-  if (failed === undefined) return `${message}, so the open transaction was rolled back.`;
-  if (statements.length === 1) return message;
-  const location = `Statement ${failed + 1} of ${statements.length}, line ${statements[failed]?.line}`;
-  const rolledBack = wasOpen ? ', and its open transaction was rolled back' : '';
-  return `${location}: ${message}. The script stopped there${rolledBack}.`;
-}
-
-/** Returns a database's tables with their columns, and a function that reloads them. */
-function useSchema(database: string): [SQLNamespace, () => void] {
+/** Returns a database's tables with their columns, or none while they cannot be read. */
+function useSchema(database: string, status: Status): SQLNamespace {
   const [schema, setSchema] = useState<SQLNamespace>({});
-  const read = (): void => {
+  useAfterWrites(database, status, async (signal) => {
     const columns =
       "SELECT s.name, c.name FROM sqlite_schema s JOIN pragma_table_info(s.name) c WHERE s.type IN ('table', 'view')";
-    runInternalSql(database, [columns]).then(
-      ([result]) => {
-        const tables: Record<string, string[]> = {};
-        for (const [table, column] of result?.rows ?? []) {
-          if (table === undefined || column === undefined) continue;
-          const name = textOf(table);
-          tables[name] = [...(tables[name] ?? []), textOf(column)];
-        }
-        setSchema(tables);
-      },
-      // Ignore a failure to load the schema. The editor can still autocomplete SQL keywords.
-      () => {},
-    );
-  };
-  useEffect(read, [database]);
-  return [schema, read];
+    const [result] = await runInternalSql(database, [columns], signal);
+    const tables: Record<string, string[]> = Object.create(null);
+    for (const [table = '', column = ''] of result?.rows.map((row) => row.map(textOf)) ?? [])
+      tables[table] = [...(tables[table] ?? []), column];
+    // A new schema would close the list of completions.
+    setSchema((last) => (JSON.stringify(last) === JSON.stringify(tables) ? last : tables));
+  });
+  return schema;
 }

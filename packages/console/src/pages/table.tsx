@@ -1,8 +1,9 @@
 import { Fragment } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { addressOf, setParameters } from '../address.ts';
+import type { Viewer } from '../api.ts';
 import { Notice } from '../components/notice.tsx';
-import type { Live } from '../live.ts';
+import { type Live, usePolled } from '../live.ts';
 import { stalenessReason } from '../state.ts';
 import { ValueText } from '../table/cell.tsx';
 import { type Description, whyReadOnly } from '../table/description.ts';
@@ -22,8 +23,6 @@ interface TablePageProps {
   readonly table: string;
   /** The URL parameters, which encode the view so that a link to the page shows the same rows. */
   readonly parameters: URLSearchParams;
-  /** Undefined until the user's permissions are known. */
-  readonly mayWrite: boolean | undefined;
 }
 
 /** How long to wait after the last keystroke in a filter before running the query. */
@@ -32,7 +31,9 @@ const typingMs = 150;
 const tones = { Live: 'good', 'Loading…': '', 'Not current': 'warn' } as const;
 
 /** Shows a table as a grid that updates live. */
-export function TablePage({ live, database, table, parameters, mayWrite }: TablePageProps) {
+export function TablePage({ live, database, table, parameters }: TablePageProps) {
+  const me = usePolled<Viewer>(`/api/me?${new URLSearchParams({ database })}`, 3000);
+  const mayWrite = me.value?.mayWrite;
   const view = viewOf(parameters);
   const settled = useDebounced(String(parameters));
   const rows = useLiveRows(database, table, viewOf(new URLSearchParams(settled)));

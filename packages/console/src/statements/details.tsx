@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { type Explanation, planLines } from '../../../../src/observe/explain/explanation.ts';
-import { type StatementRow, sendCommand } from '../api.ts';
+import { type StatementRow, sendQuery } from '../api.ts';
 import { Copyable } from '../components/copyable.tsx';
 import { Dialog } from '../components/dialog.tsx';
 import { Figure } from '../components/figure.tsx';
@@ -39,7 +39,7 @@ function Plan({ row: { database, sql } }: { row: StatementRow }) {
   const [result, setResult] = useState<Explanation | Error>();
   useEffect(() => {
     const closed = new AbortController();
-    sendCommand<Explanation>('POST', '/api/explain', { database, sql }, closed.signal).then(
+    sendQuery<Explanation>('/api/explain', { database, sql }, closed.signal).then(
       setResult,
       setResult,
     );

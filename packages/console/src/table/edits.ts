@@ -1,5 +1,5 @@
 import { quotedName } from '../../../../src/base/sql-names.ts';
-import { runSql, ScriptStopped, textOf } from '../sql.ts';
+import { runInternalSql, runSql, ScriptStopped, textOf } from '../sql.ts';
 import { columnSql, type Description, tableSql } from './description.ts';
 import {
   decoded,
@@ -54,7 +54,9 @@ export class RowEdits {
 
   async #read(identity: string, withDigests: boolean): Promise<readonly StoredValue[] | undefined> {
     const select = `SELECT ${this.#encodedColumns(withDigests)} FROM ${tableSql(this.#table)} WHERE`;
-    const [result] = await runSql(this.#database, [joined([select, this.#isRow(identity)])]);
+    const [result] = await runInternalSql(this.#database, [
+      joined([select, this.#isRow(identity)]),
+    ]);
     return result?.rows[0]?.map((cell) => decoded(textOf(cell)));
   }
 

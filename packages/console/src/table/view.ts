@@ -1,3 +1,4 @@
+import { RequestFailed } from '../api.ts';
 import { type Column, columnSql, type Description, schemaStamp, tableSql } from './description.ts';
 import { containsSql } from './search.ts';
 import {
@@ -119,8 +120,8 @@ function matchingRows(table: Description, view: View): Fragment {
 
 function rowsOfPage(table: Description, view: View): Fragment {
   const { sort, page, pageSize } = view;
-  const sorted = table.columns.filter(({ name }) => name === sort?.column).map(({ name }) => name);
-  const direction = sort?.falls && sorted.length > 0 ? ' DESC' : '';
+  const sorted = sort === undefined ? [] : [columnNamed(table, sort.column).name];
+  const direction = sort?.falls ? ' DESC' : '';
   // Break ties with the columns that uniquely identify a row, so that the order is deterministic
   // and no row appears on two pages.
   const terms = [...sorted, ...table.identity].map((name) => columnSql(name) + direction);
@@ -139,17 +140,24 @@ export function needsText({ operator }: Filter): boolean {
   return !operator.startsWith('is ');
 }
 
-function conditionOf({ columns }: Description, { search, filters }: View): Fragment {
+/** @throws RequestFailed, because ignoring a filter would show rows that the user has excluded */
+function columnNamed({ columns, name }: Description, wanted: string): Column {
+  const column = columns.find((one) => one.name === wanted);
+  if (column !== undefined) return column;
+  throw new RequestFailed(`${name} has no column ${wanted}.`, 'NO_SUCH_COLUMN');
+}
+
+function conditionOf(table: Description, { search, filters }: View): Fragment {
   const conditions = filters.flatMap((filter) => {
-    const column = columns.find(({ name }) => name === filter.column);
+    const column = columnNamed(table, filter.column);
     const isUnfinished = needsText(filter) && filter.text === '';
-    return column === undefined || isUnfinished ? [] : [filterCondition(column, filter)];
+    return isUnfinished ? [] : [filterCondition(column, filter)];
   });
   if (search !== '') {
     // Write "any column matches" as `1 IN (match, match, …)`. For a table with many columns, a
     // chain of ORs would exceed SQLite's limit on expression depth.
     const matches = joined(
-      columns.map(({ name }) => containsSql(columnSql(name), search)),
+      table.columns.map(({ name }) => containsSql(columnSql(name), search)),
       ', ',
     );
     conditions.push(joined(['1 IN (', matches, ')']));

@@ -1,0 +1,95 @@
+import { useState } from 'preact/hooks';
+import {
+  type DatabaseSettingName,
+  type DatabaseSettingValues,
+  databaseSettingTable,
+  inheritedValue,
+} from '../../../../src/protocol/database-settings.ts';
+import { sendCommand } from '../api.ts';
+import { usePolled } from '../live.ts';
+import { managedPath } from './database-dialogs.tsx';
+import { Dialog } from './dialog.tsx';
+import { Notice } from './notice.tsx';
+import { type Column, Table } from './table.tsx';
+
+const names = Object.keys(databaseSettingTable) as DatabaseSettingName[];
+
+/** Shows a database's settings, and lets its managers change them. */
+export function DatabaseSettings({
+  database,
+  mayManage,
+}: {
+  database: string;
+  mayManage: boolean;
+}) {
+  const path = `${managedPath(database)}/settings`;
+  const { again, problem, value } = usePolled<DatabaseSettingValues>(path, 5000);
+  const [edited, setEdited] = useState<DatabaseSettingName>();
+  const [warning, setWarning] = useState<string>();
+  const save = async (form: FormData): Promise<void> => {
+    const sent = sendCommand<{ warning?: string }>('POST', path, Object.fromEntries(form));
+    setWarning((await sent.finally(again)).warning);
+  };
+  const change: Column<DatabaseSettingName> = {
+    title: 'Change',
+    isAction: true,
+    cell: (name) => (
+      <button type="button" aria-label={`Change ${name}`} onClick={() => setEdited(name)}>
+        Change…
+      </button>
+    ),
+  };
+  return (
+    <section class="panel">
+      <h2>Settings</h2>
+      {problem && <Notice tone="bad">{problem}</Notice>}
+      {warning && <Notice tone="warn">{warning}</Notice>}
+      <Table
+        label="Settings"
+        rows={value === undefined ? [] : names}
+        keyOf={String}
+        empty="Loading…"
+        columns={[
+          { title: 'Setting', cell: String },
+          { title: 'Value', cell: (name) => <code>{value?.[name]}</code> },
+          { title: 'Description', minor: true, cell: (name) => databaseSettingTable[name].doc },
+          ...(mayManage ? [change] : []),
+        ]}
+      />
+      {edited && (
+        <Dialog
+          title={`Change ${edited}`}
+          action="Save"
+          run={save}
+          close={() => setEdited(undefined)}
+        >
+          <SettingField name={edited} initial={value?.[edited] ?? ''} />
+          <p class="quiet">
+            {databaseSettingTable[edited].doc}. <code>{inheritedValue}</code> follows the cluster's
+            default.
+          </p>
+        </Dialog>
+      )}
+    </section>
+  );
+}
+
+function SettingField({ initial, name }: { initial: string; name: DatabaseSettingName }) {
+  const [value, setValue] = useState(initial);
+  const onInput = ({ currentTarget }: { currentTarget: { value: string } }): void =>
+    setValue(currentTarget.value);
+  const field = { name, value, onInput, 'aria-label': 'Value' };
+  return (
+    <p>
+      {name === 'max-size' ? (
+        <input {...field} required />
+      ) : (
+        <select {...field}>
+          {[...databaseSettingTable[name].values, inheritedValue].map((one) => (
+            <option key={one}>{one}</option>
+          ))}
+        </select>
+      )}
+    </p>
+  );
+}
