@@ -36,6 +36,8 @@ const defaults = {
   ids: 'ordered',
   'foreign-keys': 'auto',
   'double-quoted-strings': 'auto',
+  'max-size': 'unlimited',
+  access: 'read-write',
 };
 const changed = { ...defaults, transactions: 'concurrent', changes: 'on', ids: 'reserved' };
 
@@ -44,7 +46,7 @@ t.test('`set` changes a setting, and `get` shows it', async (t) => {
   t.match(await run('database', 'set', 'app', 'transactions', 'concurrent'), { code: 0 });
   t.match(await run('database', 'set', 'app', 'ids', 'reserved'), { code: 0 });
   t.match(await run('database', 'get', 'app'), {
-    out: /^SETTING +VALUE\ntransactions +concurrent\nchanges +off\nids +reserved\nforeign-keys +auto\ndouble-quoted-strings +auto\n$/,
+    out: /^SETTING +VALUE\ntransactions +concurrent\nchanges +off\nids +reserved\nforeign-keys +auto\ndouble-quoted-strings +auto\nmax-size +unlimited\naccess +read-write\n$/,
   });
   const follower = cluster.nodes.find(({ id }) => id !== 1);
   const url = `http://${follower.address}/v1/namespaces/app/settings`;
@@ -81,11 +83,10 @@ t.test('nothing shows the database that holds the settings', async (t) => {
   t.match(await http('/.dqlited-settings', 'SELECT 1'), { status: 400, body: /reserved/ });
 });
 
-t.test('a rename moves settings, a copy has none, and a drop removes them', async (t) => {
+t.test('a rename moves settings, a copy keeps them, and a drop removes them', async (t) => {
   t.match(await run('database', 'rename', 'app', 'moved'), { code: 0 });
   await http('/v1/namespaces/moved/fork/app', '{}');
-  t.strictSame([await settingsOf('moved'), await settingsOf('app')], [changed, defaults]);
-  await http('/v1/namespaces/app/settings', '{"changes":"on"}');
+  t.strictSame([await settingsOf('moved'), await settingsOf('app')], [changed, changed]);
   t.match(await run('sql', 'app', 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'), { code: 0 });
   await http('/app', 'CREATE TABLE again(x)');
   t.strictSame(await settingsOf('app'), defaults);

@@ -14,6 +14,8 @@ const defaults = {
   ids: 'ordered',
   foreignKeys: 'auto',
   quotedStrings: 'auto',
+  maxBytes: undefined,
+  access: 'read-write',
 };
 const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
 
@@ -175,7 +177,7 @@ t.test('clients cannot reach the database of the settings, and it takes no place
     [change('app', 'changes', 'perhaps'), /^failure 1 .*changes is off or on/],
     [
       change('app', 'constructor', 'on'),
-      /^failure 1 .*transactions, changes, ids, foreign-keys and double-quoted-strings/,
+      /^failure 1 .*transactions, changes, ids, foreign-keys, double-quoted-strings, max-size and access/,
     ],
   ];
   for (const [message, refusal] of refusals) {

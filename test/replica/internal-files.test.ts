@@ -4,7 +4,7 @@ import t from 'tap';
 import { pageType, readVarint, varintBytes } from '../../src/base/btree-format.ts';
 import { settingsSchema } from '../../src/protocol/database-settings.ts';
 import { leasesSchema } from '../../src/protocol/internal-files.ts';
-import { pagesOfSettings, readSettings } from '../../src/replica/settings-file.ts';
+import { pagesOfSettings, readSettings, withRevocation } from '../../src/replica/settings-file.ts';
 import { leafCell, parentsOf, withCells } from '../../src/replica/table-file.ts';
 import { pagesOfTextRows, readTextRows } from '../../src/replica/text-table.ts';
 import { pagesOfLeases, readLeases } from '../../src/sqlite-bridge/server/state/lease-file.ts';
@@ -46,6 +46,23 @@ t.test('settings and leases are written with the same bytes as in format 1', (t)
     const stored = read(readerOf([file.subarray(0, 4096), file.subarray(4096)]));
     t.ok(Buffer.concat(pagesOf(stored)).equals(file), name);
   }
+  t.end();
+});
+
+t.test('revocations are written with the same bytes as in format 2, and never move back', (t) => {
+  const file = readFileSync(
+    join(import.meta.dirname, '../fixtures/database-settings/format-2.sqlite'),
+  );
+  let stored = withRevocation(
+    new Map([['app', new Map([['max-size', '100MB']])]]),
+    'database',
+    'app',
+    1800000000,
+  );
+  stored = withRevocation(stored, 'holder', 'alice', 1800000001);
+  stored = withRevocation(stored, 'database', 'app', 1700000000);
+  t.strictSame(readSettings(readerOf([file.subarray(0, 4096), file.subarray(4096)])), stored);
+  t.ok(Buffer.concat(pagesOfSettings(stored)).equals(file));
   t.end();
 });
 

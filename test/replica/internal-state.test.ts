@@ -13,6 +13,8 @@ const builtIn = {
   ids: 'ordered',
   foreignKeys: 'auto',
   quotedStrings: 'auto',
+  maxBytes: undefined,
+  access: 'read-write',
 };
 const deletion = headerPage(0);
 const claim = (id: string, state: string, databases: string[], silentAt = 0) => {

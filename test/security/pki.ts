@@ -23,6 +23,8 @@ interface Shape {
   /** The issuer, or undefined for a self-signed certificate. */
   readonly by?: Issued;
   readonly isCa?: boolean;
+  /** An address for which the certificate is valid too. */
+  readonly ip?: string;
   /** The number of days for which the certificate is valid, starting now. */
   readonly days?: number;
   /** An earlier certificate's key pair to reuse. */
@@ -42,7 +44,10 @@ export async function issue(name: string, shape: Shape = {}): Promise<Issued> {
     signingAlgorithm: algorithm,
     extensions: [
       new x509.BasicConstraintsExtension(isCa, undefined, true),
-      new x509.SubjectAlternativeNameExtension([{ type: 'dns', value: 'dqlited' }]),
+      new x509.SubjectAlternativeNameExtension([
+        { type: 'dns', value: 'dqlited' },
+        ...(shape.ip === undefined ? [] : [{ type: 'ip', value: shape.ip } as const]),
+      ]),
     ],
   });
   const pem = `${certificate.toString('pem')}\n`;

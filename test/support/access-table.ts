@@ -168,8 +168,9 @@ export const rows: Readonly<Record<string, Row>> = {
     send: frame(18, Buffer.concat([uint64(0), text('shop'), text('changes'), text('off')]), 131),
     allowed: operators,
   },
+  // These two have an unknown format, so that they pass the permission check and change nothing.
   manage: {
-    send: frame(18, Buffer.concat([uint64(0), text('create'), text('shop'), text('')]), 192),
+    send: frame(18, Buffer.concat([uint64(9), text('create'), text('shop'), text('')]), 192),
     allowed: operators,
   },
   revoke: {

@@ -89,7 +89,13 @@ t.test('every route answers each kind of token as it should', async (t) => {
       const runsSql = bodyFor(method, path, '') !== undefined;
       const outcome = async (token: string | undefined): Promise<string> => {
         const send = (text: string) =>
-          ask(url, { method, token, headers, body: bodyFor(method, path, text) });
+          // The stream of pages never ends.
+          ask(url, {
+            method: path.endsWith('/pages') ? 'HEAD' : method,
+            token,
+            headers,
+            body: bodyFor(method, path, text),
+          });
         const { body, status } = await send('SELECT v FROM t LIMIT 1');
         if (status === 401 || status === 403) return String(status);
         if (!body.includes('a secret row'))
@@ -106,14 +112,15 @@ t.test('every route answers each kind of token as it should', async (t) => {
       if (needs === 'nothing' && method === 'POST') wanted = /^(403|no data)(,\1){5}$/;
       else if (isOpen.test(path)) wanted = /^(no data|names)(,(no data|names)){5}$/;
       else if (runsSql) wanted = /401,401,401,403,reads,writes/;
-      else if (/\/(live|changes)$/.test(path)) wanted = /401,401,401,403,no data,no data/;
+      else if (/\/(live|changes|pages)$/.test(path)) wanted = /401,401,401,403,no data,no data/;
       else if (method === 'GET' && /\/(dump|file)$/.test(path))
         wanted = /401,401,401,403,reads,reads/;
       else if (`${method} ${path}` === 'DELETE /api/statements')
         wanted = /401,401,401,no data,403,no data/;
       else if (/^\/api\/(explain|statements)$/.test(path))
         wanted = /401,401,401,no data,no data,no data/;
-      else if (method !== 'GET' || /log|settings/.test(path)) wanted = /401,401,401,403,403,403/;
+      else if (method !== 'GET' || /log|settings|stats/.test(path))
+        wanted = /401,401,401,403,403,403/;
       t.match(got.join(), wanted, `${method} ${path}`);
     }
     const got: string[] = [];

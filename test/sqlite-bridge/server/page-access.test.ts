@@ -254,3 +254,27 @@ t.test('PRAGMA optimize does not write while a page client holds the lock', asyn
   t.match(await sql.exec('PRAGMA optimize=0x10002'), /^failure 5 |^nothing/);
   t.equal(await a.commit(7), 'pinned');
 });
+
+t.test('max-size and access bind a page client, also inside its transaction', async (t) => {
+  const { a, harness } = await setUp();
+  const { name } = harness.machine.visibleReplicas().values().next().value.database;
+  const set = async (setting, value: string) => {
+    harness.machine.settings.set(name, setting, value);
+    await harness.advance(10);
+  };
+  await set('max-size', '8kB');
+  await a.begin();
+  await a.lock();
+  a.pageOne.writeUInt32BE(3, 28);
+  const grown = { numbers: [1, 3], pages: Buffer.concat([a.pageOne, Buffer.alloc(4096)]) };
+  t.match(await a.commit(1, grown), /failure 13 .*max-size/);
+  t.match(await a.write(2), /^pinned/);
+  await a.begin();
+  await a.lock();
+  await set('access', 'read-only');
+  t.match(await a.commit(3), 'may only read');
+  t.equal(await a.begin(), 2);
+  t.match(await a.lock(), 'may only read');
+  await set('access', 'none');
+  t.match(show(await a.ask('pinPages')), 'is suspended');
+});

@@ -17,6 +17,9 @@ t.test(
     await cluster.transaction('app', ['CREATE TABLE IF NOT EXISTS t(x)']);
     t.match(await run('set', 'app', 'changes', 'on'), { code: 0 });
     t.match(await run('set', 'app', 'transactions', 'concurrent'), { code: 0 });
+    const namesC = { code: 1, err: `upgrade ${c.address}` };
+    t.match(await run('set', 'app', 'max-size', '1MB'), namesC);
+    t.match(await dqlited(['access', 'revoke', '--database', 'app', '-s', c.address]), namesC);
     await cluster.lead(c);
     await cluster.remove(first);
     t.match(await run('set', 'app', 'changes', 'off'), {

@@ -15,7 +15,10 @@ const valuesAt = (at: number) =>
   Object.fromEntries(
     Object.entries(databaseSettingTable).map(([name, { values }]) => [name, values[at]]),
   );
-const [builtIn, changed] = [valuesAt(0), valuesAt(1)];
+const [builtIn, changed] = [
+  valuesAt(0),
+  { ...valuesAt(1), 'max-size': '1GB', access: 'read-write' },
+];
 
 function commandsFor(cluster: TestCluster) {
   const run = (...args: string[]) => dqlited([...args, '--servers', cluster.addresses.join()]);

@@ -1,0 +1,290 @@
+// Plan: long
+
+import { join } from 'node:path';
+import t from 'tap';
+import { auditOf } from '../support/audit.ts';
+import { dqlited } from '../support/command-line.ts';
+import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { Subscriber } from '../support/subscriber.ts';
+import { TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
+import { HranaSocket } from '../support/web-client.ts';
+import { Caller, ops, signup, siteFlags, tokenFor } from './tenant-site.ts';
+
+t.setTimeout(300_000);
+
+const directory = await temporaryDirectory(t);
+const archive = join(directory, 'archive');
+const flags = [...(await siteFlags(t)), '--idle-transaction-timeout', '0'];
+const cluster = await TestCluster.of(t, 3, [...flags, '--backup-to', archive]);
+const as = (secret: string, server = 0) => new Caller(cluster.addresses[server], secret);
+const [admin, manager] = [as(ops), as(signup, 1)];
+const create = (name: string) => admin.http(name, 'CREATE TABLE t (v)');
+const set = (name: string, ...setting: string[]) =>
+  manager.command('database', 'set', name, ...setting);
+const audited = (event: string) =>
+  cluster.nodes.flatMap(({ process }) => auditOf(process.log(), event));
+const json = async (caller: Caller, path: string) => JSON.parse((await caller.http(path)).slice(4));
+const forever =
+  'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c, t';
+
+/** Returns what each server says to a read with this token. */
+async function reads(
+  token: string,
+  name: string,
+  addresses = cluster.addresses,
+): Promise<string[]> {
+  const texts = addresses.map((address) =>
+    new Caller(address, token).http(name, 'SELECT * FROM t'),
+  );
+  return (await Promise.all(texts)).map((text) =>
+    text.startsWith('200') ? 'ok' : /was revoked/.test(text) ? 'revoked' : text,
+  );
+}
+const everywhere = (outcome: string) => [outcome, outcome, outcome];
+
+/** The tokens that must stay revoked, each with a database that it names. */
+const ended: [token: string, name: string][] = [];
+
+t.test('a revocation ends the earlier tokens of one database, to the second', async (t) => {
+  for (const name of ['tenant-a', 'tenant-b']) await create(name);
+  const [undated, inMilliseconds] = [{ iat: undefined }, { iat: Date.now() }].map((claims) =>
+    tokenFor(['tenant-a'], claims),
+  );
+  const forAll = tokenFor([], { p: undefined });
+  for (const token of [undated, inMilliseconds])
+    t.strictSame(await reads(token, 'tenant-a'), everywhere('ok'));
+  const both = tokenFor(['tenant-a', 'tenant-b']);
+  t.match(await manager.command('access', 'revoke', '--database', 'tenant-a'), /^0 revoked/);
+  t.strictSame(await reads(tokenFor(['tenant-a']), 'tenant-a'), everywhere('ok'));
+  for (const token of [both, undated, inMilliseconds])
+    t.strictSame(await reads(token, 'tenant-a'), everywhere('revoked'));
+  t.strictSame(await reads(both, 'tenant-b'), everywhere('ok'));
+  t.strictSame(await reads(forAll, 'tenant-a'), everywhere('ok'));
+  t.match(
+    await as(undated).command('sql', 'tenant-a', 'SELECT 1'),
+    'without a valid "iat" claim counts as old',
+  );
+  t.match(audited('tokens revoked'), [{ name: 'signup', database: 'tenant-a' }]);
+  ended.push([both, 'tenant-a']);
+  t.match(await manager.http('v1/namespaces/tenant-a/fork/tenant-b2', {}), /^200/);
+  t.strictSame(
+    await reads(tokenFor(['tenant-b2'], { iat: 1 }), 'tenant-b2'),
+    everywhere('ok'),
+    'a copy has no revocations',
+  );
+});
+
+t.test('an administrator ends all tokens of one holder', async (t) => {
+  const [his, hers] = ['bob', 'bobby'].map((sub) => tokenFor([], { p: undefined, sub }));
+  t.match(await admin.command('access', 'revoke', '--name', 'bob'), /^0 revoked/);
+  t.strictSame(await reads(his, 'tenant-b'), everywhere('revoked'));
+  for (const token of [hers, tokenFor(['tenant-b'], { sub: 'bob' })])
+    t.strictSame(await reads(token, 'tenant-b'), everywhere('ok'));
+  ended.push([his, 'tenant-b']);
+});
+
+for (const [name, end, reason] of [
+  ['tenant-revoked', () => manager.http('v1/namespaces/tenant-revoked/revoke', {}), /was revoked/],
+  ['tenant-suspended', () => set('tenant-suspended', 'access', 'none'), /is suspended/],
+] as const) {
+  t.test(`open connections to ${name} end on every server`, async (t) => {
+    await admin.http(name, 'CREATE TABLE t (v); INSERT INTO t VALUES (0)');
+    await set(name, 'changes', 'on');
+    await cluster.untilApplied();
+    // The token keeps another database, so the credential as a whole stays valid.
+    const token = tokenFor([name, 'tenant-b']);
+    const headers = { authorization: `Bearer ${token}` };
+    const [subscribers, sockets]: [Subscriber[], HranaSocket[]] = [[], []];
+    for (const address of cluster.addresses) {
+      for (const path of ['live?sql=SELECT+v+FROM+t', 'changes?initial=rows', 'pages'])
+        subscribers.push(
+          await Subscriber.open(t, `http://${address}/db/${name}/${path}`, undefined, { headers }),
+        );
+      sockets.push(await HranaSocket.withStream(`ws://${address}/${name}`, token));
+      t.equal(await sockets.at(-1)?.value('SELECT count(*) FROM t'), '1');
+    }
+    t.teardown(() => sockets.map(({ socket }) => socket.terminate()));
+    const running = as(token, 2).http(name, forever);
+    const writer = await as(token, 1).open(t, name);
+    await writer.exec('BEGIN; INSERT INTO t VALUES (1)', [], undefined);
+    await end();
+    t.match(
+      await admin.http(name, 'INSERT INTO t VALUES (2) RETURNING v'),
+      /^200/,
+      'the idle transaction has lost its lock',
+    );
+    await t.rejects(writer.exec('COMMIT', [], undefined), reason);
+    t.match(await running, /^(40[13]|50[03]) /, 'an endless query is stopped');
+    for (const subscriber of subscribers) {
+      await subscriber.ending();
+      t.match(subscriber.lines.at(-1), reason);
+    }
+    for (const socket of sockets)
+      t.equal(await socket.value('SELECT count(*) FROM t'), 'SQLITE_AUTH');
+    t.match(await admin.http(name, 'SELECT group_concat(v) AS vs FROM t'), '"0,2"');
+  });
+}
+
+t.test(
+  'a drop revokes and is audited, and the token cannot drop or revive its database',
+  async (t) => {
+    await create('tenant-c');
+    const token = tokenFor(['tenant-c']);
+    t.match(
+      await as(token).http('tenant-c', 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'),
+      /^403.*may not manage/,
+    );
+    const [dropper, waiter] = [
+      await admin.open(t, 'tenant-c'),
+      await as(token).open(t, 'tenant-c'),
+    ];
+    await dropper.exec('BEGIN IMMEDIATE; PRAGMA delete_database', [], undefined);
+    const waiting = waiter.exec('CREATE TABLE revived (v)', [], undefined).catch(String);
+    await until(
+      async () => /revived/.test(await admin.http('api/sessions')),
+      () => 'the write waits for the lock',
+    );
+    await dropper.exec('COMMIT', [], undefined);
+    const successor = tokenFor(['tenant-c']);
+    t.match(await waiting, 'was revoked');
+    t.match(await as(token).http('tenant-c', 'CREATE TABLE t (v)'), /^401.*was revoked/);
+    t.match(await admin.http('v1/namespaces/tenant-c/stats'), /^404/);
+    await create('tenant-c');
+    t.strictSame(await reads(token, 'tenant-c'), everywhere('revoked'));
+    t.strictSame(await reads(successor, 'tenant-c'), everywhere('ok'));
+    t.match(audited('database dropped'), [{ name: 'ops', database: 'tenant-c' }]);
+    ended.push([token, 'tenant-c']);
+
+    const file = join(directory, 'c.db');
+    await admin.command('dump', 'tenant-c', file);
+    t.match(await admin.command('import', 'tenant-c', file, '--yes'), /^0/);
+    t.strictSame(await reads(successor, 'tenant-c'), everywhere('ok'), 'an import does not revoke');
+    t.match(audited('database replaced'), [{ name: 'ops', database: 'tenant-c' }]);
+  },
+);
+
+t.test('a copy keeps the settings except access, and max-size stops only growth', async (t) => {
+  await create('template');
+  for (const setting of [
+    ['max-size', '100kB'],
+    ['changes', 'on'],
+    ['access', 'read-only'],
+  ])
+    await admin.command('database', 'set', 'template', ...setting);
+  t.match(await manager.command('database', 'copy', 'template', 'tenant-q'), /^0/);
+  t.match(await json(manager, 'v1/namespaces/tenant-q/settings'), {
+    'max-size': '100kB',
+    changes: 'on',
+    access: 'read-write',
+  });
+  const tenant = as(tokenFor(['tenant-q']), 2);
+  const insert = (bytes: number) => `INSERT INTO t VALUES (randomblob(${bytes}))`;
+  const slowly = `WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 400000) INSERT INTO t SELECT randomblob(50000) FROM (SELECT max(x) FROM c)`;
+  t.match(await tenant.http('tenant-q', insert(80_000)), /^200/);
+  for (const sql of [insert(50_000), slowly, `BEGIN CONCURRENT; ${insert(50_000)}; COMMIT`])
+    t.match(await tenant.http('tenant-q', sql), /SQLITE_FULL.*max-size/, sql.slice(0, 20));
+  const file = join(directory, 'large.db');
+  await admin.http('large', `CREATE TABLE t (v); ${insert(200_000)}`);
+  await admin.command('dump', 'large', file);
+  t.match(await tenant.command('import', 'tenant-q', file, '--yes'), 'max-size');
+  await set('tenant-q', 'max-size', '20kB');
+  for (const sql of ['VACUUM', 'DELETE FROM t', 'VACUUM'])
+    t.match(await tenant.http('tenant-q', sql), /^200/, sql);
+  t.match(await json(tenant, 'v1/namespaces/tenant-q/stats'), {
+    sizeBytes: 8192,
+    maxSizeBytes: 20_480,
+    tables: 1,
+    mayManage: false,
+  });
+  for (const value of ['SIZE', '0', 'much'])
+    t.match(await set('tenant-q', 'max-size', value), /^2 .*such as 100MB/);
+});
+
+t.test(
+  'the list has pages, orders and a search, and shows only what the caller may see',
+  async (t) => {
+    const namesOf = ({ databases }) => databases.map(({ name }) => name);
+    const paged = async (query: string) => {
+      const names: string[] = [];
+      for (let cursor: string | null = ''; cursor !== null; ) {
+        const page = await json(
+          manager,
+          `v1/namespaces?limit=3&${query}${cursor && `&cursor=${cursor}`}`,
+        );
+        names.push(...namesOf(page));
+        cursor = page.next;
+      }
+      return names;
+    };
+    const all = namesOf(await json(admin, 'v1/namespaces'));
+    t.strictSame(all, all.toSorted());
+    t.strictSame(
+      await paged(''),
+      all.filter((name: string) => name !== 'large'),
+    );
+    t.strictSame((await paged('sort=size')).sort(), await paged(''));
+    t.strictSame(await paged('search=NT-B'), ['tenant-b', 'tenant-b2']);
+    t.match(await json(admin, 'v1/namespaces?sort=size&limit=1'), {
+      databases: [{ name: 'large' }],
+      total: all.length,
+    });
+    const { databases: byActivity } = await json(admin, 'v1/namespaces?sort=activity');
+    const placeOf = (name: string) => namesOf({ databases: byActivity }).indexOf(name);
+    t.ok(
+      placeOf('tenant-revoked') < placeOf('tenant-b2'),
+      'the one that ran an endless query is busier',
+    );
+    for (const query of ['limit=0', 'limit=x', 'sort=color', 'sort=size&cursor=a'])
+      t.match(await admin.http(`v1/namespaces?${query}`), /^400/);
+  },
+);
+
+t.test('revocations and limits hold after a restart, and a restore to before them', async (t) => {
+  await create('tenant-late');
+  const late = tokenFor(['tenant-late']);
+  await admin.command('backup', 'snapshot');
+  const at = new Date().toISOString();
+  await manager.command('access', 'revoke', '--database', 'tenant-late');
+  ended.push([late, 'tenant-late']);
+  t.match(await admin.command('backup', 'snapshot'), /^0/);
+  t.strictSame(
+    cluster.nodes.flatMap(({ process }) => errorLines(process)),
+    [],
+  );
+  await cluster.kill();
+  await Promise.all(cluster.nodes.map((node) => cluster.start(node)));
+  for (const [token, name] of ended)
+    t.strictSame(await reads(token, name), everywhere('revoked'), name);
+  await cluster.kill();
+
+  const [{ address, process }] = cluster.nodes;
+  const restored = join(directory, 'restored');
+  const restore = [
+    'restore',
+    '--from',
+    archive,
+    '--at',
+    at,
+    '--address',
+    address,
+    '--servers',
+    address,
+    restored,
+  ];
+  t.match(await dqlited(restore), { code: 0 });
+  const server = await startDaemon({
+    directory: restored,
+    id: 'generated',
+    port: process.port,
+    flags,
+  });
+  t.teardown(() => server.kill());
+  for (const [token, name] of ended)
+    t.strictSame(await reads(token, name, [address]), ['revoked'], name);
+  t.strictSame(await reads(tokenFor(['tenant-late']), 'tenant-late', [address]), ['ok']);
+  t.match(
+    await as(tokenFor(['tenant-suspended'])).http('tenant-suspended', 'SELECT 1'),
+    'is suspended',
+  );
+});
