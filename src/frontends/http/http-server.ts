@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Timer } from '../../base/clock.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import { manages, unauthenticated } from '../../gateway/ports/access.ts';
+import { checkManages, type Identity, unauthenticated } from '../../gateway/ports/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
@@ -211,11 +211,7 @@ export class HttpServer {
       if (route.needs === 'admin' && identity.rights?.changesCluster === false) {
         throw new HttpError(403, 'NOT_ALLOWED', `${identity.name} may not change the cluster`);
       }
-      const managed = route.needs === 'manage' ? (names.copy ?? names.name ?? '') : undefined;
-      if (managed !== undefined && !manages(identity, nameOfText(managed))) {
-        const { message } = DqliteError.refusal('mayNotManage', identity.name, managed);
-        throw new HttpError(403, 'NOT_ALLOWED', message);
-      }
+      if (route.needs === 'manage') checkManager(identity, names.copy ?? names.name ?? '');
       if ((request.headers['if-match'] ?? '*') !== '*') {
         throw new HttpError(412, 'PRECONDITION_FAILED', 'If-Match fails: this server has no ETags');
       }
@@ -362,4 +358,13 @@ function find<R extends RoutePattern>(
 function pathOf(url: string): string {
   const end = url.indexOf('?');
   return end < 0 ? url : url.slice(0, end);
+}
+
+/** @throws HttpError */
+function checkManager(identity: Identity, database: string): void {
+  try {
+    checkManages(identity, nameOfText(database));
+  } catch (error) {
+    throw error instanceof DqliteError ? new HttpError(403, 'NOT_ALLOWED', error.message) : error;
+  }
 }

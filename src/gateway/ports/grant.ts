@@ -1,7 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import { importTargetOf } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
-import type { DatabaseSettings } from '../../replica/database-settings.ts';
 import { type DatabaseRight, type Identity, noRights, type Rights } from './access.ts';
 
 /**
@@ -31,7 +30,12 @@ export interface Grant {
 }
 
 /** The cluster's revocations. */
-export type Revocations = Pick<DatabaseSettings, 'revocations' | 'validFrom'>;
+export interface Revocations {
+  /** An object that is replaced whenever `validFrom` may have changed. */
+  readonly revocations: object;
+  /** Returns the first `iat` that is valid for a database or a holder, if it has been revoked. */
+  validFrom(scope: 'database' | 'holder', name: string): number | undefined;
+}
 
 /**
  * Returns the rights of a client that has access to certain databases. The scratch database of an
