@@ -179,7 +179,9 @@ for (const following of [0, 100_000]) {
     await harness.settle();
     client.send(request.interrupt());
     client.drain();
-    t.match((await outcomes(client)).slice(4), [/^9 interrupted.*open: 1/]);
+    // Comparing all the rows would take minutes if this fails.
+    const lines = (await outcomes(client)).slice(4).map((line) => line.slice(0, 100));
+    t.match(lines, [/^9 interrupted.*open: 1/]);
     await client.expect('empty');
     t.equal(await (await harness.open()).query('SELECT count(*) FROM items'), '0');
   });
