@@ -64,7 +64,12 @@ export async function forEachDatabase(
     const open = async (name: string, signal?: AbortSignal): Promise<DatabaseConnection> => {
       if (held !== undefined) pool.release(held);
       held = undefined;
-      const connection = await pool.acquire(Deadline.of({ signal, timeoutMs }), name, 'fresh');
+      const deadline = Deadline.of({ signal, timeoutMs });
+      const connection = await pool.acquire(deadline, name, 'fresh').catch((cause: unknown) => {
+        // A leader that froze while the database was being opened has executed nothing.
+        const isFrozen = cause instanceof ClientError && cause.code === 'timeout';
+        throw isFrozen && !signal?.aborted ? new ClientError('notLeader', cause.message) : cause;
+      });
       held = connection;
       return connection;
     };

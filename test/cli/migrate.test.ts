@@ -1,11 +1,19 @@
 // Plan: long
 
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
 import { connectCluster } from '../../packages/client/src/index.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -236,6 +244,13 @@ t.test('two copies wait for a writer, and neither revives a dropped database', a
   t.equal(out.replaceAll('\r', ''), 'database,x\nrace-1,1\nrace-3,1\n');
 });
 
+t.test('a suspended tenant is migrated too', async (t) => {
+  await cluster.create('suspended-1');
+  await cluster.configure('suspended-1', { access: 'none' });
+  const path = folder('suspended', { '1.sql': 'CREATE TABLE t (x)', '2.sql': 'DROP TABLE t' });
+  t.match(await command('migrate', '--each', 'suspended-*', path), { code: 0, err: /^1 migrated/ });
+});
+
 t.test('sql --each prints one table in order, and lists its failures', async (t) => {
   const names = Array.from({ length: 40 }, (_, i) => `each-${i + 10}`);
   await Promise.all(names.map((name) => cluster.database(name).exec('CREATE TABLE t (x UNIQUE)')));
@@ -292,4 +307,25 @@ t.test('restore says when a database was dropped, and its advice works', async (
   t.match(await restore('acme', '--at', /--at (\S+)/.exec(err)?.[1] ?? ''), { code: 0 });
   t.strictSame(await values('back', 'SELECT * FROM t'), [42]);
   t.match(await restore('acne'), { code: 2, err: /there was no database "acne"/ });
+});
+
+t.test('restore also finds a drop that precedes the newest snapshot', async (t) => {
+  const [directory, from] = [join(base, 'older'), join(base, 'older-archive')];
+  const first = await startDaemon({ directory });
+  await dqlited(['sql', '-s', first.address, 'acme', 'CREATE TABLE t (x)']);
+  await first.stop();
+  // A new archive begins with digests, which name the database.
+  const server = await startDaemon({ directory, port: first.port, flags: ['--backup-to', from] });
+  t.teardown(() => server.kill());
+  await until(
+    () =>
+      existsSync(from) &&
+      /digests\/\d+-[\dT.]+Z(,|$)/.test(readdirSync(from, { recursive: true }).join()),
+    () => 'the archive has digests',
+  );
+  await dqlited(['database', 'drop', 'acme', '--yes', '-s', server.address]);
+  await dqlited(['backup', 'snapshot', '-s', server.address]);
+  const restore = ['restore', '--from', from, '--database', 'acme', join(base, 'acme.db')];
+  const [, time = ''] = /was dropped after (\S+Z)/.exec((await dqlited(restore)).err) ?? [];
+  t.match(await dqlited([...restore, '--at', time]), { code: 0 });
 });

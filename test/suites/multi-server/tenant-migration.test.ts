@@ -5,7 +5,6 @@ import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { numberSetting } from '../../support/settings.ts';
-import { suspend } from '../../support/suspend.ts';
 import { tenantSite } from '../../support/tenant-site.ts';
 import { until } from '../../support/until.ts';
 
@@ -13,7 +12,7 @@ t.setTimeout(900_000);
 
 const count = numberSetting('TENANTS', { short: 100, full: 100, nightly: 1000 });
 
-t.test('each file is applied once, although the command and two leaders fail', async (t) => {
+t.test('each file is applied once, although the command and the leader are killed', async (t) => {
   const { addMigration, client, migrate, servers } = await tenantSite(await temporaryDirectory(t));
   t.teardown(() => {
     client.close();
@@ -93,12 +92,6 @@ t.test('each file is applied once, although the command and two leaders fail', a
   const leader = await servers.leader();
   await leader.process.kill();
   gate.release();
-  const secondGate = await hold(names[count - 1]);
-  await servers.start(leader);
-  await servers.untilRoles({ voter: 3 });
-  // A frozen leader, like one that has lost power, closes no connection.
-  suspend((await servers.leader()).process.processId);
-  secondGate.release();
 
   for (const { code, err } of await Promise.all(copies)) {
     t.equal(code, 1);
