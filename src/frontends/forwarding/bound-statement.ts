@@ -3,10 +3,9 @@ import { encodeParameters, noParameters, type Parameters } from '../../protocol/
 import type { Value } from '../../protocol/values.ts';
 import { Writer } from '../../protocol/words.ts';
 import { inSlices } from '../../runtime/slices/time-slice.ts';
-import type { ClientSession } from './client-session.ts';
 import { encodeLong, longBytes } from './long-values.ts';
 import { MissingValue } from './outcomes.ts';
-import { knownParameterNames, parameterNames } from './parameter-names.ts';
+import { type Inspector, knownParameterNames, parameterNames } from './parameter-names.ts';
 import type { Ran, RowsReader } from './wire-session.ts';
 
 /** A statement together with its parameter values. */
@@ -20,6 +19,12 @@ export interface Bound {
   readonly named: ReadonlyMap<string, Value>;
 }
 
+/** The part of `ClientSession` that runs a statement. */
+interface Runner extends Inspector {
+  readonly hasSentNext: boolean;
+  run(sql: string, parameters: Parameters, reader: RowsReader): Promise<Ran>;
+}
+
 /** The value of `Bound.named` for a statement without named values. */
 export const noNames: Bound['named'] = new Map();
 
@@ -30,11 +35,7 @@ const valueBytes = 64;
  * Binds the statement's values and runs it.
  * @throws MissingValue, and the same errors as `ClientSession.run`
  */
-export function runBound(
-  session: ClientSession,
-  statement: Bound,
-  reader: RowsReader,
-): Promise<Ran> {
+export function runBound(session: Runner, statement: Bound, reader: RowsReader): Promise<Ran> {
   const { named, sql, values } = statement;
   if (session.hasSentNext) return session.run(sql, noParameters, reader);
   if (named.size === 0 && !areLong(values)) {
@@ -51,7 +52,7 @@ export function runBound(
  * names.
  * @throws the same errors as `runBound`
  */
-export async function parametersOf(session: ClientSession, statement: Bound): Promise<Parameters> {
+export async function parametersOf(session: Inspector, statement: Bound): Promise<Parameters> {
   const { named, sql, values } = statement;
   const bound = named.size === 0 ? values : inOrder(await parameterNames(session, sql), statement);
   return areLong(bound) ? inSlices(encodeLong(bound)) : encodeParameters(bound);

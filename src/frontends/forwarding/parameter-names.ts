@@ -1,5 +1,10 @@
 import { textCache } from '../../base/text-cache.ts';
-import type { ClientSession } from './client-session.ts';
+import type { StatementDetails } from './wire-session.ts';
+
+/** The part of `ClientSession` that asks SQLite about a statement. */
+export interface Inspector {
+  inspect(sql: string): Promise<StatementDetails>;
+}
 
 const cacheBytes = 2 * 1024 * 1024;
 /** The approximate memory of one cached name. */
@@ -21,10 +26,7 @@ export function knownParameterNames(sql: string): readonly string[] | undefined 
  * parameter has an empty name.
  * @throws the same errors as `ClientSession.run`
  */
-export async function parameterNames(
-  session: ClientSession,
-  sql: string,
-): Promise<readonly string[]> {
+export async function parameterNames(session: Inspector, sql: string): Promise<readonly string[]> {
   let names = known.get(sql);
   if (names === undefined) {
     names = (await session.inspect(sql)).parameters;
