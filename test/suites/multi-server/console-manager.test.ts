@@ -76,11 +76,12 @@ t.test(
 
     await t.test('she creates, configures, copies, revokes and drops her own', async (t) => {
       await submit('New database', 'acme-new', 'Create');
-      await submit('Change max-size', 'huge', 'Save');
+      await page.getByTitle('Change max-size').click();
+      await submit('', 'huge', 'Save');
       await dialog.getByRole('alert').getByText('max-size is unlimited or').waitFor();
       await submit('', '1MB', 'Save');
       await page.getByText('Share of max-size').waitFor();
-      await click('Change changes');
+      await page.getByTitle('Change changes').click();
       await dialog.getByLabel('Value').selectOption('on');
       await click('Save');
       await page.getByRole('row', { name: /^changes on / }).waitFor();

@@ -10,7 +10,7 @@ import { usePolled } from '../live.ts';
 import { managedPath } from './database-dialogs.tsx';
 import { Dialog } from './dialog.tsx';
 import { Notice } from './notice.tsx';
-import { type Column, Table } from './table.tsx';
+import { Table } from './table.tsx';
 
 const names = Object.keys(databaseSettingTable) as DatabaseSettingName[];
 
@@ -30,15 +30,19 @@ export function DatabaseSettings({
     const sent = sendCommand<{ warning?: string }>('POST', path, Object.fromEntries(form));
     setWarning((await sent.finally(again)).warning);
   };
-  const change: Column<DatabaseSettingName> = {
-    title: 'Change',
-    isAction: true,
-    cell: (name) => (
-      <button type="button" aria-label={`Change ${name}`} onClick={() => setEdited(name)}>
-        Change…
+  const valueCell = (name: DatabaseSettingName) =>
+    mayManage ? (
+      <button
+        type="button"
+        class="plain setting"
+        title={`Change ${name}`}
+        onClick={() => setEdited(name)}
+      >
+        {value?.[name]}
       </button>
-    ),
-  };
+    ) : (
+      value?.[name]
+    );
   return (
     <section class="panel">
       <h2>Settings</h2>
@@ -51,9 +55,8 @@ export function DatabaseSettings({
         empty="Loading…"
         columns={[
           { title: 'Setting', cell: String },
-          { title: 'Value', cell: (name) => <code>{value?.[name]}</code> },
+          { title: 'Value', cell: valueCell },
           { title: 'Description', minor: true, cell: (name) => databaseSettingTable[name].doc },
-          ...(mayManage ? [change] : []),
         ]}
       />
       {edited && (
@@ -64,9 +67,9 @@ export function DatabaseSettings({
           close={() => setEdited(undefined)}
         >
           <SettingField name={edited} initial={value?.[edited] ?? ''} />
+          <p class="quiet">{databaseSettingTable[edited].doc}</p>
           <p class="quiet">
-            {databaseSettingTable[edited].doc}. <code>{inheritedValue}</code> follows the cluster's
-            default.
+            With <code>{inheritedValue}</code>, the database follows the cluster's default.
           </p>
         </Dialog>
       )}

@@ -113,6 +113,7 @@ function Sessions({ mayEnd, status }: { mayEnd: boolean; status: Status }) {
       {ending && (
         <Confirm
           {...questions[ending.doing === 'nothing' ? 'statement' : ending.doing]}
+          sql={ending.sql}
           run={() => end(ending)}
           close={() => {
             setEnding(undefined);

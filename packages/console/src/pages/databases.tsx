@@ -22,6 +22,8 @@ export function Databases(props: PageProps) {
   const { live, parameters, rest } = props;
   const [database, table] = rest;
   const key = addressOf(...rest);
+  if (live.status.isWitness)
+    return <Notice tone="warn">A witness has no databases. Open another server's console.</Notice>;
   if (!database) return <DatabaseList {...props} />;
   if (!table) return <DatabasePage key={key} database={database} status={live.status} />;
   return (
@@ -143,8 +145,12 @@ function nameCell({ access, name }: DatabaseUsage) {
     <>
       <a class="long-name" href={addressOf('databases', name)}>
         {name}
-      </a>{' '}
-      {access !== 'read-write' && <small class="warn">access: {access}</small>}
+      </a>
+      {access !== 'read-write' && (
+        <div>
+          <small class="warn">access: {access}</small>
+        </div>
+      )}
     </>
   );
 }

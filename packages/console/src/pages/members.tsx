@@ -131,7 +131,7 @@ function AddServer({ mayChange, status }: { mayChange: boolean; status: Status }
     <section class="panel">
       <h2>Add a server</h2>
       <p>A new server joins automatically when you start it like this:</p>
-      <pre>dqlited start --address HOST:9001 --join {status.address}</pre>
+      <pre class="wrapped">dqlited start --address HOST:9001 --join {status.address}</pre>
       <p>
         Or add one that was started with <code>--no-bootstrap</code>:
       </p>
