@@ -57,9 +57,14 @@ const behaviours: Readonly<Record<string, (socket: Socket, address: string) => v
 
 const databaseFile = join(await temporaryDirectory(t), 'app.db');
 await writeFile(databaseFile, emptyDatabasePage());
+const migrations = await temporaryDirectory(t);
+await writeFile(join(migrations, '1.sql'), 'CREATE TABLE t (a);');
 
 /** The commands that connect to a server, with their arguments. */
 const onServer: Readonly<Record<string, (address: string) => readonly string[]>> = {
+  'access revoke': (address) => ['-s', address, '--database', 'app'],
+  follow: (address) => ['-s', address, 'app', `${databaseFile}.followed`],
+  migrate: (address) => ['-s', address, 'app', migrations],
   'backup snapshot': (address) => ['--servers', address],
   'cluster compact': (address) => ['--servers', address],
   sql: (address) => ['-s', address, 'app', 'SELECT 1'],

@@ -3,8 +3,11 @@ import { ClientError } from '../../../src/wire/client-error.ts';
 
 /** Options for `signToken`. */
 export interface TokenOptions {
-  /** The Ed25519 private key, such as the contents of the file that `dqlited access key` writes. */
-  readonly key: string | Uint8Array | KeyObject;
+  /**
+   * The Ed25519 private key: the contents of the file that `dqlited access key` writes, or a
+   * `KeyObject`. The type does not name that class, so that it needs no `@types/node`.
+   */
+  readonly key: string | Uint8Array | { readonly asymmetricKeyType?: string | undefined };
   /** The databases that the token may use, or `all`. */
   readonly databases: readonly string[] | 'all';
   readonly readOnly?: boolean | undefined;
@@ -51,7 +54,7 @@ export function signToken(options: TokenOptions): string {
 function keyOf(given: TokenOptions['key']): KeyObject {
   const { createPrivateKey, KeyObject } = process.getBuiltinModule('node:crypto');
   try {
-    const key = given instanceof KeyObject ? given : createPrivateKey(Buffer.from(given));
+    const key = given instanceof KeyObject ? given : createPrivateKey(Buffer.from(given as string));
     if (key.type === 'private' && key.asymmetricKeyType === 'ed25519') return key;
   } catch {}
   throw misuse('key must be an Ed25519 private key, as in the file of `dqlited access key`');
