@@ -1,4 +1,5 @@
 import { constants, existsSync, fsyncSync, ftruncateSync, openSync, rmSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { placeSqliteFile } from '../admin/offline/whole-file.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
@@ -28,6 +29,7 @@ export class FollowedFile {
   /** @throws UsageError if the file is somebody else's, or another process is following it */
   static async open(path: string): Promise<FollowedFile> {
     const { lockFile } = locks();
+    if (!existsSync(dirname(path))) throw new UsageError(`there is no directory ${dirname(path)}`);
     const isNew = !existsSync(path);
     const descriptor = isNew
       ? openSync(temporaryPath(path), constants.O_RDWR | constants.O_CREAT)

@@ -117,6 +117,7 @@ t.test('an open reader follows a drop, a new database and an import', async (t) 
 t.test('no file of another program is overwritten, and a typo creates none', async (t) => {
   const { path } = await fresh(t);
   t.match(refusalOf(path, 'apq'), /^1 dqlited: there is no database apq/);
+  t.match(refusalOf(join(path, 'a.db')), /^2 dqlited: there is no directory /);
   t.strictSame(readdirSync(dirname(path)), []);
   await command('dump', 'app', path);
   const before = readFileSync(path);

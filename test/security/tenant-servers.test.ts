@@ -56,19 +56,29 @@ t.test('a member that runs 0.7.0 is named, and carries the revocation of a drop'
   await mixed.untilApplied();
   const caller = new Caller(first.address, ops);
   await caller.http('app', 'CREATE TABLE t (v)');
-  for (const args of [
-    ['access', 'revoke', '--database', 'app'],
-    ['database', 'set', 'app', 'max-size', '1MB'],
-    ['database', 'set', '--default', 'access', 'none'],
-  ])
-    t.match(await caller.command(...args), `upgrade ${old.address}`);
+  const refusesLimits = async () => {
+    for (const args of [
+      ['access', 'revoke', '--database', 'app'],
+      ['access', 'revoke', '--name', 'bob'],
+      ['database', 'set', 'app', 'max-size', '1MB'],
+      ['database', 'set', '--default', 'access', 'none'],
+    ])
+      t.match(await caller.command(...args), `upgrade ${old.address}`);
+    const response = await fetch(`http://${first.address}/v1/namespaces/app/revoke`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${ops}` },
+    });
+    t.equal(response.status, 400);
+    t.match(await response.text(), `upgrade ${old.address}`);
+  };
+  await refusesLimits();
   const token = tokenFor(['app']);
   t.match(await caller.command('database', 'drop', 'app', '--yes'), /^0/);
   await caller.http('app', 'CREATE TABLE t (v)');
 
   await mixed.untilRoles({ voter: 3 });
   t.match(await caller.command('cluster', 'transfer', '2'), /^0/);
-  t.match(await caller.command('access', 'revoke', '--name', 'bob'), `upgrade ${old.address}`);
+  await refusesLimits();
   for (const args of [
     ['copy', 'app', 'copy'],
     ['set', 'copy', 'ids', 'reserved'],

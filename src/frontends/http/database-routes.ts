@@ -211,7 +211,8 @@ export function databasesFor(
 export function toHttpError(error: unknown): unknown {
   if (error instanceof NoSuchDatabase) return new HttpError(404, 'NOT_FOUND', error.message);
   if (error instanceof DatabaseExists) return new HttpError(400, 'DATABASE_EXISTS', error.message);
-  if (error instanceof UsageError) return malformed(error.message);
+  if (error instanceof UsageError || (error instanceof ClientError && error.code === 'misuse'))
+    return malformed(error.message);
   if (error instanceof ClientError && error.wire !== undefined && !isUncertain(error)) {
     return failureOf(DqliteError.fromSqlite(error.wire, error.message));
   }
