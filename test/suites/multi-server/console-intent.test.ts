@@ -37,9 +37,8 @@ async function run(page: Page, script: string, outcome: string): Promise<void> {
 }
 
 async function download(page: Page, name: string): Promise<string> {
-  const started = page.waitForEvent('download');
-  await click(page, name);
-  return readFileSync(await (await started).path(), 'utf8');
+  const [file] = await Promise.all([page.waitForEvent('download'), click(page, name)]);
+  return readFileSync(await file.path(), 'utf8');
 }
 
 /** Holds the page's first INSERT until `open` is called: on its way there, or on its way back. */
@@ -155,9 +154,12 @@ t.test(
       const unload = "!dispatchEvent(new Event('beforeunload', { cancelable: true }))";
       t.ok(await page.evaluate(unload));
       held.open();
+      await until(
+        async () => (await stored()) === '1,2,3',
+        () => 'the script writes both rows',
+      );
       await page.getByRole('link', { name: 'SQL' }).click();
       await page.getByRole('cell', { name: 'last' }).waitFor();
-      t.equal(await stored(), '1,2,3');
       t.notOk(await page.evaluate(unload));
     });
 
@@ -239,6 +241,7 @@ t.test(
       await answered;
       t.strictSame(await second.kill(), { ended: 'statement' }, 'it was still running');
       await page.getByText('That statement has ended.').waitFor();
+      t.match(await page.getByRole('dialog').innerText(), 'AS earlier');
     });
 
     await t.test("a follower's Activity shows and ends a query on the leader", async (t) => {
@@ -377,23 +380,35 @@ t.test(
       t.equal(await page.locator('.grid').count(), 0);
     });
 
-    await t.test(
-      'permissions return after a failed request, and an import names its file',
-      async (t) => {
-        const page = await open(t, 'databases');
-        await page.route('**/api/me', (route) => route.abort(), { times: 1 });
-        await page.reload();
-        await click(page, 'Import…');
-        const buffer = Buffer.alloc(5000, 'x');
-        await page
-          .getByLabel('File', { exact: true })
-          .setInputFiles({ name: 'a.db', mimeType: 'text/plain', buffer });
-        await click(page, 'Import');
-        t.match(await page.getByRole('alert').innerText(), /^a\.db is not an SQLite database/);
-      },
-    );
+    await t.test('permissions return after a failed request', async (t) => {
+      const page = await open(t, 'databases');
+      await page.getByRole('button', { name: 'Import…' }).waitFor();
+      await page.route('**/api/me', (route) => route.abort(), { times: 1 });
+      await page.reload();
+      await click(page, 'Import…');
+    });
 
-    await t.test('a long name fits on a phone, and the SQL link remembers it', async (t) => {
+    await t.test("an import's error names its file", async (t) => {
+      const page = await open(t, 'databases');
+      await click(page, 'Import…');
+      const buffer = Buffer.alloc(5000, 'x');
+      await page
+        .getByLabel('File', { exact: true })
+        .setInputFiles({ name: 'a.db', mimeType: 'text/plain', buffer });
+      await click(page, 'Import');
+      t.match(await page.getByRole('alert').innerText(), /^a\.db is not an SQLite database/);
+    });
+
+    await t.test("the header's SQL link remembers the database", async (t) => {
+      await ask('/zoo', 'POST', 'CREATE TABLE t (v)');
+      const page = await open(t, 'databases/zoo');
+      await page.getByRole('region', { name: 'Tables' }).waitFor();
+      await page.getByRole('link', { name: 'Members' }).click();
+      await page.getByRole('link', { name: 'SQL', exact: true }).click();
+      t.equal(await page.getByRole('combobox', { name: 'Database' }).inputValue(), 'zoo');
+    });
+
+    await t.test('a long name fits on a phone', async (t) => {
       const name = 'tenant_'.repeat(14);
       await ask(`/${name}`, 'POST', 'CREATE TABLE t (v)');
       const phone = { viewport: { width: 360, height: 740 }, isMobile: true };
@@ -409,8 +424,25 @@ t.test(
       }
       await page.getByRole('link', { name: 'SQL' }).click();
       await editor(page).waitFor();
-      t.equal(await page.getByLabel('Database').inputValue(), name);
       t.equal(await page.evaluate('document.documentElement.scrollWidth'), 360);
+    });
+
+    await t.test('the list pages, and a new order starts on the first page', async (t) => {
+      const names = Array.from({ length: 52 }, (_, i) => `paged${10 + i}`);
+      await Promise.all(names.map((name) => ask(`/${name}`, 'POST', 'CREATE TABLE t (v)')));
+      const page = await open(t, 'databases?search=paged&sort=name', followers[0].address);
+      const links = page.getByRole('region', { name: 'Databases' }).getByRole('link');
+      await click(page, 'Next');
+      await links.getByText('paged61').waitFor();
+      t.strictSame(await links.allInnerTexts(), names.slice(50));
+      await click(page, 'Previous');
+      await links.getByText('paged10').waitFor();
+      t.strictSame(await links.allInnerTexts(), names.slice(0, 50));
+      await click(page, 'Next');
+      await ask('/paged61', 'POST', 'INSERT INTO t VALUES (zeroblob(99000))');
+      await click(page, 'Size');
+      await links.first().getByText('paged61').waitFor();
+      await page.getByText('Page 1 of 2').waitFor();
     });
 
     await t.test('after the leader hangs, each overview gives one account', async (t) => {

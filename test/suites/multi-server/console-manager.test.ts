@@ -137,5 +137,11 @@ t.test(
       for (const { id } of running) await asAdmin('kill', String(id));
       await Promise.all(queries);
     });
+
+    await t.test('a witness sends her to another server', async () => {
+      const witness = await cluster.add(3, ['--witness']);
+      await page.goto(`https://${witness.address}/#/databases`);
+      await page.getByText('A witness has no databases.').waitFor();
+    });
   },
 );
