@@ -13,6 +13,8 @@ const headerBytes = 32;
 const frameHeaderBytes = 24;
 const frameBytes = frameHeaderBytes + pageBytes;
 const bufferedFrames = 64;
+/** While the command is stopped, a reader without write permission needs more than the header. */
+const minLogBytes = headerBytes + 1;
 
 export type Checksum = readonly [number, number];
 
@@ -75,10 +77,10 @@ export class WalLog {
   /** Empties the log, whose pages must be durable in the database, and keeps room for `frames`. */
   restart(frames: number): void {
     const header = headerWith(randomFillSync(Buffer.alloc(12), 4));
-    writeAll(this.#descriptor, [header], 0);
+    writeAll(this.#descriptor, [Buffer.concat([header], minLogBytes)], 0);
     // A power cut must not leave the old header before some of its frames, which would be replayed.
     fdatasyncSync(this.#descriptor);
-    if (this.numbers.length > frames) ftruncateSync(this.#descriptor, positionOf(frames + 1));
+    if (this.numbers.length > frames) this.#truncate(frames);
     this.#begin(header);
   }
 
@@ -103,7 +105,7 @@ export class WalLog {
     this.numbers.length = this.end.frames;
     this.#checksum = this.end.checksum;
     this.#buffered = 0;
-    ftruncateSync(this.#descriptor, positionOf(this.end.frames + 1));
+    this.#truncate(this.end.frames);
   }
 
   /** Returns the committed contents of a page, or undefined if the log does not have it. */
@@ -115,6 +117,10 @@ export class WalLog {
 
   sync(): void {
     fdatasyncSync(this.#descriptor);
+  }
+
+  #truncate(frames: number): void {
+    ftruncateSync(this.#descriptor, Math.max(positionOf(frames + 1), minLogBytes));
   }
 
   #begin(header: Buffer): void {

@@ -56,7 +56,7 @@ t.test(
       (kill) => database.exec(`DROP TABLE t${kill - 1}`),
       () => database.exec('VACUUM'),
     ];
-    let resumedByFullCopy = 0;
+    const resumedByFullCopy: string[] = [];
     for (let round = 0; round < rounds; round++) {
       const before = fullCopies();
       const leader = await cluster.leader();
@@ -69,6 +69,14 @@ t.test(
         code: 0,
       });
       await createBank(database, ++generation);
+      // A server that is still catching up may skip the file's revision, and then sends all pages.
+      const { commitIndex } = await cluster.status(await cluster.leader());
+      for (const node of cluster.nodes) {
+        await until(
+          async () => (await cluster.status(node)).appliedIndex >= commitIndex,
+          () => `${node.address} has the new database`,
+        );
+      }
       await untilCurrent(path);
 
       for (let kill = 0; kill < 10; kill++) {
@@ -83,7 +91,7 @@ t.test(
         // Every other kill may hit the command while it starts.
         if (kill % 2 === 1) await ready;
         else await Promise.race([ready, sleep(random.int(100, 600))]);
-        resumedByFullCopy += fullCopies();
+        if (fullCopies() > 0) resumedByFullCopy.push(follower.log());
       }
     }
     await stopTransfers();
@@ -96,7 +104,7 @@ t.test(
       () => `every reader sees the last commit: ${JSON.stringify(readers)}`,
     );
     t.strictSame(faults.slice(0, 5), []);
-    t.equal(resumedByFullCopy, 0);
+    t.strictSame(resumedByFullCopy, []);
     t.comment(JSON.stringify(readers));
   },
 );

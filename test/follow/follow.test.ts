@@ -3,6 +3,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  chmodSync,
   copyFileSync,
   cpSync,
   existsSync,
@@ -33,6 +34,7 @@ import {
   startFollowing,
   untilCurrent,
 } from './following.ts';
+import { asOtherUser } from './readers.ts';
 
 const server = await daemonFor(t, ['--query-stall-timeout', '2s']);
 const servers = [server.address];
@@ -88,6 +90,17 @@ t.test('an application can wait for its own write, and operators see the command
   t.equal(await follower.stop(), 0);
   t.match(await read('DELETE FROM notes'), /readonly database/, 'also while nobody follows');
   t.equal(await read('SELECT count(*) FROM notes'), '29');
+});
+
+t.test('a reader without write permission can read after the command has ended', async (t) => {
+  const { path } = await fresh(t);
+  chmodSync(dirname(path), 0o755);
+  for (const end of ['stop', 'kill']) {
+    await (await startFollowing(t, servers, path))[end]();
+    const [program, ...args] = [...asOtherUser, 'sqlite3', '-readonly', path];
+    const read = spawnSync(program, [...args, 'SELECT * FROM notes'], { encoding: 'utf8' });
+    t.equal(read.stdout + read.stderr, 'first\n', end);
+  }
 });
 
 t.test('an open reader follows a drop, a new database and an import', async (t) => {

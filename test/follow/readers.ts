@@ -31,11 +31,14 @@ const shell = `while sleep 0.02; do
   sqlite3 -readonly "$0" '${bankQuery}' 2>&1 | sed 's/.*no such table: .*/empty/'
 done`;
 
+/** Precedes a command. Only root can run one as another user. */
+export const asOtherUser =
+  process.getuid() === 0 ? ['setpriv', '--reuid=nobody', '--regid=nogroup', '--clear-groups'] : [];
+
 /** Starts the readers of a file, and judges what they see. As root, one runs as another user. */
 export function startReaders(t: Test, path: string, nodeWithSqlite: string) {
-  const asNobody = ['setpriv', '--reuid=nobody', '--regid=nogroup', '--clear-groups'];
   const commands = {
-    python: [...(process.getuid() === 0 ? asNobody : []), '/usr/bin/python3', '-c', python, path],
+    python: [...asOtherUser, '/usr/bin/python3', '-c', python, path],
     node: [nodeWithSqlite, '--no-warnings', '-e', node, path],
     shell: ['sh', '-c', shell, path],
   };
