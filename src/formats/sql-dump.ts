@@ -83,8 +83,10 @@ export async function dumpSchema(
   names: readonly string[],
 ): Promise<void> {
   const singleQuoted = await source.singleQuoted();
+  // SQLite lists the tables that hold the vectors of `vec0` as ordinary ones.
   await source.query(
     `SELECT sql, name GLOB 'sqlite_*' OR name IN (SELECT name FROM pragma_table_list WHERE schema = 'main' AND type = 'shadow')
+       OR substr(name, 1, length(name) - 2) IN (SELECT name || '_vector_chunks' FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND sql LIKE '%vec0%')
      FROM sqlite_schema WHERE sql NOT NULL AND (${isOneOf('name', names)} OR ${isOneOf('tbl_name', names)}) ORDER BY rowid`,
     async (row) => {
       const [sql = '', isImplied] = row.map(textIn);

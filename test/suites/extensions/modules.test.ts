@@ -36,6 +36,14 @@ t.test('sqlite-full', { skip: noFullEngine }, async (t) => {
     }
   });
 
+  await t.test('.schema has no table that vec0 creates', async (t) => {
+    const sql = (...args: string[]) => dqlited(['sql', '-s', daemon.address, ...args]);
+    const create =
+      'CREATE VIRTUAL TABLE e USING vec0(v float[3], w int8[4], kind text, +note text);';
+    await sql('schema', create);
+    t.equal((await sql('schema', '.schema')).out, `${create}\n`);
+  });
+
   await t.test('a vector adds no rows to the change feed', async (t) => {
     const a = await sessionOn(t, daemon, 'feed');
     await a.exec('CREATE VIRTUAL TABLE e USING vec0(v float[384]); CREATE TABLE last (n)');
