@@ -29,6 +29,14 @@ t.test('wrong parameters and texts are refused with a clear message', async (t) 
     }
   });
 
+  await t.test('a statement in the form of another client is refused', async (t) => {
+    for (const statement of [{ sql: 'SELECT ?', args: [1] }, ['SELECT ?', [1]]]) {
+      const { code, message } = await clientErrorOf(database.batch([statement]));
+      t.equal(code, 'misuse');
+      t.match(message, 'sql tag');
+    }
+  });
+
   await t.test('the client does not send a text with a NUL character', async (t) => {
     const calls = {
       parameter: () => database.exec('INSERT INTO t VALUES (?, 1)', ['a\0b']),

@@ -19,6 +19,8 @@ export function bound(statement: string | Sql, parameters: Parameters = []): Bou
   if (statement instanceof Sql) {
     return { sql: statement.text, values: statement.parameters.map(toWire) };
   }
+  if (typeof statement !== 'string')
+    throw new ClientError('misuse', 'a statement must be a string, or be made with the sql tag');
   return { sql: statement, values: valuesFor(statement, parameters) };
 }
 
