@@ -1,5 +1,5 @@
 import { fetchSettings } from '../../packages/client/src/internal.ts';
-import { Failure } from '../base/errors.ts';
+import { errorTable, Failure, UsageError } from '../base/errors.ts';
 import { settingsFormats } from '../protocol/database-settings.ts';
 import { isUnknownRequest } from '../wire/queries/cluster.ts';
 import type { LeaderAccess } from './leader-access.ts';
@@ -34,6 +34,11 @@ export function askForSettings(
         );
       } catch (error) {
         if (isUnknownRequest(error)) throw unsupportedBy(connection.address);
+        // Callers have validated the change, so this leader is older than the setting.
+        if (change && (error as Error).message.startsWith(errorTable.badSetting.message))
+          throw new UsageError(
+            `the leader does not know ${change.name}: upgrade ${connection.address}`,
+          );
         throw error;
       }
     }),

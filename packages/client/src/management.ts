@@ -1,7 +1,6 @@
 // The requests with which the client and the commands manage databases. Each goes to the leader.
 
 import { errorTable } from '../../../src/base/error-table.ts';
-import { problemOfSetting } from '../../../src/protocol/database-settings.ts';
 import type { UsagePage, UsageQuery } from '../../../src/protocol/database-usage.ts';
 import { nameOfText } from '../../../src/protocol/kinds.ts';
 import type { Request } from '../../../src/protocol/requests.ts';
@@ -68,9 +67,6 @@ export async function fetchSettings(
     return Object.fromEntries(settings.map(({ name, value }) => [name, value]));
   } catch (error) {
     if (error instanceof ClientError && error.wire === errorTable.databaseNotFound.wire) return;
-    const isValid = change && problemOfSetting(change.name, change.value) === undefined;
-    if (isValid && (error as Error).message.startsWith(errorTable.badSetting.message))
-      throw tooOld(leader, error);
     throw error;
   }
 }
@@ -86,11 +82,7 @@ async function askRecent<Kind extends Response['kind']>(
   } catch (cause) {
     const { code, wire } = cause as ClientError;
     if (code !== 'protocol' && wire !== errorTable.unrecognizedSchema.wire) throw cause;
-    throw tooOld(leader, cause);
+    const problem = `the leader runs a release before 0.8.0, or C dqlite: upgrade ${leader.address}`;
+    throw new ClientError('misuse', problem, { cause });
   }
-}
-
-function tooOld({ address }: Leader, cause: unknown): ClientError {
-  const problem = `the leader runs a release before 0.8.0, or C dqlite: upgrade ${address}`;
-  return new ClientError('misuse', problem, { cause });
 }

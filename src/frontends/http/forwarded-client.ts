@@ -1,6 +1,5 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { Identity } from '../../gateway/ports/access.ts';
-import type { Exchange } from './exchange.ts';
 
 /**
  * A client that was authenticated by its connection rather than by a password or token. Its
@@ -21,8 +20,15 @@ const header = 'dqlited-client';
  */
 const proofs = ['certificate', 'unix socket', 'same process', 'nothing'] as const;
 
+/** The part of an `Exchange` that says who its client is. */
+interface Original {
+  readonly identity: ForwardedClient;
+  readonly request: { readonly headers: IncomingHttpHeaders };
+  readonly sender: { readonly forwardedFor: string | undefined } | undefined;
+}
+
 /** Returns the headers that identify the original client of a forwarded request. */
-export function headersFor({ identity, request, sender }: Exchange): OutgoingHttpHeaders {
+export function headersFor({ identity, request, sender }: Original): OutgoingHttpHeaders {
   const { name, proof } = identity;
   const { authorization } = request.headers;
   const isVouchedFor = proofs.some((one) => one === proof);

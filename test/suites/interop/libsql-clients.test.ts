@@ -172,6 +172,6 @@ t.test(
     pool.child.stdout.once('data', () => setTimeout(() => pool.child.stdin.end(), 12_000));
     const [idle, replica] = await Promise.all([pool, run([...node, url, 'none', replicaFile])]);
     t.equal(idle.stdout, '7\n7\n7\n');
-    t.match(replica.stdout, /embedded server/);
+    t.match(replica.stdout, /dqlited follow/);
   },
 );
