@@ -63,6 +63,8 @@ export type ClusterOverview = {
    * this field.
    */
   readonly conditions?: readonly Condition[];
+  /** Set if revocations, `max-size` or `access` are in use, which release 0.7.0 ignores. */
+  readonly hasLimits?: true;
   /** What limits the cluster's speed. Absent if nothing is known to. */
   readonly bottlenecks?: readonly Bottleneck[];
   /** The operator's next steps, most urgent first. Empty if the cluster is healthy. */

@@ -87,7 +87,8 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
   const hasQuorum =
     spare >= 0 || (unasked > 0 && working.length + unasked >= majority(voters.length));
   const survives = serves && hasQuorum ? Math.max(spare, 0) : undefined;
-  const overview = { cluster, leader, members, survives };
+  const hasLimits = [...reports.values()].some((report) => report?.member?.hasLimits);
+  const overview = { cluster, leader, members, survives, ...(hasLimits && { hasLimits }) };
   const mayRun = ({ id }: MemberOverview): boolean =>
     deps.isLockedOut === true || deps.expired?.has(id) === true || deps.foreign?.has(id) === true;
   const ofStandbys = adviceForStandbys(
@@ -98,14 +99,24 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
   const stepsOf = (severity: Condition['severity']): string[] =>
     found.filter((one) => one.severity === severity).map(({ next }) => next);
   const refusals = [...reports.values()].flatMap((report) => report?.member?.refusedMove ?? []);
-  const advice = [
-    ...new Set([...refusals, ...stepsOf('critical'), ...ofMembership, ...stepsOf('warning')]),
-  ];
+  const urgent = [...refusals, ...stepsOf('critical')];
+  const ofLimits = hasLimits ? adviceForLimits(deps) : [];
+  const advice = [...new Set([...urgent, ...ofMembership, ...ofLimits, ...stepsOf('warning')])];
   const conditions = byUrgency([...found, ...quorumConditions(overview, advice[0] ?? '')]);
   const bottlenecks = servers.flatMap(({ address, id }) =>
     bottlenecksOf(address, reports.get(id)?.member),
   );
   return { ...overview, conditions, ...(bottlenecks.length > 0 && { bottlenecks }), advice };
+}
+
+/** Names the members that respond, but would not enforce the limits that are in use. */
+function adviceForLimits({ reports, servers }: OverviewDependencies): string[] {
+  return servers
+    .filter(({ id }) => reports.has(id) && reports.get(id)?.limits !== true)
+    .map(
+      ({ address }) =>
+        `${address} accepts revoked tokens and ignores max-size and access, which this cluster uses: upgrade or stop it now`,
+    );
 }
 
 function conditionsOf(

@@ -105,6 +105,8 @@ export interface MemberReport {
    * directory because they diverged from the rest of the cluster.
    */
   readonly hasSetAside?: boolean | undefined;
+  /** Whether revocations, `max-size` or `access` are in use. */
+  readonly hasLimits?: boolean | undefined;
   /** Explains a move that the member refuses while it has no leader. */
   readonly refusedMove?: string | undefined;
   /** Whether the member withholds its vote because it may have lost state. */
@@ -243,6 +245,7 @@ function memberReportOf(value: unknown): MemberReport {
     ...(archiving !== undefined && { archiving: archivingOf(archiving) }),
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),
     ...(hasSetAside === true && { hasSetAside }),
+    ...(objectOf(value).hasLimits === true && { hasLimits: true }),
     ...(objectOf(value).awaitsAdmission === true && { awaitsAdmission: true }),
     ...(objectOf(value).isOutdated === true && { isOutdated: true }),
     ...(log !== undefined && { log: logReportOf(log) }),

@@ -132,7 +132,7 @@ export class DatabaseSettings {
 
   /** True if an older leader would lift a limit or a revocation that someone has asked for. */
   get hasLimits(): boolean {
-    const rows = this.#rowsAt('head');
+    const rows = this.#deps.restoring ? this.#latest : this.#rowsAt('head');
     if (rows.get(defaultsOwner)?.has(hasRevoked) === true) return true;
     return [...rows].some(
       ([owner, values]) => !owner.startsWith('\0') && [...values].some((row) => isLimit(...row)),

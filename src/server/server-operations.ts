@@ -134,7 +134,8 @@ export class ServerOperations implements Operations {
     if (report.leader && failure) failures[report.leader.address] = failure;
     const links = { failures, unreachable: Object.keys(failures) };
     const member = { ...report.member, ...links, conditions, settings, writesArchive, contended };
-    return { ...report, member: { ...member, archiving } };
+    const { hasLimits } = this.#modules.gateway.shared.machine.settings;
+    return { ...report, member: { ...member, archiving, hasLimits } };
   }
 
   #ownConditions(hasSetAside: boolean): Condition[] {

@@ -7,6 +7,7 @@ import { builtRelease } from '../support/built-release.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { releases } from '../support/releases.ts';
 import { TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
 import { issue } from './pki.ts';
 import { Caller, ops, signup, siteFlags, tokenFor } from './tenant-site.ts';
 
@@ -94,6 +95,35 @@ t.test('a member that runs 0.7.0 is named, and carries the revocation of a drop'
   const other = await startDaemon({ directory: join(mixed.base, '4'), id: 4, command: oldCommand });
   t.teardown(() => other.kill());
   t.match(await caller.command('cluster', 'add', '4', other.address), `upgrade ${other.address}`);
+});
+
+t.test('a downgrade to 0.7.0 is not safe while limits are in use', async (t) => {
+  const cluster = await TestCluster.of(t, 3, await siteFlags(t, false));
+  await cluster.untilRoles({ voter: 3 });
+  const [first, , last] = cluster.nodes;
+  const caller = new Caller(first.address, ops);
+  const check = async (): Promise<string> => {
+    await cluster.untilApplied();
+    return caller.command('cluster', 'upgrade-check', '--to', '0.7.0');
+  };
+  const refusal = /^1 .*uses revocations, max-size or access.*set max-size and access to default/s;
+  await caller.http('app', 'CREATE TABLE t (v)');
+  await caller.command('database', 'set', 'app', 'max-size', '1MB');
+  t.match(await check(), refusal);
+  await caller.command('database', 'set', 'app', 'max-size', 'default');
+  t.match(await check(), /^0 .*safe: restart/s);
+  await caller.command('access', 'revoke', '--name', 'bob');
+  t.match(await check(), refusal);
+  t.match(await caller.command('cluster', 'upgrade-check'), /^0/);
+  t.notMatch(await caller.command('status'), 'accepts revoked tokens');
+
+  await last.process.kill();
+  cluster.command = builtRelease(releases().find(({ version }) => version === '0.7.0').commit);
+  await cluster.start(last);
+  await until(
+    async () => (await caller.command('status')).includes(`${last.address} accepts revoked tokens`),
+    () => 'status names the downgraded member',
+  );
 });
 
 t.test('over TLS, a command needs only the CA and a token or password', async (t) => {
