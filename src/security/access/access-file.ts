@@ -1,4 +1,4 @@
-import { isMap, type Node } from 'yaml';
+import { isMap, isSeq, type Node } from 'yaml';
 import { UsageError } from '../../base/errors.ts';
 import { parseYaml, scalarText } from '../../base/yaml-file.ts';
 import {
@@ -84,20 +84,20 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
     if (rights !== undefined) return { rights, password: undefined };
     return fail(`"${name}" must be ${entryForm}`);
   }
-  const databases = new Map<string, Level>();
+  const databases = new Map<string, readonly Level[]>();
   let role: Rights | undefined;
   let password: PasswordHash | undefined;
   for (const { key, value } of node.items) {
     const [what, text] = [scalarText(key) ?? '', scalarText(value) ?? ''];
     // Without a space after the colon, YAML parses the value as part of the key. The value may be a
     // password, so don't quote the key.
-    if (text === '')
+    if (text === '' && !isSeq(value))
       return fail(`"${name}" has a name without a value: a space must follow each colon`);
-    const level = levels.find((one) => one === text.toLowerCase());
+    const granted = levelsIn(value);
     // A key is normally a database name, but `role` and `password` are keywords. A database may
     // have one of those names too, so first check whether the value is an access level,
     // and only then treat the key as a keyword.
-    if (level !== undefined) databases.set(nameOfText(what), level);
+    if (granted !== undefined) databases.set(nameOfText(what), granted);
     else if (what.toLowerCase() === 'role' && roleNamed(text) !== undefined) role = roleNamed(text);
     else if (what.toLowerCase() === 'password') {
       password = parsePasswordHash(text);
@@ -105,7 +105,7 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
       if (password === undefined) return fail(`the password of "${name}" is not a hash: ${next}`);
     } else
       return fail(
-        `the permission of "${name}" for "${what}" must be read, write or manage, or pages for dqlited run`,
+        `the permission of "${name}" for "${what}" must be read, write or manage, or pages for dqlited run, or a list such as [pages, manage]`,
       );
   }
   if (role !== undefined && databases.size > 0) {
@@ -114,28 +114,36 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
   return { rights: role ?? rightsTo(databases), password };
 }
 
+/** Parses a level or a list of levels. Returns undefined for anything else. */
+function levelsIn(node: unknown): readonly Level[] | undefined {
+  const found = (isSeq(node) ? node.items : [node]).map((item) =>
+    levels.find((one) => one === scalarText(item)?.toLowerCase()),
+  );
+  return found.length > 0 && found.every((one) => one !== undefined) ? found : undefined;
+}
+
 function roleNamed(text: string | undefined): Rights | undefined {
   const name = text?.toLowerCase() ?? '';
   return Object.hasOwn(roles, name) ? roles[name] : undefined;
 }
 
 /** A name that ends in `*` is a pattern. An exact name wins, and after it the longest pattern. */
-function rightsTo(databases: ReadonlyMap<string, Level>): Rights {
+function rightsTo(databases: ReadonlyMap<string, readonly Level[]>): Rights {
   const patterns = [...databases]
     .filter(([name]) => name.endsWith('*'))
-    .map(([name, level]) => ({ prefix: name.slice(0, -1), level }))
+    .map(([name, granted]) => ({ prefix: name.slice(0, -1), granted }))
     .sort((a, b) => b.prefix.length - a.prefix.length);
-  const levelOf = (name: string): Level | undefined =>
-    databases.get(name) ?? patterns.find(({ prefix }) => name.startsWith(prefix))?.level;
+  const levelsOf = (name: string): readonly Level[] | undefined =>
+    databases.get(name) ?? patterns.find(({ prefix }) => name.startsWith(prefix))?.granted;
   const rightTo = (name: string): DatabaseRight | undefined => {
-    const level = levelOf(name);
-    return level === 'pages' || level === 'manage' ? 'write' : level;
+    const granted = levelsOf(name);
+    return granted && (granted.every((level) => level === 'read') ? 'read' : 'write');
   };
   return {
     ...databaseRights(rightTo),
-    commitsPages: (name) => levelOf(name) === 'pages',
-    ...([...databases.values()].includes('manage') && {
-      manages: (name) => levelOf(name) === 'manage',
+    commitsPages: (name) => levelsOf(name)?.includes('pages') === true,
+    ...([...databases.values()].flat().includes('manage') && {
+      manages: (name) => levelsOf(name)?.includes('manage') === true,
     }),
   };
 }

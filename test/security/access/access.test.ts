@@ -45,6 +45,21 @@ reports: { "*": read, reports: write, größe: write }
   t.end();
 });
 
+t.test('a list grants both pages and manage, and neither implies the other', (t) => {
+  const text = 'app: { a: [pages, manage], b: pages, c: manage, d: [read], "e*": [manage, pages] }';
+  const { rights } = parseAccessFile(text, 'f').get('app');
+  const of = (name) => [rights.rightTo(name), rights.commitsPages(name), rights.manages(name)];
+  t.strictSame(['a', 'b', 'c', 'd', 'e1', 'f'].map(of), [
+    ['write', true, true],
+    ['write', true, false],
+    ['write', false, true],
+    ['read', false, false],
+    ['write', true, true],
+    [undefined, false, false],
+  ]);
+  t.end();
+});
+
 t.test('a mistake is reported with its line and the next step, and without passwords', (t) => {
   const cases: [string, RegExp][] = [
     ['', /^f, line 1: nobody could connect with this file: add lines like "ops: admin"$/],
@@ -58,6 +73,8 @@ t.test('a mistake is reported with its line and the next step, and without passw
       'ops: admin\n\nshop: { shop: secret }',
       /^f, line 3: the permission of "shop" for "shop" must be /,
     ],
+    ['shop: { shop: [] }', /or a list such as/],
+    ['shop: { shop: [pages, secret] }', /or a list such as/],
     ['shop: { shop: read, password: secret }', /`dqlited access password` prints the text/],
     ['shop: { role: admin, shop: read }', /"shop" has a role, .* remove its list of databases/],
     ['shop: { *: read }', /^f, line 1: write "\*" in quotes$/],
