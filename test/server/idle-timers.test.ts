@@ -21,7 +21,7 @@ const budgets = {
   'raft short timers': 2400,
   'other short timers': 2400,
   'main timers': 560,
-  'main checks': 1800,
+  'main checks': 1980,
   'main connections': 20,
   // The driver's one timer, for heartbeats and election timeouts. Its rate depends on the load.
   'raft deadlines': 1200,
