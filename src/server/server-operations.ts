@@ -21,6 +21,7 @@ import type { SlowStatements, SlowText } from '../observe/slow-statements.ts';
 import type { ArchiveContents, Status } from '../observe/status.ts';
 import { reasonForNoLeader, serverStatuses, toleratedFailures } from '../observe/status-report.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
+import { ownCapabilities } from '../protocol/capabilities.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
 import { system } from '../runtime/native/system.ts';
@@ -207,7 +208,7 @@ export class ServerOperations implements Operations {
     const { dial, memberDial } = this.#modules.resources;
     const { entry } = this.#modules;
     const { raft } = this.#modules.replication;
-    const self = this.addTo(await entry.report(undefined));
+    const self = { ...this.addTo(await entry.report(undefined)), ...ownCapabilities };
     const { configuration, leader } = raft.consensus.latest;
     // While this server is still joining, its own member list may be out of date and omit it. In
     // that case, fetch the current list from the leader.
