@@ -105,20 +105,19 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
     return { ...work, mistakes };
   },
 
-  'A session has the same methods as the database but runs one call at a time and never retries a call':
-    (open) =>
-      writing(
-        open,
-        'sessions',
-        (database, insert, number) =>
-          database.session(async (session) => {
-            await session.exec('BEGIN IMMEDIATE');
-            await session.exec(insert, [number]);
-            await session.exec(insert, [number]);
-            await session.exec('COMMIT');
-          }),
-        { each: 2 },
-      ),
+  'It runs one call at a time and never retries a call': (open) =>
+    writing(
+      open,
+      'sessions',
+      (database, insert, number) =>
+        database.session(async (session) => {
+          await session.exec('BEGIN IMMEDIATE');
+          await session.exec(insert, [number]);
+          await session.exec(insert, [number]);
+          await session.exec('COMMIT');
+        }),
+      { each: 2 },
+    ),
 
   'the client makes that check itself, so no write is left in doubt': (open) =>
     writing(
