@@ -9,6 +9,8 @@ t.test('a write is committed when its outermost transaction is', async (t) => {
     ['SAVEPOINT a; W; SAVEPOINT b; W; RELEASE A', 'committed,committed'],
     ['SAVEPOINT a; W; SAVEPOINT a; W; ROLLBACK TO a; W; RELEASE a', 'open,rolled back,open'],
     ['BEGIN; W; SAVEPOINT a; W; ROLLBACK TO a; COMMIT', 'committed,rolled back'],
+    ['BEGIN; PRAGMA user_version = 6; analyze; ROLLBACK', 'rolled back,rolled back'],
+    ['PRAGMA user_version; PRAGMA foreign_keys = 1; REINDEX', 'committed'],
   ]) {
     const statements = script.replaceAll('W', 'DELETE FROM t').split('; ');
     t.equal(fatesOf(statements).filter(Boolean).join(), expected, script);

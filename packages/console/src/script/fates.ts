@@ -1,7 +1,19 @@
-import { effectInTransaction, transactionControlOf } from '../../../../src/base/sql-kinds.ts';
+import {
+  effectInTransaction,
+  firstKeyword,
+  pragmaOf,
+  transactionControlOf,
+} from '../../../../src/base/sql-kinds.ts';
 
 /** What became of a write. It is `open` if its transaction had not ended. */
 export type Fate = 'committed' | 'rolled back' | 'open';
+
+function isWrite(sql: string): boolean {
+  const pragma = pragmaOf(sql);
+  if (pragma === undefined)
+    return effectInTransaction(sql) === 'writes' || /^(ANALYZE|REINDEX)$/.test(firstKeyword(sql));
+  return pragma.argument !== undefined && /^(user_version|application_id)$/.test(pragma.name);
+}
 
 /** Returns the fate of each write among statements that succeeded in this order in one session. */
 export function fatesOf(statements: readonly string[]): (Fate | undefined)[] {
@@ -12,8 +24,7 @@ export function fatesOf(statements: readonly string[]): (Fate | undefined)[] {
     for (let at = from; at < fates.length; at++) if (fates[at] === 'open') fates[at] = fate;
   };
   for (const [at, sql] of statements.entries()) {
-    const isWrite = effectInTransaction(sql) === 'writes';
-    fates.push(isWrite ? (levels.length > 0 ? 'open' : 'committed') : undefined);
+    fates.push(isWrite(sql) ? (levels.length > 0 ? 'open' : 'committed') : undefined);
     const control = transactionControlOf(sql);
     const action = control?.action;
     const name = control && 'name' in control ? control.name : undefined;
