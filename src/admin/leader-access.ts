@@ -1,4 +1,5 @@
-import { errorTable } from '../base/errors.ts';
+import { DqliteError, errorTable } from '../base/errors.ts';
+import { anySignal } from '../base/signals.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';
 import { pause } from '../wire/deadline.ts';
@@ -24,9 +25,20 @@ export class LeaderAccess {
   readonly dial: Dial;
   readonly signal: AbortSignal | undefined;
   readonly #servers: ServerList;
-  #refusedForMs = refusedForMs;
+  readonly #firstWaitMs: number | undefined;
+  #hasReached = false;
 
-  constructor(servers: readonly string[], dial: Dial, signal: AbortSignal | undefined) {
+  /**
+   * @param firstWaitMs limits the first search for a leader. If it expires, nothing has been sent,
+   * and the error is a `DqliteError`.
+   */
+  constructor(
+    servers: readonly string[],
+    dial: Dial,
+    signal: AbortSignal | undefined,
+    firstWaitMs?: number,
+  ) {
+    this.#firstWaitMs = firstWaitMs;
     this.#servers = new ServerList(servers, dial);
     this.dial = dial;
     this.signal = signal;
@@ -34,12 +46,24 @@ export class LeaderAccess {
 
   /** Calls `work` with a new connection to the leader, and closes the connection afterwards. */
   async withConnection<T>(work: (connection: Connection) => Promise<T>): Promise<T> {
-    const connection = await connectToLeader(this.#servers, this.signal, this.#refusedForMs);
-    this.#refusedForMs = restartMs;
+    const connection = await this.#connect();
+    this.#hasReached = true;
     try {
       return await work(connection);
     } finally {
       connection.close();
+    }
+  }
+
+  async #connect(): Promise<Connection> {
+    if (this.#hasReached) return connectToLeader(this.#servers, this.signal, restartMs);
+    const limit = this.#firstWaitMs === undefined ? [] : [AbortSignal.timeout(this.#firstWaitMs)];
+    const signal = anySignal(this.signal === undefined ? limit : [this.signal, ...limit]);
+    try {
+      return await connectToLeader(this.#servers, signal, refusedForMs);
+    } catch (error) {
+      if (limit[0]?.aborted !== true || this.#hasReached) throw error;
+      throw DqliteError.of('notLeader', 'no leader was found in time');
     }
   }
 

@@ -9,6 +9,7 @@ import type { Audit } from '../../observe/audit.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import type { Dial } from '../../wire/socket.ts';
+import { leaderWaitMs } from '../forwarding/leader-sessions.ts';
 import type { Links } from '../forwarding/links.ts';
 import { localSocket } from '../forwarding/local-socket.ts';
 import { dialFor } from '../forwarding/remote-link.ts';
@@ -204,11 +205,13 @@ export function databasesFor(
       : deps.dial(endpoint, how);
   const dial = dialFor(identity, Object.assign(asServer, deps.dial, { administers: true }));
   const members = gateway.shared.consensus.latest.configuration.servers.map((one) => one.address);
-  return new Databases(new LeaderAccess([...new Set([address, ...members])], dial, signal));
+  const servers = [...new Set([address, ...members])];
+  return new Databases(new LeaderAccess(servers, dial, signal, leaderWaitMs));
 }
 
 /** Converts an error of `Databases`. Unexpected errors are returned unchanged. */
 export function toHttpError(error: unknown): unknown {
+  if (error instanceof DqliteError) return failureOf(error);
   if (error instanceof NoSuchDatabase) return new HttpError(404, 'NOT_FOUND', error.message);
   if (error instanceof DatabaseExists) return new HttpError(400, 'DATABASE_EXISTS', error.message);
   if (error instanceof UsageError || (error instanceof ClientError && error.code === 'misuse'))

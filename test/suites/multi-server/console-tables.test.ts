@@ -489,6 +489,12 @@ t.test(
         t.equal(labels[1], 'Not current');
         await goTo('');
         await conditions.getByText('critical · no_leader').waitFor();
+
+        const url = `http://${follower.address}/v1/namespaces/late/create`;
+        const creation = fetch(url, { method: 'POST' });
+        await goTo('databases');
+        await page.getByRole('alert').getByText('no leader was found in time').waitFor();
+        t.match(await (await creation).json(), { code: 'NO_LEADER' });
       },
     );
   },

@@ -75,6 +75,7 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
       cell: ({ lastWrite }) => (lastWrite === null ? '–' : clock(Date.parse(lastWrite))),
     },
   ];
+  const whyUnknown = problem ? 'The list is not available.' : 'Loading…';
   const whyEmpty = view.search === '' ? 'There are no databases yet.' : 'No databases match.';
   return (
     <>
@@ -108,7 +109,7 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
           label="Databases"
           rows={value?.databases ?? []}
           keyOf={({ name }) => name}
-          empty={value === undefined ? 'Loading…' : whyEmpty}
+          empty={value === undefined ? whyUnknown : whyEmpty}
           columns={columns}
         />
         {value && (cursor !== undefined || value.total > pageSize) && (
