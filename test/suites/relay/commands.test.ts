@@ -1,5 +1,6 @@
 // Plan: long
 
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import type { Command } from 'commander';
@@ -8,6 +9,7 @@ import { createProgram } from '../../../src/cli/program.ts';
 import { describeServer } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand, program, temporaryDirectory } from '../../support/daemon.ts';
+import { sqlite } from '../../support/native-sqlite.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { lastingPort, startServer } from '../../support/server-process.ts';
 import type { Node } from '../../support/test-cluster.ts';
@@ -106,6 +108,16 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
       '{"rows":[{"v":"first"}',
     )
   ).kill();
+  await (
+    await startInside(lineOf('follow', ['renamed', `${directory}/followed.db`]), 'ready')
+  ).kill();
+  t.equal(sqlite(join(directory, 'followed.db'), 'SELECT v FROM t'), 'first\nsecond\n');
+  mkdirSync(join(directory, 'steps'));
+  writeFileSync(join(directory, 'steps', '1.sql'), 'CREATE TABLE migrated (v);');
+  await check('database create', ['tenant']);
+  await check('migrate', ['tenant', 'steps']);
+  await check('sql', ['tenant', '.tables'], 'migrated');
+  await check('access revoke', ['--database', 'tenant'], 'revoked');
 
   await check('backup snapshot', []);
   await check('cluster compact', [], 'has dropped');
