@@ -41,11 +41,12 @@ t.test('the limit of a cgroup is enforced if it would be a valid --memory-limit'
   t.equal(enforced(512, { memory: '400MiB' }), undefined);
 });
 
-t.test('the limit of a cgroup shrinks the cache, but no limit on clients', async (t) => {
+t.test('the limit of a cgroup shrinks the caches, but no limit on clients', async (t) => {
   const plain = loadConfig({}, {});
   const contained = { ...plain, cgroupMemory: 512 * mebibyte };
   const store = createPageStore(contained, '.', t.error);
   t.equal(store.memory.maxFrames * 4096, 80 * mebibyte);
   t.same(store.capacity, createPageStore(plain, '.', t.error).capacity);
-  t.same(sessionLimits(contained), sessionLimits(plain));
+  const statementCacheBytes = 10 * mebibyte;
+  t.same(sessionLimits(contained), { ...sessionLimits(plain), statementCacheBytes });
 });
