@@ -239,7 +239,8 @@ export function parameterNamesIn(sql: SqlText): (string | undefined)[] {
   const lexer = new SqlLexer(sql);
   while (lexer.next()) {
     if (lexer.kind !== 'parameter') continue;
-    const text = lexer.text();
+    // Decoding is slow, and a bulk INSERT has thousands of these.
+    const text = lexer.is('?') ? '?' : lexer.text();
     if (text.startsWith('?')) {
       const last =
         text === '?' ? placeholders.length + 1 : Math.min(Number(text.slice(1)), maxParameters);

@@ -20,10 +20,7 @@ export class RepeatedStatements implements KeptStatements {
   }
 
   giveBack(statement: Statement): void {
-    // Call `reset` before `clearBindings`. If the engine has failed, `reset` detects that and
-    // throws, whereas `clearBindings` would call into the failed engine.
-    statement.reset();
-    if (statement.parameterCount > 0) statement.clearBindings();
+    resetAndClear(statement);
     this.#cache.giveBack(keyOf(statement.sql), statement);
   }
 
@@ -40,4 +37,12 @@ export class RepeatedStatements implements KeptStatements {
   close(): void {
     this.#cache.close();
   }
+}
+
+/** Readies a statement for reuse, and frees its parameters. */
+export function resetAndClear(statement: Statement): void {
+  // Call `reset` before `clearBindings`. If the engine has failed, `reset` detects that and
+  // throws, whereas `clearBindings` would call into the failed engine.
+  statement.reset();
+  if (statement.parameterCount > 0) statement.clearBindings();
 }

@@ -62,9 +62,22 @@ t.test('long SQL is compiled once, however large it is', async (t) => {
   const { a, timesCompiled } = await open(t, { moving: 'long' });
   for (const rows of [4000, 60_000]) {
     const sql = `INSERT INTO t (v) VALUES ${Array(rows).fill("('a value')")}`;
-    t.match(await a.exec(sql), new RegExp(`^result \\d+ ${rows}$`));
+    for (let run = 0; run < 3; run++)
+      t.match(await a.exec(sql), new RegExp(`^result \\d+ ${rows}$`));
     t.equal(timesCompiled(sql), 1);
   }
+});
+
+t.test('a large statement runs again with new parameters, between short ones', async (t) => {
+  const { a, timesCompiled } = await open(t);
+  const sql = `INSERT INTO t (v) VALUES ${Array(20_000).fill('(?1)')}`;
+  for (let run = 1; run <= 6; run++) {
+    await a.exec('BEGIN');
+    await a.exec(sql, run);
+    await a.exec('COMMIT');
+    t.equal(await a.query('SELECT sum(v) FROM t'), String(10_000 * run * (run + 1)));
+  }
+  t.ok(timesCompiled(sql) <= 2, `${timesCompiled(sql)} compilations`);
 });
 
 t.test('each database and each set of settings has its own connection', async (t) => {

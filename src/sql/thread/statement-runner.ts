@@ -427,8 +427,7 @@ export class StatementRunner {
       this.#stop !== undefined &&
       (job.kind === 'write' || connection.counts().totalChanges !== job.counts.totalChanges);
     const continues = used === this.#transaction && !connection.autocommit && !isLost;
-    if (running?.details !== undefined) used.keepDescribed(running.statement);
-    else if (running !== undefined) used.giveBack(running.statement);
+    if (running !== undefined) used.giveBack(running.statement);
     if (hasFailed && this.#deps.hasForeignCode === true)
       connection.abandon(continues ? 'statement' : 'transaction');
     connection.checkTransaction(continues ? 'local' : 'none');

@@ -8,7 +8,7 @@ import type {
 } from '../../vfs/versions/database-view.ts';
 import { addPlanned } from '../connection-history.ts';
 import type { Connection, Prepared, Statement } from '../engine.ts';
-import { RepeatedStatements } from '../repeated-statements.ts';
+import { RepeatedStatements, resetAndClear } from '../repeated-statements.ts';
 import type { StatementCaches } from '../statement-cache.ts';
 import { isBlankFrom, keyOf } from '../statement-text.ts';
 import type { KeptStatements } from './replay.ts';
@@ -27,8 +27,11 @@ export class ThreadConnection implements KeptStatements {
   readonly view: DatabaseView;
   readonly connection: Connection;
   readonly #statements: RepeatedStatements;
-  /** The statement that was last described. Its run usually follows, whatever its size. */
-  #described: Statement | undefined;
+  /**
+   * The statement that was compiled last. It stays outside the cache, so that even one that is too
+   * large for the cache is compiled once, and then described and run any number of times.
+   */
+  #latest: Statement | undefined;
   /** The schema of the version that is shown. */
   #schema: Pick<SharedVersion, 'schemaCookie' | 'schemaEpoch'>;
   #isPristine = true;
@@ -69,7 +72,7 @@ export class ThreadConnection implements KeptStatements {
   /** Frees the compiled statements, because something may have changed what their SQL means. */
   forget(): void {
     this.#isPristine = false;
-    this.#takeDescribed()?.finalize();
+    this.#takeLatest()?.finalize();
     this.#statements.clear();
   }
 
@@ -98,18 +101,11 @@ export class ThreadConnection implements KeptStatements {
     return prepared;
   }
 
-  /** Like `prepare`, for a statement that is only described. Return it with `keepDescribed`. */
+  /** Like `prepare`, for a statement that is only described. */
   describe(sql: Uint8Array, isRest = false): Prepared {
     // A compiled statement learns of a new schema only when it runs.
     if (!this.#isPristine) this.forget();
     return this.prepare(sql, 0, isRest);
-  }
-
-  keepDescribed(statement: Statement): void {
-    this.#cacheDescribed();
-    // A statement that was cached stays so, and may be evicted at any time.
-    if (this.#isPristine && !this.#statements.lends(statement)) this.#described = statement;
-    else this.giveBack(statement);
   }
 
   take(sql: Uint8Array): Statement | undefined {
@@ -118,7 +114,13 @@ export class ThreadConnection implements KeptStatements {
 
   giveBack(statement: Statement): void {
     if (statement.introspects === true) statement.finalize();
-    else this.#statements.giveBack(statement);
+    else if (!this.#isPristine || this.#statements.lends(statement))
+      this.#statements.giveBack(statement);
+    else {
+      this.#cacheLatest();
+      resetAndClear(statement);
+      this.#latest = statement;
+    }
   }
 
   /** Returns the transactions that the connection has committed. */
@@ -141,7 +143,7 @@ export class ThreadConnection implements KeptStatements {
 
   /** Frees what an idle connection can do without, and returns the size of its schema. */
   shrink(): number {
-    this.#cacheDescribed();
+    this.#cacheLatest();
     return this.connection.shrink();
   }
 
@@ -152,20 +154,20 @@ export class ThreadConnection implements KeptStatements {
   }
 
   #cached(sql: Uint8Array): Statement | undefined {
-    const described = this.#described?.sql;
-    const isDescribed = described?.length === sql.length && keyOf(described) === keyOf(sql);
-    return isDescribed ? this.#takeDescribed() : this.#statements.take(sql);
+    const latest = this.#latest?.sql;
+    const isLatest = latest?.length === sql.length && keyOf(latest) === keyOf(sql);
+    return isLatest ? this.#takeLatest() : this.#statements.take(sql);
   }
 
-  #cacheDescribed(): void {
-    const described = this.#takeDescribed();
-    if (described !== undefined) this.giveBack(described);
+  #cacheLatest(): void {
+    const latest = this.#takeLatest();
+    if (latest !== undefined) this.#statements.giveBack(latest);
   }
 
-  #takeDescribed(): Statement | undefined {
-    const described = this.#described;
-    this.#described = undefined;
-    return described;
+  #takeLatest(): Statement | undefined {
+    const latest = this.#latest;
+    this.#latest = undefined;
+    return latest;
   }
 
   /** The main thread may yet reject a commit, so SQLite must not rely on its pages or its schema. */
