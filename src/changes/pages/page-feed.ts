@@ -20,7 +20,8 @@ export interface PageFeedDependencies {
   readonly send: (line: PagesLine | VersionLine) => Promise<void>;
 }
 
-const pagesPerLine = 32;
+/** A line stays below 128 KiB, above which V8 allocates a string as a large object and frees it late. */
+const pagesPerLine = 16;
 
 /** How long the commits of other databases may advance the log before the client hears of it. */
 const indexDelayMs = 20;
