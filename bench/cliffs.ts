@@ -40,7 +40,7 @@ const [part = 'ratios', ...names] = positionals;
 const isDoubling = part === 'doubling';
 const turns = {
   rounds: Number(values.rounds ?? (isDoubling ? 3 : 7)),
-  ms: Number(values.ms ?? (isDoubling ? 25 : 300)),
+  ms: Number(values.ms ?? (isDoubling ? 100 : 300)),
 };
 const median = (costs: readonly number[] = []): number => spreadOf(costs).median;
 

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 
 const tickUs = 1_000_000 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
@@ -11,9 +11,15 @@ export function cpuTimeUs(processId: number): number {
 /** Like `cpuTimeUs`, but finer than a clock tick. It leaves out the threads that have exited. */
 export function preciseCpuTimeUs(processId: number): number {
   const tasks = `/proc/${processId}/task`;
-  return readdirSync(tasks)
-    .map((task) => Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, 'utf8'), 10) / 1000)
-    .reduce((sum, us) => sum + us);
+  let sum = 0;
+  for (const task of readdirSync(tasks)) {
+    try {
+      sum += Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, 'utf8'), 10) / 1000;
+    } catch (error) {
+      if (existsSync(`${tasks}/${task}`)) throw error;
+    }
+  }
+  return sum;
 }
 
 /**
