@@ -83,7 +83,7 @@ t.test('a dump keeps every page if the freelist is corrupt', async (t) => {
 
 t.test('a small deletion needs no vacuum before the files are compacted', async (t) => {
   const data = await temporaryDirectory(t);
-  const server = await startDaemon({ directory: data });
+  let server = await startDaemon({ directory: data });
   t.teardown(() => server.kill());
   const command = (...args: string[]) => dqlited([...args, '-s', server.address]);
   const secrets = () =>
@@ -94,7 +94,10 @@ t.test('a small deletion needs no vacuum before the files are compacted', async 
         0,
       );
   await command('sql', 'app', `${table('t', 1, 2000)} DELETE FROM t WHERE rowid = 1`);
+  // A running server renames files, so search only while it is stopped.
+  t.equal(await server.stop(), 0);
   t.ok(secrets() > 0, 'the log has the value');
+  server = await startDaemon({ directory: data });
   t.match(await command('cluster', 'compact'), { code: 0 });
   t.equal(await server.stop(), 0);
   t.equal(secrets(), 0);

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { until } from '../../support/until.ts';
 import { long, sessionOn } from './sessions.ts';
 
 t.setTimeout(300_000);
@@ -64,6 +65,11 @@ t.test('a transaction without foreign code survives a stuck call and a stuck tim
   await t.rejects(other.ask('SELECT spin()'), /unruly\.mjs did not return/);
   await plain.ask('SELECT spin_later()');
   t.equal(await plain.ask(long), '500000');
+  // A thread may take several statements before its event loop reaches the timer.
+  await until(
+    () => daemon.log().includes('a timer did not return'),
+    () => 'the timer has been stopped',
+  );
   await t.rejects(
     plain.ask('SELECT one(0)'),
     /a timer of the extension unruly\.mjs did not return/,
