@@ -80,6 +80,20 @@ t.test('a large statement runs again with new parameters, between short ones', a
   t.ok(timesCompiled(sql) <= 2, `${timesCompiled(sql)} compilations`);
 });
 
+t.test('a large statement that was kept follows the schema', async (t) => {
+  const { a, b } = await open(t, { moving: 'long' });
+  const sql = `INSERT INTO t (v) VALUES ${Array(20_000).fill('(?1)')}`;
+  await a.exec(sql, 1);
+  await b.exec('DELETE FROM t; CREATE UNIQUE INDEX once ON t (v)');
+  t.match(await a.exec(sql, 2), 'UNIQUE constraint failed');
+  await a.exec('BEGIN; DROP INDEX once');
+  t.equal(await a.exec(sql, 3), 'result 20000 20000');
+  await a.exec('ROLLBACK');
+  t.match(await a.exec(sql, 4), 'UNIQUE constraint failed');
+  await b.exec('DROP TABLE t');
+  t.match(await a.exec(sql, 5), 'no such table');
+});
+
 t.test('each database and each set of settings has its own connection', async (t) => {
   const { a, b, harness, seen } = await open(t);
   const other = await harness.open('other.db');
