@@ -1,11 +1,9 @@
-import { errorTable } from '../base/errors.ts';
 import {
   lookUpFormat,
   type Sighting,
   type SnapshotProgress,
   type SnapshotRequest,
 } from '../protocol/backup.ts';
-import { ClientError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';
 import { askServer, isUnknownRequest } from '../wire/queries/cluster.ts';
 import type { Dial } from '../wire/socket.ts';
@@ -57,8 +55,7 @@ export async function lookUpSnapshot(
     const { report } = await askServer(address, request, 'report', signal, dial);
     return (JSON.parse(report) as SnapshotProgress).sighting ?? 'unknown';
   } catch (error) {
-    // C dqlite and releases before 0.8.0 cannot look.
-    const isOld = error instanceof ClientError && error.wire === errorTable.badFormatVersion.wire;
-    return isOld || isUnknownRequest(error) ? 'no archive' : 'unknown';
+    // C dqlite has no archive.
+    return isUnknownRequest(error) ? 'no archive' : 'unknown';
   }
 }

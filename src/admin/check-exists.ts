@@ -3,8 +3,8 @@ import type { Databases } from './databases.ts';
 
 /**
  * Asks the leader whether a database exists. An export needs this because SQL cannot distinguish a
- * missing database from an empty one. If the leader does not support the request (it runs C dqlite
- * or an old release of dqlited), the database is assumed to exist.
+ * missing database from an empty one. If the leader does not support the request (it runs C dqlite),
+ * the database is assumed to exist.
  * @throws NoSuchDatabase
  */
 export async function checkExists(databases: Databases, name: string): Promise<void> {

@@ -17,7 +17,7 @@ export interface ListedDatabase {
    */
   readonly writtenMs: number | undefined;
   readonly tables: number;
-  /** A fingerprint of the schema, if it was requested and the server can provide it. */
+  /** A fingerprint of the schema, if it was requested and the server can read the schema. */
   readonly schema: string | undefined;
 }
 
@@ -42,7 +42,6 @@ export async function listDatabasesOn(
 ): Promise<readonly ListedDatabase[]> {
   connection.send({ kind: 'list', format: withSchemas ? 3n : 2n });
   const response = await connection.receive(signal);
-  if (withSchemas && response.kind === 'databases') return listDatabasesOn(connection, signal);
   const kind = withSchemas ? 'databasesWithSchemas' : 'databasesWithTables';
   const { databases } = connection.expect(response, kind);
   const listed = databases.map((database) => ({

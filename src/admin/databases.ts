@@ -133,10 +133,9 @@ export class Databases {
     const older = await askForSettings(this.#leader, '', { name, value }, 'ignoredBy').catch(
       () => undefined,
     );
-    const [release] = Object.values(older ?? {});
-    if (release === undefined) return undefined;
     const members = Object.keys(older ?? {}).join(', ');
-    return `a member older than ${release} ignores ${name} while it is the leader: upgrade ${members}`;
+    if (members === '') return undefined;
+    return `a C dqlite member ignores ${name} while it is the leader: upgrade ${members}`;
   }
 
   /**
@@ -245,7 +244,7 @@ export class Databases {
     try {
       return (await askForSettings(this.#leader, name)) !== undefined;
     } catch (error) {
-      // An older leader does not support the settings request, so search its list of all databases.
+      // C dqlite does not support the settings request, so search its list of all databases.
       if (error instanceof SettingsUnknown) return (await this.#find(name)) !== undefined;
       throw error;
     }

@@ -31,21 +31,17 @@ export function askForSqlFeatures(leader: LeaderAccess, database: string): Promi
         }
         return found;
       };
-      const functions = await list('PRAGMA function_list');
-      const named = (isBuiltIn: string): string[] =>
-        functions
-          .filter((row) => row[1] === isBuiltIn)
-          .map(([name = '']) => labelOf('function', name));
-      const [builtIn, added] = [named('1'), named('0')];
+      const functions = (await list('PRAGMA function_list')).map(([name = '']) =>
+        labelOf('function', name),
+      );
       const collations = await usableCollations(await list('PRAGMA collation_list'), list);
       const modules = (await list('PRAGMA module_list')).map(([name = '']) =>
         labelOf('module', name),
       );
       const [[listed] = []] = await list(`PRAGMA ${replacedPragma}`);
       return {
-        all: [...builtIn, ...added, ...collations, ...modules],
-        // A leader of 0.7.0 lacks the pragma.
-        replaced: listed ? JSON.parse(listed) : added.filter((name) => builtIn.includes(name)),
+        all: [...functions, ...collations, ...modules],
+        replaced: listed ? JSON.parse(listed) : [],
       };
     }),
   );

@@ -274,7 +274,7 @@ const ownErrors = {
   noLimits: {
     wire: 1,
     message: 'a member runs a release that would ignore revocations, max-size and access',
-    doc: 'They need 0.8.0 or later on all members, because a failover would lift them. The message names the members. Once they are in use, no older server can be added.',
+    doc: 'C dqlite does not enforce them, so a failover would lift them. The message names the members. Once they are in use, no such server can be added.',
   },
   badUsageQuery: {
     wire: 1,

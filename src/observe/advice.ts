@@ -11,7 +11,7 @@ import { remedyFor } from './contact-steps.ts';
  * @param ofStandbys the next step if the voters lack a quorum because of a standby
  */
 export function adviceFor(
-  overview: Omit<ClusterOverview, 'advice'>,
+  overview: Omit<ClusterOverview, 'advice' | 'conditions'>,
   waitsBecause: string | undefined,
   mayRun: (member: MemberOverview) => boolean,
   ofStandbys: string | undefined,
@@ -63,7 +63,10 @@ function adviceForNoLeader(missing: readonly MemberOverview[]): string {
   return `this server knows of no leader: if that lasts more than a few seconds, it may be cut off from the leader, so check the network to ${addresses}`;
 }
 
-function adviceForWitness({ leader, members }: Omit<ClusterOverview, 'advice'>): string[] {
+function adviceForWitness({
+  leader,
+  members,
+}: Omit<ClusterOverview, 'advice' | 'conditions'>): string[] {
   if (!members.some(({ id, isWitness }) => isWitness && id === leader?.id)) return [];
   const next = members.find(({ answers, isWitness }) => answers && !isWitness);
   return [

@@ -58,13 +58,8 @@ export type ClusterOverview = {
    * How many more voters can fail before writes stop. Undefined if writes are currently impossible.
    */
   readonly survives: number | undefined;
-  /**
-   * The problems of the cluster and its members, most urgent first. Servers older than 0.3.0 omit
-   * this field.
-   */
-  readonly conditions?: readonly Condition[];
-  /** Set if revocations, `max-size` or `access` are in use, which release 0.7.0 ignores. */
-  readonly hasLimits?: true;
+  /** The problems of the cluster and its members, most urgent first. */
+  readonly conditions: readonly Condition[];
   /** What limits the cluster's speed. Absent if nothing is known to. */
   readonly bottlenecks?: readonly Bottleneck[];
   /** The operator's next steps, most urgent first. Empty if the cluster is healthy. */

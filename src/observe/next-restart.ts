@@ -20,7 +20,7 @@ export type NextRestart = {
 const maxLag = 1000;
 
 /** The only earlier release that can share a cluster with this one. */
-export const previousRelease = '0.7.0';
+export const previousRelease = '0.8.0';
 
 /**
  * Picks the next server in a rolling restart, and decides whether it is safe to restart it now.
@@ -32,7 +32,7 @@ export function nextRestart(
   to?: string,
   installed?: string,
 ): NextRestart {
-  const detour = detourOf(overview, to) ?? lostLimitsOf(overview, to);
+  const detour = detourOf(overview, to);
   if (detour !== undefined) return { safe: false, next: undefined, reason: detour };
   if (to === undefined)
     return finished(overview, installed) ?? restartOf(overview, nextOf(overview));
@@ -56,12 +56,6 @@ function detourOf({ members }: ClusterOverview, to: string | undefined): string 
   const old = members.find(({ version }) => isTooOld(version));
   if (old === undefined || to === previousRelease) return undefined;
   return `${old.address} runs ${old.version}, and a rolling upgrade works only from ${previousRelease}: first upgrade all servers to that release, with --to ${previousRelease}`;
-}
-
-/** Returns the advice for a downgrade that would lift revocations or limits. */
-function lostLimitsOf({ hasLimits }: ClusterOverview, to: string | undefined): string | undefined {
-  if (!hasLimits || to !== previousRelease) return undefined;
-  return `this cluster uses revocations, max-size or access, and ${to} would ignore them: first set max-size and access to default, for every database and with --default; a revocation cannot be removed, so after \`dqlited access revoke\` stay on this release, or replace the key that signs tokens and downgrade without this check`;
 }
 
 /**

@@ -201,10 +201,10 @@ export type SubscriptionCounts = {
 export type DatabaseStatus = Readonly<DatabaseUse> & {
   readonly name: string;
   readonly sizeBytes: number;
-  /** See `DatabaseUsage.activity`. Older servers don't report it. */
-  readonly activity?: number;
-  /** The number of transaction conflicts, by table. Older servers don't report it. */
-  readonly conflicts?: readonly { readonly table: string; readonly count: number }[];
+  /** See `DatabaseUsage.activity`. */
+  readonly activity: number;
+  /** The number of transaction conflicts, by table. */
+  readonly conflicts: readonly { readonly table: string; readonly count: number }[];
 };
 
 function diagnostic(path: string, needs: OperationRow['needs']) {

@@ -87,8 +87,7 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
   const hasQuorum =
     spare >= 0 || (unasked > 0 && working.length + unasked >= majority(voters.length));
   const survives = serves && hasQuorum ? Math.max(spare, 0) : undefined;
-  const hasLimits = [...reports.values()].some((report) => report?.member?.hasLimits);
-  const overview = { cluster, leader, members, survives, ...(hasLimits && { hasLimits }) };
+  const overview = { cluster, leader, members, survives };
   const mayRun = ({ id }: MemberOverview): boolean =>
     deps.isLockedOut === true || deps.expired?.has(id) === true || deps.foreign?.has(id) === true;
   const ofStandbys = adviceForStandbys(
@@ -100,23 +99,12 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
     found.filter((one) => one.severity === severity).map(({ next }) => next);
   const refusals = [...reports.values()].flatMap((report) => report?.member?.refusedMove ?? []);
   const urgent = [...refusals, ...stepsOf('critical')];
-  const ofLimits = hasLimits ? adviceForLimits(deps) : [];
-  const advice = [...new Set([...urgent, ...ofMembership, ...ofLimits, ...stepsOf('warning')])];
+  const advice = [...new Set([...urgent, ...ofMembership, ...stepsOf('warning')])];
   const conditions = byUrgency([...found, ...quorumConditions(overview, advice[0] ?? '')]);
   const bottlenecks = servers.flatMap(({ address, id }) =>
     bottlenecksOf(address, reports.get(id)?.member),
   );
   return { ...overview, conditions, ...(bottlenecks.length > 0 && { bottlenecks }), advice };
-}
-
-/** Names the members that respond, but would not enforce the limits that are in use. */
-function adviceForLimits({ reports, servers }: OverviewDependencies): string[] {
-  return servers
-    .filter(({ id }) => reports.has(id) && reports.get(id)?.limits !== true)
-    .map(
-      ({ address }) =>
-        `${address} accepts revoked tokens and ignores max-size and access, which this cluster uses: upgrade or stop it now`,
-    );
 }
 
 function conditionsOf(
@@ -177,7 +165,7 @@ function settingsOf({ reports, servers }: OverviewDependencies) {
  * since that addresses the cause
  */
 function quorumConditions(
-  { leader, members, survives }: Omit<ClusterOverview, 'advice'>,
+  { leader, members, survives }: Omit<ClusterOverview, 'advice' | 'conditions'>,
   next: string,
 ): Condition[] {
   const voters = members.filter(({ role }) => role === 'voter');

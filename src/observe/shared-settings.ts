@@ -11,7 +11,7 @@ export function sharedSettings(config: Config): SharedSettings {
   return Object.fromEntries(names.map((name) => [keyOf(name), comparedText(name, config)]));
 }
 
-/** Releases up to 0.7.0 report `--moves` with another default, which must not count as a difference. */
+/** Members of different releases compare settings by these keys, so a key must never change. */
 function keyOf(name: SettingName): string {
   return name === 'moves' ? '--moves auto' : flagOf(name).replace(/ .*/, '');
 }

@@ -32,7 +32,7 @@ function isSilent({ report }: ReportingMember): boolean {
   return report === undefined || (report.awaitsAdmission === true && !report.isOutdated);
 }
 
-/** An older release does not report its log. Only a newer log keeps it from supporting a voter. */
+/** A member that does not report its log yet comes first, because that log may be the newest. */
 function byNewestLog(a: ReportingMember, b: ReportingMember): number {
   const [first, second] = [a.report?.log, b.report?.log];
   if (first === undefined || second === undefined) return Number(!second) - Number(!first);

@@ -23,7 +23,7 @@ export type SnapshotProgress = {
   readonly problem?: string | undefined;
   /** Whether the snapshot went to a substitute for a vanished archive. */
   readonly isMisplaced?: boolean;
-  /** The uploaded snapshot, as `TIMELINE/ID`. Releases before 0.8.0 omit this. */
+  /** The uploaded snapshot, as `TIMELINE/ID`. */
   readonly snapshot?: string | undefined;
   /** The answer to a look-up. */
   readonly sighting?: Sighting;

@@ -1,15 +1,7 @@
-import { knownArchiveFormat, knownFormats, type Report } from './report.ts';
+import { knownFormats, type Report } from './report.ts';
 
 /** The fields with which this version announces its capabilities in a `Report`. */
-export const ownCapabilities = {
-  formats: knownFormats,
-  limits: true,
-  // Only release 0.7.0 reads the rest, and turns features off without them.
-  archiveFormat: knownArchiveFormat,
-  pageAccess: true,
-  leases: true,
-  defaultSettings: true,
-} as const;
+export const ownCapabilities = { formats: knownFormats, limits: true } as const;
 
 export type CapabilityReport = Pick<Report, 'formats' | 'limits'>;
 

@@ -25,7 +25,7 @@ export const settingsFormats = {
   own: 2n,
   /**
    * Changes nothing, and lists the running members that would ignore the setting, each with its
-   * address as the name and the release that it needs as the value. This is for CHANGE_SETTING only.
+   * address as the name and what it needs as the value. This is for CHANGE_SETTING only.
    */
   ignoredBy: 3n,
 } as const;
@@ -36,44 +36,34 @@ const minSizeBytes = 4096;
 /** Stands for any size in a list of values. */
 const anySize: string = 'SIZE';
 
-/**
- * The per-database settings, their allowed values, and the first release that obeys each. The first
- * value is the built-in default.
- */
+/** The per-database settings and their allowed values. The first value is the built-in default. */
 export const databaseSettingTable = {
   transactions: {
     values: ['locking', 'concurrent'],
-    since: '0.2.0',
     doc: 'concurrent: BEGIN and BEGIN IMMEDIATE mean BEGIN CONCURRENT',
   },
   changes: {
     values: ['off', 'on'],
-    since: '0.2.0',
     doc: 'on: servers keep a feed of the changed rows',
   },
   ids: {
     values: ['ordered', 'reserved'],
-    since: '0.3.0',
     doc: 'reserved: concurrent INSERTs take no lock, and ids may have gaps',
   },
   'foreign-keys': {
     values: ['auto', 'on', 'off'],
-    since: '0.5.0',
     doc: 'off: as in plain SQLite; on: even a table rebuild cascades',
   },
   'double-quoted-strings': {
     values: ['auto', 'on', 'off'],
-    since: '0.8.0',
     doc: 'on: an unknown "name" is a string; auto: only for dqlite drivers',
   },
   'max-size': {
     values: ['unlimited', anySize],
-    since: '0.8.0',
     doc: 'such as 100MB: a write that would grow the database past it fails',
   },
   access: {
     values: ['read-write', 'read-only', 'none'],
-    since: '0.8.0',
     doc: "suspends the database's clients, but not an administrator's commands",
   },
 } as const;

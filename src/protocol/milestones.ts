@@ -25,9 +25,8 @@ export interface Start extends Pick<Milestone, 'starts' | 'run'> {
 
 /** What a server tells the other members about itself and about them. */
 export interface Memory {
-  /** The latest starts of its own directory, oldest first. Releases before 0.7.0 omit this. */
+  /** The latest starts of its own directory, oldest first. */
   readonly lineage?: readonly Start[] | undefined;
-  /** Releases before 0.6.0 omit this. */
   readonly milestones?: Milestones | undefined;
   /** The latest entry that its present leader has committed in its own term, if there is one. */
   readonly committed?: EntryName | undefined;

@@ -26,9 +26,6 @@ export const entryFormats = { parts: 1, deltas: 2 } as const;
 /** The newest of the `entryFormats`. A server that knows a format knows all earlier ones. */
 export const knownFormats = entryFormats.deltas;
 
-/** The archive format that this version writes. */
-export const knownArchiveFormat = 2;
-
 /**
  * A server's description of itself, sent to other servers. It is encoded as JSON and unknown fields
  * are ignored, so later versions can add fields.
@@ -64,14 +61,14 @@ export interface Report extends MoveRules {
   readonly isClone?: boolean | undefined;
   /**
    * Whether the server has been a member, so that a JOIN for it may change its address, but not add
-   * it. Releases before 0.8.0 omit this.
+   * it.
    */
   readonly wasMember?: boolean | undefined;
   /** Details about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
   /** The number of additional log entry formats that the server supports (see `knownFormats`). */
   readonly formats?: number | undefined;
-  /** Whether the server enforces revocations, `max-size` and `access`. Release 0.7.0 does not. */
+  /** Whether the server enforces revocations, `max-size` and `access`. */
   readonly limits?: boolean | undefined;
   /**
    * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
@@ -105,15 +102,13 @@ export interface MemberReport {
    * directory because they diverged from the rest of the cluster.
    */
   readonly hasSetAside?: boolean | undefined;
-  /** Whether revocations, `max-size` or `access` are in use. */
-  readonly hasLimits?: boolean | undefined;
   /** Explains a move that the member refuses while it has no leader. */
   readonly refusedMove?: string | undefined;
   /** Whether the member withholds its vote because it may have lost state. */
   readonly awaitsAdmission?: boolean | undefined;
   /** Whether the reason is an outdated data directory. */
   readonly isOutdated?: boolean | undefined;
-  /** The end of the member's log, and where it is stored. Releases before 0.8.0 omit this. */
+  /** The end of the member's log, and where it is stored. */
   readonly log?: LogReport | undefined;
   /** The member's current health problems. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
@@ -245,7 +240,6 @@ function memberReportOf(value: unknown): MemberReport {
     ...(archiving !== undefined && { archiving: archivingOf(archiving) }),
     ...(refusedMove !== undefined && { refusedMove: textOf(refusedMove) }),
     ...(hasSetAside === true && { hasSetAside }),
-    ...(objectOf(value).hasLimits === true && { hasLimits: true }),
     ...(objectOf(value).awaitsAdmission === true && { awaitsAdmission: true }),
     ...(objectOf(value).isOutdated === true && { isOutdated: true }),
     ...(log !== undefined && { log: logReportOf(log) }),

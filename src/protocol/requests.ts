@@ -320,7 +320,7 @@ export const requestTable = {
   list: {
     type: 15,
     schemas: [listSchema],
-    doc: 'Lists the databases on this server that the client may read. Format 2 includes the number of tables in each, and format 1 does not. Format 3 adds a fingerprint of each schema, but 0.7.0 takes it for format 1.',
+    doc: 'Lists the databases on this server that the client may read. Format 2 includes the number of tables in each, and format 1 does not. Format 3 adds a fingerprint of each schema.',
     fields: { format: uint64 },
   },
   cluster: {

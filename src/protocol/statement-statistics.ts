@@ -13,7 +13,7 @@ export type StatementTotals = {
   sorts: number;
   /** The rows that SQLite inserted into automatic indexes. */
   autoIndexRows: number;
-  /** The instructions that SQLite's virtual machine executed. Releases before 0.5.0 omit this. */
+  /** The instructions that SQLite's virtual machine executed. */
   vmSteps: number;
 };
 

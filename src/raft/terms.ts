@@ -11,10 +11,7 @@ export const freeTerms = 2 ** 44;
 export const maxTermRise = 2 ** 24;
 const riseMs = 16_000;
 
-/**
- * The daemon's `RaftOptions.maxTermSkip`. Releases up to 0.7.0 limit every rise to `maxTermRise`, and
- * must still find many skips credible.
- */
+/** The daemon's `RaftOptions.maxTermSkip`. Many skips must fit in one `maxTermRise`. */
 export const maxTermSkip = maxTermRise / 16;
 
 /**

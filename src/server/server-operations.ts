@@ -135,8 +135,7 @@ export class ServerOperations implements Operations {
     if (report.leader && failure) failures[report.leader.address] = failure;
     const links = { failures, unreachable: Object.keys(failures) };
     const member = { ...report.member, ...links, conditions, settings, writesArchive, contended };
-    const { hasLimits } = this.#modules.gateway.shared.machine.settings;
-    return { ...report, member: { ...member, archiving, hasLimits } };
+    return { ...report, member: { ...member, archiving } };
   }
 
   #ownConditions(hasSetAside: boolean): Condition[] {

@@ -33,7 +33,7 @@ export class StatementSums {
       lastAt: 0,
     };
     this.#sums.set(key, sum);
-    for (const name of totalNames) sum.totals[name] += statement[name] ?? 0;
+    for (const name of totalNames) sum.totals[name] += statement[name];
     sum.maxMs = Math.max(sum.maxMs, statement.maxMs);
     sum.lastAt = Math.max(sum.lastAt, statement.lastAt);
     for (const [bucket, calls] of statement.durations) {

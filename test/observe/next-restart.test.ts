@@ -1,8 +1,7 @@
 import t from 'tap';
 import type { ClusterOverview, MemberOverview } from '../../src/observe/cluster-overview.ts';
 import { nextRestart, previousRelease } from '../../src/observe/next-restart.ts';
-import { packageVersion } from '../../src/runtime/process/package-version.ts';
-import { releases } from '../support/releases.ts';
+import { lastRelease } from '../support/releases.ts';
 
 const address = (id: number): string => `10.0.0.${id}:9001`;
 
@@ -210,8 +209,7 @@ t.test('an upgrade is complete when a sound cluster runs the installed version',
 });
 
 t.test('an upgrade or a downgrade cannot skip the previous release', (t) => {
-  const earlier = releases().filter(({ version }) => version !== packageVersion());
-  t.equal(previousRelease, earlier.at(-1)?.version);
+  t.equal(previousRelease, lastRelease().version);
   const advise = (to: string | undefined, ...versions: string[]) => {
     const members = versions.map((version, at) => member(at + 1, { version }));
     const leader = { id: 1n, address: address(1) };

@@ -30,8 +30,7 @@ t.test('a difference names the flag and the servers', async (t) => {
   t.strictSame(causes(usual, witness), [], 'a witness runs no SQL');
 });
 
-t.test("the default of --moves does not differ from 0.7.0's", async (t) => {
-  t.strictSame(causes(settingsWith({}), { '--moves': 'auto' }), []);
+t.test('--moves is compared under the key that 0.8.0 reports', async (t) => {
   t.strictSame(causes(settingsWith({}), settingsWith({ moves: 'auto' })), [
     '--moves auto is not set on db1:9001; set on db2:9001',
   ]);

@@ -3,11 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { builtRelease } from '../support/built-release.ts';
-import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { releases } from '../support/releases.ts';
-import { TestCluster } from '../support/test-cluster.ts';
-import { until } from '../support/until.ts';
+import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { issue } from './pki.ts';
 import { Caller, ops, signup, siteFlags, tokenFor } from './tenant-site.ts';
 
@@ -44,86 +40,6 @@ t.test('without any users, a suspension binds applications but not commands', as
       [200, true, true],
     );
   });
-});
-
-t.test('a member that runs 0.7.0 is named, and carries the revocation of a drop', async (t) => {
-  const mixed = await TestCluster.of(t, 1, await siteFlags(t, false));
-  const [first] = mixed.nodes;
-  mixed.command = builtRelease(releases().find(({ version }) => version === '0.7.0').commit);
-  const old = await mixed.add();
-  const oldCommand = mixed.command;
-  mixed.command = undefined;
-  await mixed.add();
-  await mixed.untilApplied();
-  const caller = new Caller(first.address, ops);
-  await caller.http('app', 'CREATE TABLE t (v)');
-  const refusesLimits = async () => {
-    for (const args of [
-      ['access', 'revoke', '--database', 'app'],
-      ['access', 'revoke', '--name', 'bob'],
-      ['database', 'set', 'app', 'max-size', '1MB'],
-      ['database', 'set', '--default', 'access', 'none'],
-    ])
-      t.match(await caller.command(...args), `upgrade ${old.address}`);
-    const response = await fetch(`http://${first.address}/v1/namespaces/app/revoke`, {
-      method: 'POST',
-      headers: { authorization: `Bearer ${ops}` },
-    });
-    t.equal(response.status, 400);
-    t.match(await response.text(), `upgrade ${old.address}`);
-  };
-  await refusesLimits();
-  const token = tokenFor(['app']);
-  t.match(await caller.command('database', 'drop', 'app', '--yes'), /^0/);
-  await caller.http('app', 'CREATE TABLE t (v)');
-
-  await mixed.untilRoles({ voter: 3 });
-  t.match(await caller.command('cluster', 'transfer', '2'), /^0/);
-  await refusesLimits();
-  for (const args of [
-    ['copy', 'app', 'copy'],
-    ['set', 'copy', 'ids', 'reserved'],
-    ['drop', 'copy', '--yes'],
-  ])
-    t.match(await caller.command('database', ...args), /^0/, args[0]);
-  t.match(await caller.command('cluster', 'transfer', '1'), /^0/);
-  t.match(await new Caller(first.address, token).http('app', 'SELECT 1'), 'was revoked');
-
-  await caller.command('cluster', 'remove', '2');
-  await old.process.kill();
-  t.match(await caller.command('database', 'set', 'app', 'max-size', '1MB'), /^0/);
-  const other = await startDaemon({ directory: join(mixed.base, '4'), id: 4, command: oldCommand });
-  t.teardown(() => other.kill());
-  t.match(await caller.command('cluster', 'add', '4', other.address), `upgrade ${other.address}`);
-});
-
-t.test('a downgrade to 0.7.0 is not safe while limits are in use', async (t) => {
-  const cluster = await TestCluster.of(t, 3, await siteFlags(t, false));
-  await cluster.untilRoles({ voter: 3 });
-  const [first, , last] = cluster.nodes;
-  const caller = new Caller(first.address, ops);
-  const check = async (): Promise<string> => {
-    await cluster.untilApplied();
-    return caller.command('cluster', 'upgrade-check', '--to', '0.7.0');
-  };
-  const refusal = /^1 .*uses revocations, max-size or access.*set max-size and access to default/s;
-  await caller.http('app', 'CREATE TABLE t (v)');
-  await caller.command('database', 'set', 'app', 'max-size', '1MB');
-  t.match(await check(), refusal);
-  await caller.command('database', 'set', 'app', 'max-size', 'default');
-  t.match(await check(), /^0 .*safe: restart/s);
-  await caller.command('access', 'revoke', '--name', 'bob');
-  t.match(await check(), refusal);
-  t.match(await caller.command('cluster', 'upgrade-check'), /^0/);
-  t.notMatch(await caller.command('status'), 'accepts revoked tokens');
-
-  await last.process.kill();
-  cluster.command = builtRelease(releases().find(({ version }) => version === '0.7.0').commit);
-  await cluster.start(last);
-  await until(
-    async () => (await caller.command('status')).includes(`${last.address} accepts revoked tokens`),
-    () => 'status names the downgraded member',
-  );
 });
 
 t.test('over TLS, a command needs only the CA and a token or password', async (t) => {

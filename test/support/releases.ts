@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { packageVersion } from '../../src/runtime/process/package-version.ts';
 
 /**
  * The directory of release fixtures. It has one subdirectory per release, named after the release's
@@ -27,4 +28,9 @@ export function releases(): Release[] {
       };
     })
     .sort((a, b) => a.version.localeCompare(b.version, 'en', { numeric: true }));
+}
+
+/** Returns the release before this checkout's version, from which a rolling upgrade must work. */
+export function lastRelease(): Release {
+  return releases().findLast(({ version }) => version !== packageVersion()) as Release;
 }

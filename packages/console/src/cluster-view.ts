@@ -40,7 +40,7 @@ let asking: Promise<Fetched> | undefined;
  */
 export async function clusterViewOf(own: Status): Promise<ClusterView> {
   const { leaderId, overview } = await recentOverview(own);
-  const { bottlenecks = [], conditions = [] } = overview;
+  const { bottlenecks = [], conditions } = overview;
   const isSettling = leaderId !== own.leader?.id;
   return {
     status: completed(own, overview),

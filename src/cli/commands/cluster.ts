@@ -183,7 +183,7 @@ function addChanges(cluster: Command, terminal: Terminal): void {
       const target = server === undefined ? undefined : await memberOf(server, options, signal);
       const members = new Cluster(options.servers, options.dial);
       await members.transfer(target?.id ?? 0n, signal);
-      // C dqlite and older releases report success as soon as they have stepped down.
+      // C dqlite reports success as soon as it has stepped down.
       const leader = await members.leader(signal);
       if (target !== undefined && leader !== target.address)
         throw new Failure(`${leader} leads instead of ${target.address}: run the command again`);

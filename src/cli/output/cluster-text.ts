@@ -15,15 +15,7 @@ export const allIsWell = 'nothing: all is well';
  * @param options the options with which suggested commands reach the cluster
  */
 export function clusterText(
-  {
-    advice,
-    bottlenecks = [],
-    cluster,
-    conditions = [],
-    leader,
-    members,
-    survives,
-  }: ClusterOverview,
+  { advice, bottlenecks = [], cluster, conditions, leader, members, survives }: ClusterOverview,
   options: readonly string[] = [],
 ): string {
   const name = cluster === undefined ? 'cluster' : `cluster ${cluster}`;

@@ -87,7 +87,7 @@ export class MilestoneTracker {
     return { lineage: this.#record.lineage, milestones: this.#record.members };
   }
 
-  /** Handles a member's memory, which is empty if that member runs an older release. */
+  /** Handles a member's memory, which is empty if that member runs C dqlite. */
   heard(from: ServerId, { lineage, milestones = {} }: Memory): void {
     this.#observe();
     const { members, server } = this.#record;

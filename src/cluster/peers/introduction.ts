@@ -21,7 +21,7 @@ export interface Introduction extends Sender {
   readonly meant?: bigint | undefined;
   /** Whether the peer can report which pages of a snapshot it is missing. */
   readonly comparesPages?: boolean | undefined;
-  /** The peer's `Memory`, as JSON. C dqlite servers and releases before 0.7.0 do not send it. */
+  /** The peer's `Memory`, as JSON. C dqlite servers do not send it. */
   readonly memory?: string | undefined;
 }
 

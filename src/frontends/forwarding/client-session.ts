@@ -260,7 +260,7 @@ export class ClientSession {
   }
 
   #startsBatch(session: WireSession, sql: string): boolean {
-    return session.supportsBatches && session.inTransaction && this.#textAhead(sql) !== undefined;
+    return session.inTransaction && this.#textAhead(sql) !== undefined;
   }
 
   /** Returns the SQL to send for a statement that `run` would pass on without further ado. */

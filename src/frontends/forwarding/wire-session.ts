@@ -92,7 +92,6 @@ export class WireSession implements LinkUser {
   #stepsLeft = 0;
   /** How much more the server sends before it makes the current step the batch's last. */
   #batchBytesLeft = 0;
-  #supportsBatches = false;
   #wake: (() => void) | undefined;
   /** Releases the memory reserved for the message that is being received or consumed. */
   #release: (() => void) | undefined;
@@ -113,7 +112,6 @@ export class WireSession implements LinkUser {
       const all = openFlag.describedRows | openFlag.toldState | openFlag.batches | flags;
       session.#send({ kind: 'open', filename, flags: all, vfs: '' });
       const { described } = await session.#receive('database');
-      session.#supportsBatches = (described & supportedFlag.batches) !== 0;
       if ((described & supportedFlag.toldState) !== 0) return session;
       throw DqliteError.of('unrecognizedSchema', 'the leader runs C dqlite');
     } catch (error) {
@@ -130,11 +128,6 @@ export class WireSession implements LinkUser {
   /** Whether the session is idle in a transaction that, judging by its SQL, has the write lock. */
   get idlesWithLock(): boolean {
     return this.#hasLocked && this.inTransaction && this.#statement === 'none';
-  }
-
-  /** False for a leader of release 0.7.0. */
-  get supportsBatches(): boolean {
-    return this.#supportsBatches;
   }
 
   /** Whether the server has gone on to another step, so that `nextStep` must be called next. */

@@ -93,7 +93,7 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
         { name, signal, askServer: () => databases.sqlFeatures(database) },
         async (file) => {
           warnings = file.warnings(database);
-          // The leader checks too, but not in 0.7.0, and not if the schema is unreadable.
+          // The leader checks too, but not if the schema is unreadable.
           if (replaces === 'empty' && (await databases.hasTables(database)))
             throw notReplaced(database);
           await databases.load(database, file, replaces).catch((error: unknown) => {

@@ -1,8 +1,6 @@
-import { compareVersions } from '../../base/compare-versions.ts';
 import { DqliteError } from '../../base/errors.ts';
 import {
   type DatabaseSettingName,
-  databaseSettingTable,
   defaultsOwner,
   isLimit,
   problemOfSetting,
@@ -41,7 +39,7 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
   if (format > settingsFormats.defaults && !isCheck) throw DqliteError.of('badFormatVersion');
   const problem = problemOfSetting(name, value);
   if (problem !== undefined) throw DqliteError.of('badSetting', problem);
-  if (isCheck) return yield* listOlderMembers(session, name as DatabaseSettingName);
+  if (isCheck) return yield* listCMembers(session);
   if (isLimit(name, value)) yield* checkLimitsHold(session);
   let owner = defaultsOwner;
   yield* commit(session, () => {
@@ -83,21 +81,19 @@ function* commit(session: Session, change: () => void): Steps {
   yield* session.task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
 }
 
-/** Responds with the running members that predate a setting. */
-function* listOlderMembers(session: Session, name: DatabaseSettingName): Steps {
+/** Responds with the running members that are C servers, which ignore all settings. */
+function* listCMembers(session: Session): Steps {
   const { cluster, consensus, server } = session.shared;
-  const { since } = databaseSettingTable[name];
   const others = consensus.latest.configuration.servers.filter(({ id }) => id !== server.id);
-  const checks = others.map(async ({ address, id }) => {
-    const report = await cluster.serverAt(address);
-    // C servers replicate, but have no report.
-    if (report === undefined) return cluster.isConnected(id);
-    return report !== 'stalled' && compareVersions(report.version, since) < 0;
-  });
-  const isOlder = yield* resultOf(session.task, Promise.all(checks));
+  // C servers replicate, but have no report.
+  const checks = others.map(
+    async ({ address, id }) =>
+      (await cluster.serverAt(address)) === undefined && cluster.isConnected(id),
+  );
+  const isC = yield* resultOf(session.task, Promise.all(checks));
   respond(
     session,
-    others.filter((_, at) => isOlder[at]).map(({ address }) => [address, since]),
+    others.filter((_, at) => isC[at]).map(({ address }) => [address, 'dqlited']),
   );
 }
 

@@ -20,8 +20,8 @@ function named(sample: Sample): readonly DatabaseStatus[] {
   if (known !== undefined) return known;
   const visible = sample.databases.filter(({ name }) => sample.sees(name));
   const busiest = visible
-    .filter(({ activity = 0 }) => activity > 0)
-    .sort((a, b) => (b.activity ?? 0) - (a.activity ?? 0))
+    .filter(({ activity }) => activity > 0)
+    .sort((a, b) => b.activity - a.activity)
     .slice(0, maxNamed / 2);
   const largest = visible.toSorted((a, b) => b.sizeBytes - a.sizeBytes).slice(0, maxNamed);
   const places = new Set([...new Set([...busiest, ...largest])].slice(0, maxNamed));
@@ -74,7 +74,7 @@ export const databaseMetrics: readonly Metric[] = [
     type: 'counter',
     help: 'Transactions that failed validation, by database and by the table whose result changed',
     read: (sample) =>
-      named(sample).flatMap(({ conflicts = [], name }) =>
+      named(sample).flatMap(({ conflicts, name }) =>
         conflicts.map(({ count, table }) => ({ labels: { database: name, table }, value: count })),
       ),
   },

@@ -15,7 +15,8 @@ t.test(
     const c = await cluster.add('C');
     const run = (...args: string[]) => dqlited(['database', ...args, '-s', c.address]);
     await cluster.transaction('app', ['CREATE TABLE IF NOT EXISTS t(x)']);
-    t.match(await run('set', 'app', 'changes', 'on'), { code: 0 });
+    const warning = `ignores changes while it is the leader: upgrade ${c.address}`;
+    t.match(await run('set', 'app', 'changes', 'on'), { code: 0, err: warning });
     t.match(await run('set', 'app', 'transactions', 'concurrent'), { code: 0 });
     const namesC = { code: 1, err: `upgrade ${c.address}` };
     t.match(await run('set', 'app', 'max-size', '1MB'), namesC);
@@ -33,5 +34,22 @@ t.test(
     for (let i = 0; i < 60; i++) await cluster.transaction('app', ['INSERT INTO t VALUES (1)']);
     await cluster.lead(await cluster.add('dqlited'));
     t.match(await run('get', 'app'), { out: /transactions +concurrent\nchanges +on/ });
+  },
+);
+
+t.test(
+  'a C server cannot be added while a limit is in use',
+  { skip: cNodeMissing() ?? false, timeout: 180_000 },
+  async (t) => {
+    const cluster = await MixedCluster.create(t, { firstPort: 22780 });
+    const { address } = await cluster.add('dqlited');
+    const c = await cluster.start('C');
+    const run = (...args: string[]) => dqlited([...args, '-s', address]);
+    const limit = (value: string) => run('database', 'set', '--default', 'max-size', value);
+    const add = () => run('cluster', 'add', String(c.id), c.address);
+    t.match(await limit('1MB'), { code: 0 });
+    t.match(await add(), { code: 1, err: `upgrade ${c.address}` });
+    t.match(await limit('default'), { code: 0 });
+    t.match(await add(), { code: 0 });
   },
 );

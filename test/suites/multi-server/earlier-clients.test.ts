@@ -2,7 +2,7 @@
 
 /**
  * Our client and forwarding followers register the same id as go-dqlite, but recognize an unknown
- * outcome by code 10506, which go-dqlite does not get. Those of release 0.7.0 must still get it.
+ * outcome by code 10506, which go-dqlite does not get. Those of the last release must get it.
  */
 import { subscribe } from 'node:diagnostics_channel';
 import { join } from 'node:path';
@@ -10,6 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import type { RequestMessage } from '../../../packages/client/src/index.ts';
 import { builtRelease } from '../../support/built-release.ts';
+import { lastRelease } from '../../support/releases.ts';
 import { numberSetting } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { loseMajority } from './lose-majority.ts';
@@ -19,8 +20,8 @@ t.setTimeout(900_000);
 const rounds = numberSetting('LOST_MAJORITIES', { short: 1, full: 2, nightly: 20 });
 const insert = 'INSERT INTO writes VALUES (?, ?)';
 
-t.test('the client and followers of 0.7.0 store each write exactly once', async (t) => {
-  const older = builtRelease('f42963e7');
+t.test('the client and followers of the last release store each write exactly once', async (t) => {
+  const older = builtRelease(lastRelease().commit);
   const { connect } = await import(join(older, '../../dist/js/client.js'));
   const cluster = await TestCluster.empty(t);
   const current = await cluster.add();

@@ -4,7 +4,7 @@ import t from 'tap';
 import { packageVersion } from '../../../src/runtime/process/package-version.ts';
 import { builtRelease } from '../../support/built-release.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { releases } from '../../support/releases.ts';
+import { lastRelease } from '../../support/releases.ts';
 import { ciOnly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -18,70 +18,64 @@ t.setTimeout(900_000);
 /** Enough writes that every server takes part in replicating some of them. */
 const writes = 200;
 
-const earlier = releases().filter(({ version }) => version !== packageVersion());
+const { commit, version } = lastRelease();
 
-for (const { commit, version } of earlier.slice(-1)) {
-  t.test(
-    `three servers of ${commit} are upgraded as docs/operations/upgrade.md says`,
-    ciOnly,
-    async (t) => {
-      const older = builtRelease(commit);
-      const cluster = await TestCluster.empty(t);
-      cluster.command = older;
-      for (let at = 0; at < 3; at++) await cluster.add();
-      await cluster.untilRoles({ voter: 3 });
-      const load = await Load.start(cluster.addresses);
-      t.teardown(() => load.close());
-      const restart = async (node, command) => {
-        t.equal(await node.process.stop(), 0);
-        cluster.command = command;
-        await cluster.start(node);
-        await load.more(writes);
-      };
+t.test(
+  `three servers of ${commit} are upgraded as docs/operations/upgrade.md says`,
+  ciOnly,
+  async (t) => {
+    const older = builtRelease(commit);
+    const cluster = await TestCluster.empty(t);
+    cluster.command = older;
+    for (let at = 0; at < 3; at++) await cluster.add();
+    await cluster.untilRoles({ voter: 3 });
+    const load = await Load.start(cluster.addresses);
+    t.teardown(() => load.close());
+    const restart = async (node, command) => {
+      t.equal(await node.process.stop(), 0);
+      cluster.command = command;
+      await cluster.start(node);
       await load.more(writes);
-      await newCommandsReach(t, cluster, version);
+    };
+    await load.more(writes);
+    await newCommandsReach(t, cluster, version);
 
-      const waiting = new Set(cluster.nodes);
-      // The operator may run the check on any server, old or new.
-      for (const asked of cluster.nodes) {
-        const { members, next } = await untilSafe(asked);
-        const node = cluster.at(next.address);
-        t.ok(waiting.delete(node), `${next.address} is still old`);
-        const leads = members.some(({ address, leader }) => leader && address === next.address);
-        t.ok(!leads || waiting.size === 0, 'the leader comes last');
-        await restart(node, undefined);
-        for (const { directory } of cluster.nodes) {
-          const { out } = await dqlited(['status', '--data-dir', directory, '--timeout', '30000']);
-          t.notMatch(out, /settings_differ/, 'a changed default is no difference');
-        }
+    const waiting = new Set(cluster.nodes);
+    // The operator may run the check on any server, old or new.
+    for (const asked of cluster.nodes) {
+      const { members, next } = await untilSafe(asked);
+      const node = cluster.at(next.address);
+      t.ok(waiting.delete(node), `${next.address} is still old`);
+      const leads = members.some(({ address, leader }) => leader && address === next.address);
+      t.ok(!leads || waiting.size === 0, 'the leader comes last');
+      await restart(node, undefined);
+      for (const { directory } of cluster.nodes) {
+        const { out } = await dqlited(['status', '--data-dir', directory, '--timeout', '30000']);
+        t.notMatch(out, /settings_differ/, 'a changed default is no difference');
       }
-      const [first] = cluster.nodes;
-      t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
+    }
+    const [first] = cluster.nodes;
+    t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
 
-      const leader = await cluster.leader();
-      await restart(leader, older);
-      // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
-      // to be equal would not work, because writes are still in progress.
-      const { commitIndex } = await cluster.status(await cluster.leader());
-      await until(
-        async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
-        () => 'the older server has caught up',
-      );
-      t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
-      await restart(leader, undefined);
+    const leader = await cluster.leader();
+    await restart(leader, older);
+    // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
+    // to be equal would not work, because writes are still in progress.
+    const { commitIndex } = await cluster.status(await cluster.leader());
+    await until(
+      async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
+      () => 'the older server has caught up',
+    );
+    t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
+    await restart(leader, undefined);
 
-      await load.stop();
-      t.strictSame(
-        await load.check(),
-        allWell,
-        `none of ${load.acknowledged.length} writes is lost`,
-      );
-      await cluster.untilApplied();
-      const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
-      t.equal(new Set(hashes).size, 1, 'all servers have the same database');
-    },
-  );
-}
+    await load.stop();
+    t.strictSame(await load.check(), allWell, `none of ${load.acknowledged.length} writes is lost`);
+    await cluster.untilApplied();
+    const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
+    t.equal(new Set(hashes).size, 1, 'all servers have the same database');
+  },
+);
 
 /** Checks that the new program's commands work against servers that still run the old version. */
 async function newCommandsReach(t, cluster, version) {

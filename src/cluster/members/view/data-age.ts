@@ -70,7 +70,7 @@ export class DataAge {
     }
   }
 
-  /** A leader has no lease while its quorum depends on C servers or older releases. */
+  /** A leader has no lease while its quorum depends on C servers. */
   #confirm(at: Instant): void {
     const { consensus } = this.#deps;
     const confirmed = (): void => {
