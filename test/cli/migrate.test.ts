@@ -110,7 +110,7 @@ t.test('a file that cannot be applied safely is refused before any change', asyn
   });
 });
 
-t.test('a folder that contradicts one record changes no database', async (t) => {
+t.test('a folder that contradicts most records changes no database', async (t) => {
   const files = { '1.sql': 'CREATE TABLE t (x)', '3.sql': 'CREATE TABLE u (x)' };
   await command('migrate', 'history-2', folder('history', files));
   await command('database', 'create', 'history-1');
@@ -127,6 +127,26 @@ t.test('a folder that contradicts one record changes no database', async (t) => 
     });
   }
   t.strictSame(await values('history-1', 'SELECT name FROM sqlite_schema'), []);
+});
+
+t.test('a record that differs stops only its own database', async (t) => {
+  const path = folder('odd', { '1.sql': 'CREATE TABLE t (x)' });
+  const names = ['odd-1', 'odd-2', 'odd-3', 'odd-4'];
+  for (const name of names) await command('migrate', name, path);
+  const change = (name: string) =>
+    cluster.database(name).exec("UPDATE dqlited_migrations SET hash = ''");
+  await Promise.all(['odd-1', 'odd-2'].map(change));
+  t.match(await command('migrate', '--each', 'odd-*', folder('odd', { '2.sql': '' })), {
+    code: 1,
+    err: /^odd-1, odd-2: 1.sql has changed.*\ndqlited: 2 migrated, 0 already up to date, 2 failed/,
+  });
+  await change('odd-3');
+  t.match(await command('migrate', '--each', 'odd-*', folder('odd', { '3.sql': '' })), {
+    code: 1,
+    err: /in 3 of 4 databases, so nothing was changed/,
+  });
+  const lengths = (await Promise.all(names.map(recordOf))).map(({ length }) => length);
+  t.strictSame(lengths, [1, 1, 2, 2]);
 });
 
 t.test('a failure names its database, file and line, and the next run continues', async (t) => {
@@ -197,19 +217,32 @@ for (const setting of ['auto', 'on', 'off']) {
       t.match(await migrate(name, { '1.sql': family, '2.sql': text }), { code: 0 });
       t.strictSame(await values(name, 'SELECT count(user) FROM posts'), [2], text);
     }
+
+    const split = `split-${setting}`;
+    await create(split);
+    const [copy, rename] = rebuild.split(/(?=DROP)/);
+    t.match(await migrate(split, { '1.sql': family, '2.sql': copy, '3.sql': rename }), { code: 0 });
+    t.strictSame(await values(split, 'SELECT * FROM posts'), [1, 2], 'a rebuild in two files');
+    const { code } = await migrate(split, { '4.sql': 'DROP TABLE users' });
+    t.equal(code, setting === 'off' ? 0 : 1);
+    t.strictSame(await values(split, 'SELECT * FROM posts'), [1, 2], 'no drop cascades');
   });
 }
 
 t.test('a file that would lose or orphan child rows unnoticed fails', async (t) => {
-  for (const text of [
-    'PRAGMA foreign_keys=OFF; SELECT 1; PRAGMA foreign_keys=ON; DELETE FROM users',
-    `ALTER TABLE users RENAME TO old; CREATE TABLE users (id INTEGER PRIMARY KEY, name);
+  const mistakes: [string, RegExp][] = [
+    [
+      'PRAGMA foreign_keys=OFF; SELECT 1; PRAGMA foreign_keys=ON; DELETE FROM users',
+      /rows of posts refer to missing rows of users.* foreign-keys to off/,
+    ],
+    [
+      `ALTER TABLE users RENAME TO old; CREATE TABLE users (id INTEGER PRIMARY KEY, name);
       INSERT INTO users SELECT * FROM old; DROP TABLE old`,
-  ]) {
-    t.match(await migrate('orphans', { '1.sql': family, '2.sql': text }), {
-      code: 1,
-      err: /2.sql: FOREIGN KEY constraint failed: afterwards, rows of posts refer to missing rows/,
-    });
+      /rows of posts refer to the table old, which is gone.* renamed .* foreign-keys to off/,
+    ],
+  ];
+  for (const [text, err] of mistakes) {
+    t.match(await migrate('orphans', { '1.sql': family, '2.sql': text }), { code: 1, err });
     t.strictSame(await values('orphans', 'SELECT count(*) FROM posts, users'), [4]);
   }
   await command('sql', 'orphans', 'PRAGMA foreign_keys=OFF; INSERT INTO posts VALUES (9)');
@@ -218,6 +251,10 @@ t.test('a file that would lose or orphan child rows unnoticed fails', async (t) 
   });
   t.match(await migrate('orphans', { '3.sql': 'DELETE FROM users WHERE id = 1' }), { code: 0 });
   t.strictSame(await values('orphans', 'SELECT * FROM posts'), [2, 9], 'a plain DELETE cascades');
+  const rename = 'PRAGMA foreign_keys=OFF; ALTER TABLE posts RENAME TO articles;';
+  const another = 'CREATE TABLE likes (user REFERENCES users); INSERT INTO likes VALUES (7), (8)';
+  t.match(await migrate('orphans', { '4.sql': rename + another }), { err: /rows of likes refer/ });
+  t.match(await migrate('orphans', { '4.sql': rename }), { code: 0 }, 'old orphans may move');
 });
 
 t.test('two copies wait for a writer, and neither revives a dropped database', async (t) => {

@@ -6,6 +6,7 @@ import { explain } from '../failure.ts';
 import { compareNames, type Migration, readMigrations } from '../migrate/migration-files.ts';
 import { HistoryConflict, type Plan } from '../migrate/migration-plan.ts';
 import { Migrator, type MigratorOptions } from '../migrate/migrator.ts';
+import { someOf } from '../migrate/some-of.ts';
 import { StepProgress } from '../output/step-progress.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -88,16 +89,33 @@ class MigrateRun {
 
   async run(names: readonly string[]): Promise<void> {
     const plans = new Map<string, Plan>();
+    const conflicts = new Map<string, string[]>();
     await this.#forEach('checking', names, async (name, migrator) => {
-      plans.set(name, await migrator.plan());
+      try {
+        plans.set(name, await migrator.plan());
+      } catch (error) {
+        if (!(error instanceof HistoryConflict)) throw error;
+        this.#failures.push(error);
+        const group = conflicts.get(error.message) ?? [];
+        group.push(name);
+        conflicts.set(error.message, group);
+      }
     });
+    // If the folder is at fault, a thousand databases report the same.
+    for (const [message, group] of conflicts) this.#say(`${someOf(group)}: ${message}`);
     const checked = names.flatMap((name) => {
       const plan = plans.get(name);
       return plan === undefined ? [] : [[name, plan] as const];
     });
     if (this.#options.dryRun) return this.#show(checked);
-    if (this.#failures.some((error) => error instanceof HistoryConflict))
-      throw new Failure('the folder does not match what was applied, so nothing was changed');
+    const differing = [...conflicts.values()].flat().length;
+    const records = differing + checked.filter(([, plan]) => hasRecord(plan)).length;
+    if (differing > records / 2) {
+      const where = this.#options.each ? ` in ${differing} of ${records} databases` : '';
+      throw new Failure(
+        `the folder does not match what was applied${where}, so nothing was changed`,
+      );
+    }
     const due = checked.filter(([, plan]) => !isDone(plan)).map(([name]) => name);
     let migrated = 0;
     await this.#forEach('migrating', due, async (name, migrator) => {
@@ -158,12 +176,8 @@ class MigrateRun {
           show();
         }),
       (name, error) => {
-        // A conflict is the folder's fault, so a thousand databases would all report the same.
-        const isRepeat =
-          error instanceof HistoryConflict &&
-          this.#failures.some(({ message }) => message === error.message);
         this.#failures.push(error);
-        if (!isRepeat) this.#say(`${name}: ${explain(error, {}).line}`);
+        this.#say(`${name}: ${explain(error, {}).line}`);
       },
     ).finally(() => this.#progress.end());
   }
@@ -176,4 +190,8 @@ class MigrateRun {
 
 function isDone({ baseline, pending }: Plan): boolean {
   return baseline.length + pending.length === 0;
+}
+
+function hasRecord({ baseline, last }: Plan): boolean {
+  return last !== undefined && baseline.length === 0;
 }

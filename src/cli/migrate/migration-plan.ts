@@ -17,7 +17,7 @@ export interface Plan {
   readonly pending: readonly Migration[];
 }
 
-/** Thrown if the folder contradicts a database's record. No database may be migrated from it. */
+/** Thrown if the folder contradicts a database's record. */
 export class HistoryConflict extends Failure {}
 
 /**

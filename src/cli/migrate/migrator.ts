@@ -1,6 +1,6 @@
 import { effectsOf } from '../../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../../admin/leader-access.ts';
-import { Failure, isExpected } from '../../base/errors.ts';
+import { isExpected } from '../../base/errors.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { quotedText } from '../../base/sql-names.ts';
 import { BusyError, SqlError } from '../../wire/client-error.ts';
@@ -10,6 +10,7 @@ import type { Statement } from '../sql/script-reader.ts';
 import type { SqlRunner } from '../sql-runner.ts';
 import type { Migration } from './migration-files.ts';
 import { type Plan, planOf } from './migration-plan.ts';
+import { checkOrphans, countOrphans } from './orphans.ts';
 
 export interface MigratorOptions {
   readonly migrations: readonly Migration[];
@@ -27,8 +28,6 @@ const createRecord = `CREATE TABLE IF NOT EXISTS dqlited_migrations (
 const readRecord = 'SELECT name, hash FROM dqlited_migrations';
 const countTables = `SELECT sum(name = 'dqlited_migrations'), sum(name NOT GLOB 'dqlited_*')
   FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*'`;
-const countOrphans = `SELECT 'rows of ' || "table" || ' refer to missing rows of ' || parent, count(*)
-  FROM pragma_foreign_key_check GROUP BY 1`;
 
 /** The most statements in one request, and the size from which a statement is sent on its own. */
 const maxBatch = { statements: 64, statementBytes: 4096 } as const;
@@ -65,11 +64,7 @@ export class Migrator {
   step(expected: Plan): Promise<Plan | undefined> {
     const file = expected.baseline.length > 0 ? undefined : expected.pending[0];
     return this.#inSession(async () => {
-      const checksKeys = file !== undefined && (await this.#setUp(file));
-      // The file is not to blame for older orphans, or for a key that SQLite cannot check.
-      const orphans = checksKeys
-        ? await this.#query(countOrphans).catch(ignoreMismatch)
-        : undefined;
+      const check = file && (await this.#setUp(file));
       await this.#query('BEGIN EXCLUSIVE');
       const plan = await this.#readPlan(expected.last !== undefined);
       const { baseline, last, pending } = plan;
@@ -80,7 +75,9 @@ export class Migrator {
         await this.#commit(baseline);
         return { last, baseline: [], pending };
       }
-      await this.#apply(file, orphans);
+      await this.#run(file.statements);
+      await check?.();
+      await this.#commit([file]);
       return { last: file.name, baseline, pending: pending.slice(1) };
     }, file);
   }
@@ -123,30 +120,24 @@ export class Migrator {
     return planOf({ hashes, hasTables: Number(tables) > 0 }, migrations, baseline);
   }
 
-  /** Prepares the session for a file, and returns whether the file may leave orphans unnoticed. */
-  async #setUp({ checksKeys, dropsTable, foreignKeys, setup }: Migration): Promise<boolean> {
-    await this.#run(setup);
-    const needsSetting = dropsTable && foreignKeys !== 'off';
-    const settings = needsSetting ? await settingsOf(this.#runner, this.#signal) : undefined;
-    const setting = settings?.['foreign-keys'];
-    // Only with `auto` does the server keep the child rows of a table that is being rebuilt.
-    const isExposed = setting === 'on' || (setting === 'off' && foreignKeys === 'on');
-    const wanted = isExposed ? 'off' : foreignKeys;
-    if (wanted !== undefined) await this.#query(`PRAGMA foreign_keys=${wanted}`);
-    return checksKeys || wanted === 'off' || (dropsTable && setting !== 'off');
-  }
-
-  /** @param before the orphans before the file, if it must add none */
-  async #apply(file: Migration, before: string[][] | undefined): Promise<void> {
-    await this.#run(file.statements);
-    const old = new Map(before?.map(([problem, count]) => [problem, Number(count)]));
-    for (const [problem, count] of before ? await this.#query(countOrphans) : []) {
-      if (Number(count) <= (old.get(problem) ?? 0)) continue;
-      throw new Failure(
-        `FOREIGN KEY constraint failed: afterwards, ${problem}; keep those rows, or delete the ones that refer to them`,
-      );
-    }
-    await this.#commit([file]);
+  /** Prepares the session for a file. Returns the check for new orphans, if the file needs one. */
+  async #setUp(file: Migration): Promise<(() => Promise<void>) | undefined> {
+    await this.#run(file.setup);
+    // Nothing in one file shows whether a later one brings a dropped table back.
+    const foreignKeys = file.dropsTable ? 'off' : file.foreignKeys;
+    if (foreignKeys !== undefined) await this.#query(`PRAGMA foreign_keys=${foreignKeys}`);
+    if (foreignKeys !== 'off' && !file.checksKeys) return undefined;
+    const allowsOrphans =
+      (await settingsOf(this.#runner, this.#signal))?.['foreign-keys'] === 'off';
+    if (allowsOrphans && !file.checksKeys) return undefined;
+    // The file is not to blame for older orphans, or for a key that SQLite cannot check.
+    const before = await this.#query(countOrphans).catch(ignoreMismatch);
+    const remedies = [
+      ...(allowsOrphans ? [] : ["change the database's setting foreign-keys to off"]),
+      ...(file.checksKeys ? ['remove PRAGMA foreign_key_check'] : []),
+    ];
+    const wayOut = `${remedies.join(' and ')} to allow this`;
+    return before && (async () => checkOrphans(before, await this.#query(countOrphans), wayOut));
   }
 
   async #commit(files: readonly Migration[]): Promise<void> {
