@@ -72,15 +72,16 @@ t.test('files apply once, in natural order, however they were saved', async (t) 
   t.strictSame(await values('saved', 'PRAGMA user_version'), [5]);
 
   const checkout = { '1_init.sql': `${files['1_init.sql'].slice(1).replaceAll('\r', '')}\n` };
-  t.match(await migrate('saved', checkout), { code: 0, err: /^saved is up to date\n$/ });
+  t.match(await migrate('saved', checkout), {
+    code: 0,
+    err: /^ignoring.*\nsaved is up to date\n$/,
+  });
   t.strictSame(await values('saved', 'SELECT * FROM log'), expected);
   t.equal((await recordOf('saved')).length, 6);
 });
 
 t.test('a file that cannot be applied safely is refused before any change', async (t) => {
   const refusals: [string | Buffer, RegExp][] = [
-    ['-- migrate:up\nSELECT 1\n-- migrate:down\nDROP TABLE t;', /line 3: .* down section/],
-    ['-- +goose Up\nSELECT 1;\r\n-- +goose Down\r\n', /line 3: .* down section/],
     ['-- +migrate Down notransaction\n', /line 1: .* down section/],
     ['SELECT 1;\n-- Down\nDROP TABLE t', /line 2: .* down section/],
     ['# --- !Downs\nDROP TABLE t', /line 1: .* down section/],

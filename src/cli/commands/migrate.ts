@@ -3,8 +3,10 @@ import { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { databasesMatching, forEachDatabase, leaderFor } from '../each-database.ts';
 import { explain } from '../failure.ts';
-import { compareNames, type Migration, readMigrations } from '../migrate/migration-files.ts';
-import { HistoryConflict, type Plan } from '../migrate/migration-plan.ts';
+import type { Migration } from '../migrate/migration-files.ts';
+import { describeIgnored, readMigrationFolder } from '../migrate/migration-folder.ts';
+import { compareNames } from '../migrate/migration-names.ts';
+import { HistoryConflict, type Plan, RefusedFile } from '../migrate/migration-plan.ts';
 import { Migrator, type MigratorOptions } from '../migrate/migrator.ts';
 import { someOf } from '../migrate/some-of.ts';
 import { StepProgress } from '../output/step-progress.ts';
@@ -36,9 +38,9 @@ export function addMigrateCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Files apply in the natural order of their names, and *.down.sql is ignored. Each runs in one transaction, which
-also records it in the table dqlited_migrations. After a failure, run the command again to continue. --timeout
-applies to each file in each database.
+Files apply in the order of drizzle-kit's journal, or else of their names. Down sections and *.down.sql are
+ignored. Each file runs in one transaction, which also records it in the table dqlited_migrations. After a
+failure, run the command again to continue. --timeout applies to each file in each database.
 
 Examples:
   dqlited migrate app migrations
@@ -50,13 +52,14 @@ Examples:
       const { dial, each = false, servers, timeout: timeoutMs } = options;
       if (!each && target.includes('*'))
         throw new UsageError(`"${target}" looks like a pattern: add --each`);
-      const migrations = await readMigrations(directory);
-      const baseline = baselineOf(migrations, options.baseline);
+      const folder = await readMigrationFolder(directory);
+      for (const line of describeIgnored(folder.ignored)) say(terminal, line);
+      const baseline = baselineOf(folder.migrations, options.baseline);
       // A wrong address fails here at once, whereas the migration itself waits out a failover.
       if (!each) await leaderFor(options).withConnection(async () => {});
       const names = each ? await databasesMatching(options, target) : [target];
       const leader = new LeaderAccess(servers, dial, undefined);
-      const shared = { migrations, baseline, leader, timeoutMs, creates: !each };
+      const shared = { folder, baseline, leader, timeoutMs, creates: !each };
       await new MigrateRun(terminal, options, shared).run(names.sort(compareNames));
     },
   );
@@ -90,10 +93,15 @@ class MigrateRun {
   async run(names: readonly string[]): Promise<void> {
     const plans = new Map<string, Plan>();
     const conflicts = new Map<string, string[]>();
+    let refusal: RefusedFile | undefined;
     await this.#forEach('checking', names, async (name, migrator) => {
       try {
         plans.set(name, await migrator.plan());
       } catch (error) {
+        if (error instanceof RefusedFile) {
+          refusal ??= error;
+          return;
+        }
         if (!(error instanceof HistoryConflict)) throw error;
         this.#failures.push(error);
         const group = conflicts.get(error.message) ?? [];
@@ -101,6 +109,7 @@ class MigrateRun {
         conflicts.set(error.message, group);
       }
     });
+    if (refusal !== undefined) throw refusal;
     // If the folder is at fault, a thousand databases report the same.
     for (const [message, group] of conflicts) this.#say(`${someOf(group)}: ${message}`);
     const checked = names.flatMap((name) => {

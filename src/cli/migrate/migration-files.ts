@@ -1,15 +1,15 @@
 import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { isExpected, UsageError } from '../../base/errors.ts';
 import { leadingTokens, pragmaOf } from '../../base/sql-kinds.ts';
-import { SqlLexer } from '../../base/sql-lexer.ts';
 import { isOn, pragmaTraits } from '../../base/sql-pragmas.ts';
 import { scriptBytes } from '../sql/script-encoding.ts';
 import { ScriptReader, type Statement } from '../sql/script-reader.ts';
+import { forwardSql, type MarkerTool, markerToolOf, type Refuse } from './migration-markers.ts';
+import { flywayName, isCode } from './migration-names.ts';
 
 /** A migration file, rearranged so that it can run as one transaction. */
 export interface Migration {
@@ -24,58 +24,54 @@ export interface Migration {
   /** Whether the file runs `PRAGMA foreign_key_check`, whose rows nobody would see. */
   readonly checksKeys: boolean;
   readonly dropsTable: boolean;
+  /**
+   * Why the file must not run, and what to do. Such a file has no statements. It is an error only
+   * once it is pending, because a database may have it already, from a baseline or an earlier release.
+   */
+  readonly refusal?: string;
 }
 
-/** The name of the file in a migration that has its own folder, as with Prisma and drizzle-kit 1. */
-const fileInFolder = 'migration.sql';
-/** The words of the comments with which dbmate, goose and similar tools begin a down section. */
-const downMarker =
-  /^((migrate|migration|goose) )?downs?( migration| notransaction| transaction \w+)?$|^undo$/;
-const drizzleBreakpoint = '--> statement-breakpoint';
-const collator = new Intl.Collator('en', { numeric: true });
-
-/** Compares names in natural order, in which `2_b.sql` precedes `10_a.sql`. */
-export function compareNames(a: string, b: string): number {
-  const stem = (name: string): string => name.replace(/\.sql$/i, '');
-  return collator.compare(stem(a), stem(b)) || Number(a > b) - Number(a < b);
+/** A file of the folder, which may or may not be a migration. */
+export interface MigrationFile extends Pick<Migration, 'name' | 'hash' | 'refusal'> {
+  /** The file's UTF-8, decoded as Latin-1 so that invalid bytes survive. */
+  readonly text: string;
+  readonly tool: MarkerTool | undefined;
 }
 
-/**
- * Reads a folder's migrations, in the order in which they apply.
- * @throws UsageError if there are none, or one of them cannot be applied safely
- */
-export async function readMigrations(directory: string): Promise<Migration[]> {
-  const entries = await readdir(directory).catch(unreadable);
-  const names = entries
-    .filter((name) => !name.startsWith('.') && !/\.down\.sql$/i.test(name))
-    .map((name) => (/\.sql$/i.test(name) ? name : `${name}/${fileInFolder}`))
-    .filter((name) => !name.includes('/') || existsSync(join(directory, name)))
-    .sort(compareNames);
-  if (names.length === 0) throw new UsageError(`${directory} has no .sql files`);
-  const migrations: Migration[] = [];
-  for (const name of names) {
-    const forward = name.replace(/(?<![a-z])(down|undo)(?![a-z])|^U(?=\d)/, (word) =>
-      word === 'U' ? 'V' : word === 'down' ? 'up' : 'do',
-    );
-    if (forward !== name && names.includes(forward))
-      throw new UsageError(`${name} seems to reverse ${forward}: name it *.down.sql, or remove it`);
-    const bytes = await readFile(join(directory, name)).catch(unreadable);
-    const script = await buffer(scriptBytes([bytes])).catch((error: unknown) => {
-      throw isExpected(error) ? new UsageError(`${name}: ${error.message}`) : error;
-    });
-    // macOS may spell an accent in a name differently than other systems do.
-    migrations.push(parse(name.normalize(), script.toString('latin1').replaceAll('\r\n', '\n')));
+/** Reads a file. One in code counts as empty, so that edits to it contradict no baseline. */
+export async function readMigrationFile(directory: string, path: string): Promise<MigrationFile> {
+  // macOS may spell an accent in a name differently than other systems do.
+  const name = path.normalize();
+  const bytes = isCode(name) ? Buffer.alloc(0) : await readFile(join(directory, path));
+  try {
+    const text = (await buffer(scriptBytes([bytes]))).toString('latin1').replaceAll('\r\n', '\n');
+    return { name, hash: hashOf(text), text, tool: markerToolOf(text) };
+  } catch (error) {
+    if (!isExpected(error)) throw error;
+    const refusal = `${name}: ${error.message}`;
+    return { name, hash: hashOf(bytes.toString('latin1')), text: '', tool: undefined, refusal };
   }
-  return migrations;
 }
 
-function unreadable(cause: Error): never {
-  throw new UsageError(`cannot read the migrations: ${cause.message}`, { cause });
+/** Parses a file, unless there is already a reason to refuse it. */
+export function migrationOf(file: MigrationFile, refusal = file.refusal): Migration {
+  if (refusal !== undefined) return { ...parse({ ...file, text: '' }), refusal };
+  try {
+    return parse(file);
+  } catch (error) {
+    if (!isExpected(error)) throw error;
+    return migrationOf(file, error.message);
+  }
 }
 
-/** @param text the file's UTF-8, decoded as Latin-1 so that invalid bytes survive */
-function parse(name: string, text: string): Migration {
-  const refuse = (line: number, problem: string): never => {
+function hashOf(text: string): string {
+  return createHash('sha256')
+    .update(text.replace(/(?<![\t\n\r ])[\t\n\r ]+$/, ''), 'latin1')
+    .digest('hex');
+}
+
+function parse({ hash, name, text, tool }: MigrationFile): Migration {
+  const refuse: Refuse = (line, problem) => {
     throw new UsageError(`${name}, line ${line}: ${problem}`);
   };
   const reader = new ScriptReader();
@@ -84,49 +80,34 @@ function parse(name: string, text: string): Migration {
   let foreignKeys: Migration['foreignKeys'];
   let checksKeys = false;
   let begunAt: number | undefined;
-  for (const item of [...reader.push(withCommentsRead(text, refuse)), ...reader.end()]) {
+  /** Whether the file has left a transaction that it expects its tool to begin, and so to commit. */
+  let expectsTransaction = false;
+  for (const item of [...reader.push(forwardSql(text, tool, refuse)), ...reader.end()]) {
     const { line } = item;
     if (!('sql' in item)) return refuse(line, `${item.command} is a shell command, not SQL`);
     if (item.sql.includes(0) || !isUtf8(item.sql))
       refuse(line, 'the statement is not UTF-8 text: save the file as UTF-8');
     if (leadingTokens(item.sql, 1)[0] === 'VACUUM')
       refuse(line, 'VACUUM cannot run in a transaction: use `dqlited database vacuum` instead');
+    const placeholder = flywayName.test(name) && /\$\{[\w.:-]+\}/.exec(item.sql.toString());
+    if (placeholder)
+      refuse(line, `${placeholder[0]} is a placeholder of Flyway: write its value instead`);
     const action = item.effects.control?.action;
     const pragma = pragmaOf(item.sql);
     const traits = pragma && pragmaTraits(pragma.name);
     if (action === 'rollback') refuse(line, 'ROLLBACK would discard the migration: remove it');
     else if (action === 'begin') begunAt = line;
-    else if (action === 'commit') begunAt = undefined;
-    else if (pragma?.name === 'foreign_key_check') checksKeys = true;
+    else if (action === 'commit') {
+      expectsTransaction ||= begunAt === undefined;
+      begunAt = undefined;
+    } else if (pragma?.name === 'foreign_key_check') checksKeys = true;
     else if (pragma?.name === 'foreign_keys' && pragma.argument !== undefined)
       foreignKeys = foreignKeys !== 'off' && isOn(pragma.argument) ? 'on' : 'off';
     else if (traits?.setBefore !== undefined || traits?.ignored) setup.push(item);
     else statements.push(item);
   }
-  if (begunAt !== undefined) refuse(begunAt, 'this BEGIN has no COMMIT: is the file complete?');
+  if (begunAt !== undefined && !expectsTransaction)
+    refuse(begunAt, 'this BEGIN has no COMMIT: is the file complete?');
   const dropsTable = statements.some(({ sql }) => leadingTokens(sql, 2).join() === 'DROP,TABLE');
-  const hash = createHash('sha256')
-    .update(text.replace(/(?<![\t\n\r ])[\t\n\r ]+$/, ''), 'latin1')
-    .digest('hex');
   return { name, hash, setup, statements, foreignKeys, checksKeys, dropsTable };
-}
-
-/**
- * Acts on the comments that mean something to other tools. A down section is refused, because it
- * would run too. drizzle-kit's breakpoint ends a statement even without a semicolon.
- */
-function withCommentsRead(text: string, refuse: (line: number, problem: string) => never): Buffer {
-  const bytes = Buffer.from(text, 'latin1');
-  for (const lexer = new SqlLexer(text); lexer.nextOfAnyKind(); ) {
-    if (lexer.kind !== 'comment') continue;
-    const { end, start } = lexer;
-    const comment = text.slice(start, end).trim();
-    if (comment === drizzleBreakpoint) bytes.write(';--', start);
-    const words = comment.toLowerCase().match(/[a-z]+/g) ?? [];
-    if (!downMarker.test(words.join(' '))) continue;
-    const lines = text.slice(0, start).split('\n');
-    if (/^[\s#]*$|;\s*$/.test(lines.at(-1) ?? ''))
-      refuse(lines.length, `"${comment}" begins a down section: move that to a *.down.sql file`);
-  }
-  return bytes;
 }

@@ -9,11 +9,12 @@ import { type NewSession, settingsOf } from '../each-database.ts';
 import type { Statement } from '../sql/script-reader.ts';
 import type { SqlRunner } from '../sql-runner.ts';
 import type { Migration } from './migration-files.ts';
+import type { MigrationFolder } from './migration-folder.ts';
 import { type Plan, planOf } from './migration-plan.ts';
 import { checkOrphans, countOrphans } from './orphans.ts';
 
 export interface MigratorOptions {
-  readonly migrations: readonly Migration[];
+  readonly folder: MigrationFolder;
   /** See `planOf`. */
   readonly baseline: readonly Migration[];
   readonly leader: LeaderAccess;
@@ -116,8 +117,8 @@ export class Migrator {
     const [[hasRecord, tables] = []] = rows?.length ? [] : await this.#query(countTables);
     if (Number(hasRecord)) rows = await this.#query(readRecord);
     const hashes = new Map(rows?.map(([name = '', hash = '']) => [name, hash]));
-    const { baseline, migrations } = this.#options;
-    return planOf({ hashes, hasTables: Number(tables) > 0 }, migrations, baseline);
+    const { baseline, folder } = this.#options;
+    return planOf({ hashes, hasTables: Number(tables) > 0 }, folder, baseline);
   }
 
   /** Prepares the session for a file. Returns the check for new orphans, if the file needs one. */

@@ -1,4 +1,4 @@
-import { compareNames } from './migration-files.ts';
+import { compareNames } from './migration-names.ts';
 
 const maxNamed = 5;
 

@@ -1,0 +1,136 @@
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { UsageError } from '../../base/errors.ts';
+import {
+  type Migration,
+  type MigrationFile,
+  migrationOf,
+  readMigrationFile,
+} from './migration-files.ts';
+import { compareNames, flywayName, isCode, refusalsByName } from './migration-names.ts';
+
+/** An SQL file that is not a migration. */
+export interface IgnoredFile {
+  readonly name: string;
+  readonly hash: string;
+  /** A phrase that is the same for all files that are ignored for one reason. */
+  readonly reason: string;
+}
+
+/** A folder of migrations, as the tool that it was written for sees it. */
+export interface MigrationFolder {
+  /** In the order in which they apply. */
+  readonly migrations: readonly Migration[];
+  readonly ignored: readonly IgnoredFile[];
+}
+
+/** The files that a layout takes for migrations, in order, and why it leaves out any other. */
+interface Selection {
+  readonly migrations: Migration[];
+  readonly reasonFor: (name: string) => string;
+}
+
+const journalName = 'meta/_journal.json';
+const downName = /[./]down\.sql$/i;
+/** A file at the top, or the file of a migration that has its own folder, as with Prisma and Diesel. */
+const migrationPlace = /^[^/]+$|^[^/]+\/(migration|up)\.sql$/i;
+const skippedEntry = /^(\.|node_modules$|lost\+found$)/;
+
+/**
+ * Reads a folder. A file that cannot be applied safely is no error yet: see `Migration.refusal`.
+ * @throws UsageError if the folder cannot be read, or has no migrations
+ */
+export async function readMigrationFolder(directory: string): Promise<MigrationFolder> {
+  const paths = (await pathsIn(directory, '').catch(unreadable)).sort(compareNames);
+  const files: MigrationFile[] = [];
+  for (const path of paths.filter((one) => /\.sql$/i.test(one) || isCode(one)))
+    files.push(await readMigrationFile(directory, path).catch(unreadable));
+  const { migrations, reasonFor } = paths.includes(journalName)
+    ? byJournal(files, await readFile(join(directory, journalName), 'utf8').catch(unreadable))
+    : byNames(files);
+  const selected = new Set(migrations.map(({ name }) => name));
+  const ignored = files
+    .filter(({ name }) => !selected.has(name) && !isCode(name))
+    .map(({ hash, name }) => ({ name, hash, reason: reasonFor(name) }));
+  if (migrations.length > 0) return { migrations, ignored };
+  const lines = [`${directory} has no .sql files to apply`, ...describeIgnored(ignored)];
+  throw new UsageError(lines.join('; '));
+}
+
+/** Lists the ignored files, in one line for each reason. */
+export function describeIgnored(ignored: readonly IgnoredFile[]): string[] {
+  return [...new Set(ignored.map(({ reason }) => reason))].map((reason) => {
+    const names = ignored.filter((file) => file.reason === reason).map(({ name }) => name);
+    return `ignoring ${reason}: ${names.join(', ')}`;
+  });
+}
+
+/** Lists the files under `directory`/`prefix`. It follows links only at the top, so it ends. */
+async function pathsIn(directory: string, prefix: string): Promise<string[]> {
+  const paths: string[] = [];
+  for (const entry of await readdir(join(directory, prefix), { withFileTypes: true })) {
+    if (skippedEntry.test(entry.name)) continue;
+    const path = prefix + entry.name;
+    if (entry.isDirectory()) paths.push(...(await pathsIn(directory, `${path}/`)));
+    else if (entry.isSymbolicLink() && prefix === '')
+      paths.push(...(await pathsIn(directory, `${path}/`).catch(() => [path])));
+    else paths.push(path);
+  }
+  return paths;
+}
+
+function byJournal(files: readonly MigrationFile[], journal: string): Selection {
+  const unlisted = new Map(files.map((file) => [file.name, file]));
+  const migrations = tagsOf(journal).map((tag) => {
+    const name = `${tag}.sql`.normalize();
+    const file = unlisted.get(name);
+    if (file !== undefined && unlisted.delete(name)) return migrationOf(file);
+    throw new UsageError(
+      files.some((one) => one.name === name)
+        ? `${journalName} lists ${name} twice: remove one entry`
+        : `${journalName} lists ${name}, which is missing: restore the file, or remove its entry`,
+    );
+  });
+  return { migrations, reasonFor: () => `what ${journalName} does not list` };
+}
+
+function tagsOf(journal: string): string[] {
+  let problem = 'it needs "entries", each with a "tag"';
+  try {
+    const entries: unknown = JSON.parse(journal)?.entries;
+    if (Array.isArray(entries) && entries.every((entry) => typeof entry?.tag === 'string'))
+      return entries.map(({ tag }) => tag);
+  } catch (error) {
+    problem = (error as SyntaxError).message;
+  }
+  throw new UsageError(
+    `${journalName} is damaged (${problem}): repair it, or remove it to apply all files by name`,
+  );
+}
+
+function byNames(files: readonly MigrationFile[]): Selection {
+  const isNumbered = (name: string): boolean => /^\d/.test(name);
+  const placed = files.filter(
+    ({ name }) => (migrationPlace.test(name) || flywayName.test(name)) && !downName.test(name),
+  );
+  const tool = placed.find((file) => file.tool !== undefined && isNumbered(file.name))?.tool;
+  const needsNumber = tool === 'dbmate' || tool === 'goose';
+  const selected = placed.filter(({ name }) =>
+    isCode(name)
+      ? tool === undefined || (tool === 'goose' && name.endsWith('.go'))
+      : !needsNumber || isNumbered(name),
+  );
+  if (tool === 'dbmate') selected.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
+  const refusals = refusalsByName(selected.map(({ name }) => name));
+  return {
+    migrations: selected.map((file) => migrationOf(file, refusals.get(file.name))),
+    reasonFor: (name) => {
+      if (downName.test(name)) return 'down files';
+      return name.includes('/') ? 'files in subfolders' : `files without a number, as ${tool} does`;
+    },
+  };
+}
+
+function unreadable(cause: Error): never {
+  throw new UsageError(`cannot read the migrations: ${cause.message}`, { cause });
+}
