@@ -4,8 +4,10 @@ import { loadHashing } from '../base/hashing.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { loadCondition } from '../protocol/load-condition.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';
+import type { LoadTemplate } from '../protocol/requests.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';
+import type { Settings } from './database-settings.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { LockedDatabase, schemaCookieOf } from './locked-database.ts';
 import { type ForeignIndex, withRebuiltCopy } from './rebuilt-copy.ts';
@@ -31,8 +33,10 @@ export interface LoadTarget {
   readonly database: string;
   /** The server checks this under the write lock, at the moment of the replacement. */
   readonly replaces: Replaces;
-  /** The database whose settings a new one gets. */
-  readonly template?: string;
+  /** The settings that a new database gets, or the name of the database that has them. */
+  readonly template?: Settings | string | undefined;
+  /** Called in each attempt once the database is open. A later drop makes the attempt fail. */
+  readonly onOpen?: (() => Promise<unknown>) | undefined;
   /** Called with the number of pages that the leader has acknowledged. */
   readonly onProgress: (pageCount: number) => void;
 }
@@ -69,6 +73,7 @@ async function loadPages(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
     return await leader.withConnection(async (connection) => {
       const database = await DatabaseConnection.open(connection, to.database, leader.signal);
       cookie = await schemaCookieOf(database, leader.signal).catch(ignoreCorruption);
+      await to.onOpen?.();
       upload = new Upload(connection, file.pageCount, digest, to);
       await upload.sendAll(file.pages());
       return { content: digest.content, hasReplaced: cookie !== 0n };
@@ -111,6 +116,14 @@ async function didLoadCommit(
   throw new Failure(
     `the commit got no response (${loss.message}): ${database} has either its old contents or all of the new ones, so check which`,
   );
+}
+
+function templateOf({ database, template }: LoadTarget): LoadTemplate | undefined {
+  if (typeof template === 'string') return { name: nameOfText(template) };
+  const settings = Object.entries(template ?? {}).map(([name, value]) => ({ name, value }));
+  // An older leader reads only the name and finds no such database, so it refuses the load rather
+  // than omit the settings.
+  return settings.length === 0 ? undefined : { name: nameOfText(database), settings };
 }
 
 /** Uploads a file's pages, and verifies the digest in each response. */
@@ -158,11 +171,10 @@ class Upload {
     // Report any rejection that arrived before the connection closed.
     if (this.#connection.closed) await this.#receiveUntil(0);
     const { pageCount, value: digest } = this.#digest;
-    const { replaces, template } = this.#to;
     const check = {
       digest,
-      onlyNew: loadCondition[replaces],
-      template: template && nameOfText(template),
+      onlyNew: loadCondition[this.#to.replaces],
+      template: templateOf(this.#to),
     };
     this.#connection.send({
       kind: 'load',

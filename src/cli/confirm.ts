@@ -30,6 +30,14 @@ export function yesOption(action: string): Option {
   return new Option('--yes', `do not ask for confirmation before ${action}`);
 }
 
+/** Returns the option of the commands that write archived data into a live database. */
+export function acrossDropOption(): Option {
+  return new Option(
+    '--across-drop',
+    "write into today's database even if the data is that of an earlier one of the same name",
+  );
+}
+
 /** Returns whether `confirm` would ask. If not, there is no need to find out what is at stake. */
 export function wouldAsk(terminal: Terminal, { yes }: ConfirmOptions): boolean {
   return yes !== true && terminal.in.isTTY === true;

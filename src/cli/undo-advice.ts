@@ -13,7 +13,8 @@ import type { ConfirmOptions } from './confirm.ts';
 
 export interface UndoAdviceDependencies {
   readonly command: Command;
-  readonly options: ArchiveOptions & ConfirmOptions & { readonly table?: readonly string[] };
+  readonly options: ArchiveOptions &
+    ConfirmOptions & { readonly table?: readonly string[]; readonly acrossDrop?: boolean };
   readonly database: string;
   readonly range: CommitRange;
   readonly effect: RangeEffect;
@@ -66,13 +67,14 @@ export class UndoAdvice {
   /** Returns the lines to append to a message about these tables, as far as they had any rows. */
   copies(tables: readonly string[]): string {
     const { before, database, effect, live, options } = this.#deps;
+    const consents = `${options.acrossDrop ? ' --across-drop' : ''}${options.yes ? ' --yes' : ''}`;
     const lines = [...new Set(tables)].flatMap((name) => {
       const table = tableIn(before, name);
       if (table === undefined || storedTableOf(table, before) === undefined) return [];
       let copy = `${name}_before`;
       for (let number = 2; isNameInUse(copy, live); number++) copy = `${name}_before_${number}`;
       const what = `${shellWord(database)} ${textOfId(effect.first)} ${wordsOf({ table: name, 'copy-to': copy })}`;
-      return `\n  dqlited undo ${what} ${this.#flags({})}${options.yes ? ' --yes' : ''}`;
+      return `\n  dqlited undo ${what} ${this.#flags({})}${consents}`;
     });
     return lines.length === 0
       ? ''

@@ -5,6 +5,7 @@ import {
   count64,
   int64,
   type Kind,
+  listOf,
   nameText,
   optional,
   structOf,
@@ -81,11 +82,17 @@ interface ConnectTarget {
   readonly memory?: string | undefined;
 }
 
+/** Where the database that a LOAD creates gets its settings. */
+export interface LoadTemplate {
+  readonly name: string;
+  readonly settings?: readonly { readonly name: string; readonly value: string }[] | undefined;
+}
+
 /** The fields of LOAD that older clients omit. */
 interface LoadCheck {
   readonly digest: bigint;
   readonly onlyNew: number;
-  readonly template?: string | undefined;
+  readonly template?: LoadTemplate | undefined;
 }
 
 /** The capability bits that a server advertises to its peers. C servers have none of them. */
@@ -300,14 +307,23 @@ export const requestTable = {
   load: {
     type: 15,
     schemas: [extensionSchema],
-    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists, and if it is 2, if the database has tables. A new database gets the settings of `template`, except `access`.',
+    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists, and if it is 2, if the database has tables. A new database gets the `settings` in `template`, or else those of the database that it names, except `access`.',
     fields: {
       database: uint64,
       first: count64,
       pageCount: count64,
       pages: blob,
       check: optional(
-        structOf<LoadCheck>({ digest: uint64, onlyNew: count64, template: optional(nameText) }),
+        structOf<LoadCheck>({
+          digest: uint64,
+          onlyNew: count64,
+          template: optional(
+            structOf<LoadTemplate>({
+              name: nameText,
+              settings: optional(listOf(structOf({ name: text, value: text }))),
+            }),
+          ),
+        }),
       ),
     },
   },

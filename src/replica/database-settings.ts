@@ -193,8 +193,8 @@ export class DatabaseSettings {
 
   /**
    * Call this before the leader proposes a transaction. If the transaction creates a database, this
-   * replaces any settings left over from a dropped database of the same name. A copy therefore
-   * never exists without the settings of its template.
+   * replaces any settings left over from a dropped database of the same name. A copy or a
+   * restored database therefore never exists without its settings.
    */
   beforeProposal(transaction: SpeculativeTransaction): void {
     const { before, database } = transaction;

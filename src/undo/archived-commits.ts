@@ -14,6 +14,7 @@ import {
   type DatabaseFiles,
   withDatabaseFiles,
 } from '../archive/restore/database-files.ts';
+import { type Boundary, boundaryKindOf } from '../archive/restore/lifetimes.ts';
 import { type Databases, Replay, type ReplayedCommit } from '../archive/restore/replay.ts';
 import { GapError, replayUpTo, restoreFromIntact } from '../archive/restore/restore.ts';
 import { planRestore, type RestorePlan } from '../archive/restore/restore-plan.ts';
@@ -27,6 +28,8 @@ import { nameOfText } from '../protocol/kinds.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { type CommitId, type CommitRange, textOfId } from './commit-id.ts';
+import { DropGuard } from './drop-guard.ts';
+import type { Followed } from './later-commits.ts';
 import { PageJournal, type Versions } from './page-journal.ts';
 import { RowFile } from './row-file.ts';
 
@@ -39,7 +42,10 @@ const pollMs = 250;
 const maxLagMs = 2 * renewalMs;
 
 /** A commit in the archive. It can hold several transactions. */
-export type Commit = CommitId & ReplayedCommit;
+export interface Commit extends CommitId, ReplayedCommit {
+  /** Set if the commit begins or ends the lifetime of a database of this name. */
+  readonly boundary: Boundary['kind'] | undefined;
+}
 
 /** The net effect of consecutive commits. */
 export interface RangeEffect extends Versions {
@@ -57,13 +63,6 @@ export interface RangeEffect extends Versions {
    * invalidates the range's `Versions`. Returns undefined if the timeline will never get there.
    */
   follow(index: Index | undefined): Promise<Followed | undefined>;
-}
-
-/** The current end of the archive. */
-export interface Followed {
-  readonly index: Index;
-  /** If the archive is behind, its `Holder.renewal`, which changes as long as it has a writer. */
-  readonly renewal?: number | undefined;
 }
 
 /** Called with each commit from the start of a range. The versions are valid until the next. */
@@ -114,6 +113,13 @@ export class ArchivedCommits {
   /** The name of the archive's cluster. */
   get cluster(): string {
     return this.#archive.cluster;
+  }
+
+  /** Returns the guard for writing into the live database what it held before a range. */
+  guardOf({ first, timeline }: CommitRange): DropGuard {
+    const { database, onRead } = this.#source;
+    const after = { timeline, index: (first - 1) as Index };
+    return new DropGuard({ archive: this.#archive, database, after, onRead });
   }
 
   /**
@@ -304,8 +310,11 @@ export class ArchivedCommits {
         batch: (apply) => files.batch(apply),
         clear: () => files.clear(),
         digests: () => files.digests(),
-        observe: (commit, apply) =>
-          commit.name === only ? observe({ ...commit, timeline }, apply, workspace) : apply(),
+        observe: (commit, apply) => {
+          if (commit.name !== only) return apply();
+          const boundary = boundaryKindOf(commit, open().pageCount > 0);
+          observe({ ...commit, timeline, boundary }, apply, workspace);
+        },
       };
       const workspace: Workspace = {
         files,

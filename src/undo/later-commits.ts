@@ -1,8 +1,18 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Followed, RangeEffect } from './archived-commits.ts';
-import type { LeaderSql } from './undo-session.ts';
+import type { LeaderLog } from '../admin/leader-log.ts';
+import type { Index } from '../base/ids.ts';
 
-/** How long to wait for an archive that does not grow, before the undo continues without it. */
+/** The current end of the archive. */
+export interface Followed {
+  readonly index: Index;
+  /** If the archive is behind, its `Holder.renewal`, which changes as long as it has a writer. */
+  readonly renewal?: number | undefined;
+}
+
+/** Reads the archive up to an index of the leader's log. Returns undefined if it never gets there. */
+type Follow = (index: Index | undefined) => Promise<Followed | undefined>;
+
+/** How long to wait for an archive that does not grow, before the reader gives up. */
 export interface Patience {
   /** The wait for an archive that seems to have no writer, such as a copy. */
   readonly abandonedMs: number;
@@ -25,17 +35,18 @@ const pollMs = 50;
 const shortRoundMs = 500;
 const maxRounds = 4;
 
-type Leader = Pick<LeaderSql, 'lastIndex' | 'flushArchive'>;
+/** The questions that tell whether the archive has caught up. */
+export type Leader = Pick<LeaderLog, 'lastIndex' | 'flushArchive'>;
 
 /** Reads the commits that follow a range from the archive, up to the end of the leader's log. */
 export class LaterCommits {
   /** False if some commits have not reached the archive, so that only the live rows reveal them. */
   isComplete = true;
-  readonly #follow: RangeEffect['follow'];
+  readonly #follow: Follow;
   readonly #patience: Patience;
   #lockedFailures = 0;
 
-  constructor(follow: RangeEffect['follow'], patience = defaultPatience) {
+  constructor(follow: Follow, patience = defaultPatience) {
     this.#follow = follow;
     this.#patience = patience;
   }

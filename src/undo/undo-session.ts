@@ -1,15 +1,13 @@
 import { randomInt } from 'node:crypto';
 import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../admin/leader-access.ts';
+import { LeaderLog } from '../admin/leader-log.ts';
 import { Failure } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import type { SqlValue } from '../changes/diff/change.ts';
 import { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
-import type { Lineage } from '../protocol/cluster-lineage.ts';
-import { nameOfText } from '../protocol/kinds.ts';
-import { ClientError } from '../wire/client-error.ts';
-import { isUnknownRequest } from '../wire/queries/cluster.ts';
+import type { DropGuard } from './drop-guard.ts';
 import { begin, type ScriptOptions } from './undo-script.ts';
 import type { Write } from './upload.ts';
 import { undoCookieStep } from './version-diff.ts';
@@ -37,22 +35,13 @@ interface Doubt<Result> {
 export class UndoSession {
   readonly #leader: LeaderAccess;
   readonly #database: string;
+  readonly #guard: DropGuard | undefined;
 
-  constructor(leader: LeaderAccess, database: string) {
+  /** @param guard is consulted whenever a transaction takes the write lock */
+  constructor(leader: LeaderAccess, database: string, guard?: DropGuard) {
+    this.#guard = guard;
     this.#leader = leader;
     this.#database = database;
-  }
-
-  /** Returns undefined if the leader does not tell. */
-  async lineage(): Promise<Lineage | undefined> {
-    const leader = this.#leader;
-    const request = { kind: 'archiveName', format: 0n } as const;
-    const response = await leader.withRetries(() =>
-      leader.withConnection((connection) =>
-        connection.ask(request, 'report', leader.signal).catch(unlessAnswered),
-      ),
-    );
-    return response && JSON.parse(response.report);
   }
 
   /** Reads the schema and settings. It needs no write permission. */
@@ -74,7 +63,7 @@ export class UndoSession {
     return leader.withRetries(() =>
       leader.withConnection(async (connection) => {
         const database = await DatabaseConnection.open(connection, this.#database, leader.signal);
-        const sql = new LeaderSql(leader, database, this.#database);
+        const sql = new LeaderSql(leader, database, this.#database, this.#guard);
         await sql.exec(`PRAGMA busy_timeout = ${lockWaitMs}`);
         return work(sql);
       }),
@@ -115,22 +104,31 @@ export class UndoSession {
 }
 
 /** A connection to the database on the leader. */
-export class LeaderSql {
+export class LeaderSql extends LeaderLog {
   /** The schema cookie when the last transaction took the write lock. */
   cookieAtBegin = 0;
   readonly #leader: LeaderAccess;
   readonly #connection: DatabaseConnection;
-  readonly #database: string;
+  readonly #guard: DropGuard | undefined;
+  /** Set from the BEGIN to the next statement, so that one upload serves all readers of the archive. */
+  #indexAtBegin: Index | undefined;
 
-  constructor(leader: LeaderAccess, connection: DatabaseConnection, database: string) {
-    this.#database = database;
+  constructor(
+    leader: LeaderAccess,
+    connection: DatabaseConnection,
+    database: string,
+    guard: DropGuard | undefined,
+  ) {
+    super(leader, database);
     this.#leader = leader;
     this.#connection = connection;
+    this.#guard = guard;
   }
 
   readonly exec: Write = async (sql) => {
-    await this.#connection.exec(sql, [], this.#leader.signal);
-    if (sql === begin) this.cookieAtBegin = await this.number('PRAGMA schema_version');
+    this.#indexAtBegin = undefined;
+    if (sql === begin) await this.#begin();
+    else await this.#connection.exec(sql, [], this.#leader.signal);
   };
 
   async number(sql: string): Promise<number> {
@@ -145,29 +143,21 @@ export class LeaderSql {
     return all;
   }
 
-  /** Returns an index that covers every write that a query has seen. A C server does not tell. */
-  lastIndex(): Promise<Index | undefined> {
-    const leader = this.#leader;
-    // The response of a C server would end the connection, and with it the transaction.
-    return leader.withConnection((connection) =>
-      connection
-        .ask({ kind: 'newestEntry', after: 0 }, 'entry', leader.signal)
-        .then(({ index }) => index as Index, unlessAnswered),
-    );
+  override async lastIndex(): Promise<Index | undefined> {
+    return this.#indexAtBegin ?? super.lastIndex();
   }
 
-  /**
-   * Has the log archived now. Returns the last index that is archived already, or undefined if the
-   * cluster has no archive or does not tell.
-   */
-  flushArchive(): Promise<Index | undefined> {
-    const leader = this.#leader;
-    const filename = nameOfText(this.#database);
-    return leader.withConnection((connection) =>
-      connection
-        .ask({ kind: 'flushArchive', format: 0n, filename, forwarded: 0n }, 'report', leader.signal)
-        .then(({ report }) => (report ? (Number(report) as Index) : undefined), unlessAnswered),
-    );
+  /** Takes the write lock, once the guard has seen everything that precedes it. */
+  async #begin(): Promise<void> {
+    const guard = this.#guard;
+    for (; ; await this.exec('ROLLBACK')) {
+      await guard?.check(this.#leader);
+      await this.#connection.exec(begin, [], this.#leader.signal);
+      this.cookieAtBegin = await this.number('PRAGMA schema_version');
+      if (guard === undefined) return;
+      this.#indexAtBegin = await super.lastIndex();
+      if (await guard.checkLocked(this.#leader, this)) return;
+    }
   }
 }
 
@@ -180,10 +170,4 @@ async function wasCommitted(sql: LeaderSql, doubt: Doubt<unknown>): Promise<bool
   if (follows(doubt.cookieAfter)) return true;
   if (follows(doubt.cookieBefore)) return false;
   throw new Failure('the database was changed meanwhile');
-}
-
-/** Rethrows an error, unless the server has answered that it does not know or allow the request. */
-function unlessAnswered(error: unknown): undefined {
-  if (isUnknownRequest(error) || (error instanceof ClientError && error.code === 'refused')) return;
-  throw error;
 }

@@ -123,7 +123,9 @@ t.test('a database that gains a table after the check is not replaced', async (t
   const options = { servers: [daemon.address], dial: connectTo, timeout: 60_000, skipCheck: true };
   const replaces = await confirmReplacingDatabase(terminal, options, 'late', 'declined');
   await script('sql', 'late', 'CREATE TABLE orders AS SELECT 42 AS id');
-  await t.rejects(importFile(terminal, 'late', other, replaces, options), { message: /add --yes/ });
+  await t.rejects(importFile(terminal, 'late', other, { replaces }, options), {
+    message: /add --yes/,
+  });
   t.match(await script('sql', 'late', 'SELECT * FROM orders'), { code: 0, out: /42/ });
 });
 

@@ -159,8 +159,15 @@ t.test('an archive serves its own cluster and those restored from it, but no oth
     code: 0,
   });
   const restored = await startDaemon({ directory, port, id: 'generated' });
-  t.match(await undoOn(restored), { code: 1, err: /because the archive lacks.*--no-strict/s });
   t.match(await undoOn(restored, '--no-strict'), {
+    code: 2,
+    err: /because it belongs to another cluster.*--across-drop/,
+  });
+  t.match(await undoOn(restored, '--across-drop'), {
+    code: 1,
+    err: /because the archive lacks.*--no-strict/s,
+  });
+  t.match(await undoOn(restored, '--across-drop', '--no-strict'), {
     code: 0,
     err: /compared by value only.*\nundid/,
   });
@@ -170,11 +177,11 @@ t.test('an archive serves its own cluster and those restored from it, but no oth
   // Releases before 0.6.0 gave a restored cluster a random name.
   await writeFile(join(directory, 'founding.json'), '{"cluster":"5c1f0e97a3b2d841","founders":[]}');
   const older = await startDaemon({ directory, port, id: 'generated' });
-  t.match(await undoOn(older), {
+  t.match(await undoOn(older, '--across-drop'), {
     code: 1,
     err: /because the archive belongs to another.*--no-strict/s,
   });
-  t.match(await undoOn(older, '--no-strict'), {
+  t.match(await undoOn(older, '--across-drop', '--no-strict'), {
     code: 0,
     err: /check that they were restored from it\n.*undid/s,
   });

@@ -25,7 +25,8 @@ export async function addLaterRevocations(
   restored.open(settingsDatabase).applyRemote(pages);
 }
 
-function settingsIn(files: DatabaseFiles): StoredSettings {
+/** Reads the settings of all databases from a restored state. */
+export function settingsIn(files: DatabaseFiles): StoredSettings {
   const file = files.existing.get(settingsDatabase);
   return readSettings((number) => {
     if (file === undefined) return undefined;

@@ -10,6 +10,7 @@ import {
   type DatabaseFiles,
   withDatabaseFiles,
 } from '../../archive/restore/database-files.ts';
+import type { LogPosition } from '../../archive/restore/lifetimes.ts';
 import type { Databases } from '../../archive/restore/replay.ts';
 import { beginsLater, type Restored, restore } from '../../archive/restore/restore.ts';
 import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore/restore-plan.ts';
@@ -25,7 +26,7 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createDirectory } from '../../storage/disk/create-directory.ts';
 import { freeSpaceOf } from '../../storage/disk/free-space.ts';
 import { isInternalDatabase } from './internal-database.ts';
-import { addLaterRevocations } from './later-revocations.ts';
+import { addLaterRevocations, settingsIn } from './later-revocations.ts';
 import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
 
@@ -57,16 +58,29 @@ export async function restoreToFile(
   });
 }
 
+/** A database in a temporary SQLite file. */
+export interface RestoredFile {
+  readonly path: string;
+  /** The values that had been set for it at that time. */
+  readonly settings: ReadonlyMap<string, string>;
+  readonly archive: Archive;
+  /** The last entry that it includes. */
+  readonly position: LogPosition;
+}
+
 /** Restores one database to a temporary SQLite file, which exists until `use` resolves. */
 export function withRestoredFile(
   request: RestoreRequest,
   database: string,
-  use: (path: string) => Promise<void>,
+  use: (file: RestoredFile) => Promise<void>,
 ): Promise<Restored> {
   const workspace = { parent: tmpdir(), advice: 'name another directory in TMPDIR', database };
-  return withRestored(workspace, request, async (result) => {
-    await use(await finishedFile(result, database));
-    return result.restored;
+  return withRestored({ ...workspace, also: settingsDatabase }, request, async (result) => {
+    const { archive, files, restored } = result;
+    const path = await finishedFile(result, database);
+    const settings = settingsIn(files).get(nameOfText(database)) ?? new Map();
+    await use({ path, settings, archive, position: restored });
+    return restored;
   });
 }
 
@@ -174,6 +188,8 @@ interface Workspace {
   readonly advice: string;
   /** The database to restore. Defaults to all. */
   readonly database?: string;
+  /** See `Databases.also`. */
+  readonly also?: string;
 }
 
 /** What a restore has produced. */
@@ -187,7 +203,7 @@ interface Result {
 
 /** Restores databases to temporary files, which exist until `use` resolves. */
 async function withRestored<T>(
-  { advice, database, parent }: Workspace,
+  { advice, also, database, parent }: Workspace,
   { cluster, location, ...restoreOptions }: RestoreRequest,
   use: (result: Result) => Promise<T>,
 ): Promise<T> {
@@ -216,6 +232,7 @@ async function withRestored<T>(
   try {
     return await withDatabaseFiles(join(parent, '.restoring-'), work, {
       only,
+      also,
       space,
       cacheBytes: cacheBytesWithin(availableMemoryBytes()),
     });

@@ -19,7 +19,7 @@ import { type DatabaseDigest, digestOf } from '../format/page-digests.ts';
 import { DirtyPages, type PageSink } from './dirty-pages.ts';
 import { blankFreePages, finishFile } from './finish-file.ts';
 import { PartsFile } from './parts-file.ts';
-import type { ReplayedDatabase } from './replay.ts';
+import { type ReplayedDatabase, stores } from './replay.ts';
 import type { RestoreSpace } from './restore-space.ts';
 
 const chunkBytes = 256 * pageBytes;
@@ -248,6 +248,8 @@ export function cacheBytesWithin(memoryBytes: number): number {
 export interface DatabaseFilesOptions {
   /** See `Databases.only`. */
   readonly only?: string | undefined;
+  /** See `Databases.also`. */
+  readonly also?: string | undefined;
   /** Consulted before any file grows. */
   readonly space?: RestoreSpace;
   /** The memory for changed pages that are not written yet. */
@@ -257,6 +259,7 @@ export interface DatabaseFilesOptions {
 /** A set of named databases, stored as files in one directory. */
 export class DatabaseFiles {
   readonly only: string | undefined;
+  readonly also: string | undefined;
   readonly space: RestoreSpace | undefined;
   readonly #directory: string;
   readonly #files = new Map<string, DatabaseFile>();
@@ -268,8 +271,9 @@ export class DatabaseFiles {
   /** Set during `batch`, which keeps only the most recently used file open. */
   #batch: { file?: DatabaseFile } | undefined;
 
-  constructor(directory: string, { cacheBytes, only, space }: DatabaseFilesOptions = {}) {
+  constructor(directory: string, { also, cacheBytes, only, space }: DatabaseFilesOptions = {}) {
     this.only = only;
+    this.also = also;
     this.space = space;
     this.#directory = directory;
     this.#dirty = new DirtyPages(cacheBytes ?? maxCacheBytes);
@@ -317,7 +321,7 @@ export class DatabaseFiles {
   #obtain(name: string): ReplayedDatabase {
     const known = this.#files.get(name) ?? this.#skipped.get(name);
     if (known !== undefined) return known;
-    if (this.only !== undefined && name !== this.only) {
+    if (!stores(this, name)) {
       const skipped = new SkippedDatabase();
       this.#skipped.set(name, skipped);
       return skipped;

@@ -12,6 +12,7 @@ import {
 import { textOfName } from '../../protocol/kinds.ts';
 import type { Entry } from '../../protocol/log.ts';
 import type { RestoredDatabase } from '../../replica/snapshot-reader.ts';
+import { isDeletion } from '../../vfs/page-one.ts';
 import { type Chain, chainAfter } from '../format/chain.ts';
 import type { Run } from '../format/log-run.ts';
 import { textOf } from '../format/names.ts';
@@ -38,12 +39,16 @@ export interface ReplayedCommit {
   readonly reuseNote: Buffer | undefined;
   /** See `isAnnotatedCommand`. */
   readonly isWatched: boolean;
+  /** Whether it drops the database. A drop always has an entry of its own, with a whole page. */
+  readonly isDrop: boolean;
 }
 
 /** The destination of a restore. */
 export interface Databases {
   /** If set, only the database of this name is stored. The pages of the others are discarded. */
   readonly only?: string | undefined;
+  /** A database that is stored in spite of `only`. */
+  readonly also?: string | undefined;
   readonly space?: RestoreSpace | undefined;
   /** Returns the database with this name (decoded as Latin-1), creating it if necessary. */
   open(name: string): ReplayedDatabase;
@@ -55,6 +60,11 @@ export interface Databases {
   clear(): void;
   /** Reads all databases back and returns their digests. */
   digests(): Promise<DatabaseDigest[]>;
+}
+
+/** Returns true if a destination stores the pages of a database. */
+export function stores({ also, only }: Pick<Databases, 'also' | 'only'>, name: string): boolean {
+  return only === undefined || name === only || name === also;
 }
 
 /** Replays the log of one timeline into the databases, up to a point in time. */
@@ -165,6 +175,7 @@ export class Replay {
       index,
       timeMs,
       transactionCount: transactionCountOf(data),
+      isDrop: command.kind === 'frames' && isDeletion(command.pages),
       isWatched: isAnnotatedCommand(data),
       reuseNote: note?.index === index - 1 && note.term === term ? note.data : undefined,
     };

@@ -10,7 +10,7 @@ import { type DatabaseDigest, firstDifference } from '../format/page-digests.ts'
 import { readAhead } from '../format/read-ahead.ts';
 import type { UnfinishedTimeline } from '../format/unfinished-timeline.ts';
 import { restorableRanges } from './periods.ts';
-import { type Databases, Replay } from './replay.ts';
+import { type Databases, Replay, stores } from './replay.ts';
 import {
   type AbandonedTimeline,
   planRestore,
@@ -244,7 +244,7 @@ async function replayPlanned(
   );
   const manifest = snapshot && (await timeline.describeSnapshot(snapshot).catch(blameSnapshot));
   const recorded = mark === undefined ? [] : (await timeline.readDigests(mark)).databases;
-  const expected = recorded.filter(({ name }) => name === (databases.only ?? name));
+  const expected = recorded.filter(({ name }) => stores(databases, name));
   // The restore passes through the states of both the snapshot and the digests, so it needs room
   // for each.
   databases.space?.require(

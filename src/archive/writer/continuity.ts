@@ -1,7 +1,7 @@
-import { createHash } from 'node:crypto';
 import type { Index } from '../../base/ids.ts';
 import { timeAt, timeOf } from '../../protocol/commands.ts';
 import type { Entry } from '../../protocol/log.ts';
+import { anchorOf, isTransaction } from '../format/anchor.ts';
 import { withoutTime } from '../format/chain.ts';
 import type { SnapshotName } from '../format/names.ts';
 import { packedParts } from '../format/snapshot-parts.ts';
@@ -98,10 +98,7 @@ export async function findAnchor(
     if (entry === undefined) break;
     if (!isTransaction(entry) && index > 1) continue;
     const timeMs = isTransaction(entry) ? timeOf(entry.data) : undefined;
-    return {
-      anchor: { index, digest: createHash('sha256').update(entry.data).digest('hex') },
-      timeMs,
-    };
+    return { anchor: anchorOf(entry), timeMs };
   }
   return undefined;
 }
@@ -118,10 +115,6 @@ async function continuityOfSnapshot(
     return (await hasSnapshot(source, timeline, snapshot)) ? 'continues' : 'gap';
   }
   return own.index === anchor.index && own.digest === anchor.digest ? 'continues' : 'diverged';
-}
-
-function isTransaction({ data, type }: Entry): boolean {
-  return type === 'command' && timeAt(data) !== undefined;
 }
 
 function areEqual(own: Entry, archived: Entry): boolean {

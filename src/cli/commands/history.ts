@@ -45,6 +45,7 @@ const defaultPeriodMs = 3_600_000;
 /** Longer values are shortened, except in JSON. */
 const maxShownLength = 60;
 const participles = { insert: 'inserted', update: 'updated', delete: 'deleted' } as const;
+const boundaryTexts = { created: 'create database', dropped: 'drop database' } as const;
 
 /** Adds `dqlited history`, which lists the commits in the archive. */
 export function addHistoryCommand(program: Command, terminal: Terminal): void {
@@ -97,14 +98,18 @@ async function listCommits(
   const sinceMs = since ?? (until ?? Date.now()) - defaultPeriodMs;
   const isWanted = tableFilter(table);
   const names = new TableNames(queries);
-  let isEmpty = true;
+  let [isEmpty, hasDropped] = [true, false];
   await commits.scan(sinceMs, until ?? Number.POSITIVE_INFINITY, () => {
     const finder = new ChangeFinder(queries);
     return (commit, versions) => {
       names.add(versions);
       const summary = summarize(finder, queries, versions, isWanted);
-      if (summary.rows < minRows || summary.schema.length + summary.tables.size === 0) return;
-      isEmpty = false;
+      const matches = summary.rows >= minRows && summary.schema.length + summary.tables.size > 0;
+      // No filter hides where the name passed on, or the commits of two owners would look like one's.
+      const passesOn = commit.boundary === 'dropped' || (commit.boundary && hasDropped);
+      hasDropped ||= commit.boundary === 'dropped';
+      if (!matches && !passesOn) return;
+      isEmpty &&= !matches;
       progress.end();
       terminal.out.write(`${json ? commitJson(commit, summary) : commitLine(commit, summary)}\n`);
     };
@@ -122,7 +127,11 @@ function commitLine(commit: Commit, { schema, tables }: CommitSummary): string {
     });
     return `${table}: ${parts.join(', ') || 'index changed'}`;
   });
-  const changes = [...schema.map(({ name, op, type }) => `${op} ${type} ${name}`), ...rows];
+  const changes = [
+    ...(commit.boundary === undefined ? [] : [boundaryTexts[commit.boundary]]),
+    ...schema.map(({ name, op, type }) => `${op} ${type} ${name}`),
+    ...rows,
+  ];
   const time = new Date(commit.timeMs).toISOString();
   const { transactionCount = 1 } = commit;
   const shared = transactionCount > 1 ? `  (${transactionCount} transactions)` : '';
@@ -133,6 +142,7 @@ function commitJson(commit: Commit, { rows, schema, tables }: CommitSummary): st
   const json = JSON.stringify({
     id: textOfId(commit),
     time: new Date(commit.timeMs).toISOString(),
+    database: commit.boundary,
     schema: schema.map(({ name, op, sql, table, type }) => ({ op, type, name, table, sql })),
     tables: Object.fromEntries(
       [...tables].map(([table, counts]) => [

@@ -3,7 +3,7 @@ import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { askForSettings } from '../../admin/database-settings.ts';
 import { isExistsError } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
-import { type LoadedFile, loadFile, type Replaces } from '../../admin/load.ts';
+import { type LoadedFile, type LoadTarget, loadFile } from '../../admin/load.ts';
 import { askForSqlFeatures } from '../../admin/sql-features.ts';
 import { UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
@@ -88,7 +88,7 @@ Examples:
       if (given !== undefined) throw new UsageError(`${given.long} needs --table NAME`);
       const declined = 'nothing was imported';
       const replaces = await confirmReplacingDatabase(terminal, options, database, declined);
-      return importFile(terminal, database, path, replaces, options);
+      return importFile(terminal, database, path, { replaces }, options);
     },
   );
 }
@@ -141,7 +141,7 @@ export async function importFile(
   terminal: Terminal,
   database: string,
   path: string,
-  replaces: Replaces,
+  target: Pick<LoadTarget, 'onOpen' | 'replaces' | 'template'>,
   { dial, force = false, quickCheck = false, servers, skipCheck, timeout }: ImportOptions,
 ): Promise<void> {
   const signal = signalOf({ timeoutMs: timeout });
@@ -153,7 +153,7 @@ export async function importFile(
     const { hasReplaced } = await leader
       .withRetries(
         announcingRetries(terminal, () =>
-          loadFile(file, { leader, database, replaces, onProgress }).finally(() => bar.end()),
+          loadFile(file, { ...target, leader, database, onProgress }).finally(() => bar.end()),
         ),
       )
       .catch((error: unknown) => {

@@ -3,28 +3,33 @@ import type { RestoreRequest } from '../../admin/offline/restoration.ts';
 import { unfinishedWarning } from '../../archive/format/unfinished-timeline.ts';
 import type { Restored } from '../../archive/restore/restore.ts';
 import { isLocal } from '../../base/address.ts';
-import { isExpected, UsageError } from '../../base/errors.ts';
+import { UsageError } from '../../base/errors.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { encryptionText, noKey } from '../../protocol/backup.ts';
 import { settings, variableOf } from '../../settings/options.ts';
-import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import {
   type ArchiveOptions,
   archiveLocationOf,
   timelineOption,
   withArchive,
 } from '../archive-options.ts';
-import { confirmReplacingDatabase, confirmReplacingFiles, yesOption } from '../confirm.ts';
+import {
+  acrossDropOption,
+  confirmReplacingDatabase,
+  confirmReplacingFiles,
+  yesOption,
+} from '../confirm.ts';
 import { exitCode } from '../failure.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { parsePointInTime } from '../point-in-time.ts';
 import { warnOfSchema } from '../schema-warnings.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
-import { importFile, importTimeoutMs } from './import.ts';
+import { importTimeoutMs } from './import.ts';
 
 interface RestoreOptions extends ArchiveOptions, ServersOptions {
   readonly address: string;
   readonly as?: string;
+  readonly acrossDrop?: boolean;
   readonly at?: number;
   readonly database?: string;
   readonly timeline?: number;
@@ -50,6 +55,7 @@ export function addRestoreCommand(program: Command, terminal: Terminal): void {
     )
     .option('--database <NAME>', 'the database to restore (default: all, for a new server)')
     .option('--as <NAME>', 'restore into the running cluster, as the database NAME')
+    .addOption(acrossDropOption())
     .addOption(yesOption('replacing a database or a file'))
     .addOption(
       new Option('--address <ADDRESS>', 'the address of the new server')
@@ -77,6 +83,7 @@ Examples:
         await restoreAs(terminal, as, database, options);
         return;
       }
+      if (options.acrossDrop) throw new UsageError('--across-drop needs --as');
       if (path === undefined) {
         throw new UsageError(
           'name the file to write, or an empty data directory for all databases',
@@ -162,25 +169,19 @@ async function restoreAs(
   const declined = 'nothing was restored: choose another name with --as';
   const replaces = await confirmReplacingDatabase(terminal, options, name, declined);
   const { withRestoredFile } = await import('../../admin/offline/restoration.ts');
+  const { loadRestored } = await import('../load-restored.ts');
   const restored = await endingOnInterrupt(() =>
-    withRestoredFile(requestOf(options, terminal), database, async (path) => {
-      // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.
-      await importFile(terminal, name, path, replaces, { ...options, skipCheck: true });
-      await warnOfDamage(terminal, name, path);
-    }),
+    withRestoredFile(requestOf(options, terminal), database, (file) =>
+      // A user who names two databases has chosen to move data from one to the other.
+      loadRestored(
+        terminal,
+        file,
+        { name, replaces, isGuarded: name === database && !options.acrossDrop },
+        options,
+      ),
+    ),
   );
   report(terminal, `restored ${database} as ${name}`, restored);
-}
-
-async function warnOfDamage(terminal: Terminal, name: string, path: string): Promise<void> {
-  const options = { force: true, isQuick: false, name, signal: undefined };
-  await withSqliteFile(path, options, (file) => file.sound).catch((error: unknown) => {
-    if (!isExpected(error)) throw error;
-    say(
-      terminal,
-      `warning: ${name} matches the archive, but has not passed SQLite's integrity check: run "PRAGMA integrity_check" on it, and if it is corrupt, restore an earlier time`,
-    );
-  });
 }
 
 function report(terminal: Terminal, outcome: string, restored: Restored): void {

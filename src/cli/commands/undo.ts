@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import { checkExists } from '../../admin/check-exists.ts';
 import { Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
+import { LeaderLog } from '../../admin/leader-log.ts';
 import { assert } from '../../base/assert.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { escaped, escapedLines } from '../../base/terminal-text.ts';
@@ -10,6 +11,7 @@ import { areRelated } from '../../protocol/cluster-lineage.ts';
 import { choice } from '../../settings/setting-kinds.ts';
 import type { CommitVisitor, RangeEffect } from '../../undo/archived-commits.ts';
 import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts';
+import type { DropGuard } from '../../undo/drop-guard.ts';
 import { LaterCommits } from '../../undo/later-commits.ts';
 import { type Doubt, Refusal } from '../../undo/refusal.ts';
 import { planReversal, type Reversal } from '../../undo/reversal.ts';
@@ -29,7 +31,7 @@ import {
   withCommitArguments,
   withCommits,
 } from '../commit-options.ts';
-import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
+import { acrossDropOption, type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { StepProgress } from '../output/step-progress.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
@@ -43,6 +45,7 @@ interface UndoOptions extends CommitOptions, ServersOptions, ConfirmOptions {
   readonly strict?: boolean;
   readonly copyTo?: string;
   readonly sql?: boolean;
+  readonly acrossDrop?: boolean;
 }
 
 /** The arguments and resources of a run of the command. */
@@ -53,6 +56,8 @@ interface Undo extends CommitReader {
   readonly range: CommitRange;
   readonly options: UndoOptions;
   readonly steps: StepProgress;
+  /** Undefined with --across-drop. */
+  readonly guard: DropGuard | undefined;
 }
 
 /** Prints the warnings that have not been printed yet. */
@@ -88,6 +93,7 @@ export function addUndoCommand(program: Command, terminal: Terminal): void {
       ).conflicts(['kind', 'skipConflicts', 'strict']),
     )
     .option('--sql', 'print the SQL script instead of running it')
+    .addOption(acrossDropOption())
     .addOption(yesOption('changing the database'))
     .addHelpText(
       'after',
@@ -109,7 +115,8 @@ Examples:
       }
       const steps = new StepProgress(terminal);
       await withCommits(terminal, database, options, async (reader) => {
-        const undo = { ...reader, terminal, command, database, range, options, steps };
+        const guard = options.acrossDrop ? undefined : reader.commits.guardOf(range);
+        const undo = { ...reader, terminal, command, database, range, options, steps, guard };
         const origin = await checkArchive(undo);
         const { copyTo } = options;
         if (copyTo === undefined) return readAndReverse(undo, origin);
@@ -126,7 +133,7 @@ function leaderOf({ options }: Undo): LeaderAccess {
 }
 
 function sessionOf(undo: Undo): UndoSession {
-  return new UndoSession(leaderOf(undo), undo.database);
+  return new UndoSession(leaderOf(undo), undo.database, undo.guard);
 }
 
 /** How an archive relates to the live cluster. */
@@ -139,7 +146,8 @@ interface Origin {
 /** @throws UsageError if the archive is that of an unrelated cluster */
 async function checkArchive(undo: Undo): Promise<Origin> {
   const { cluster } = undo.commits;
-  const { archive: own = cluster, isKnown } = (await sessionOf(undo).lineage()) ?? {};
+  const { archive: own = cluster, isKnown } =
+    (await new LeaderLog(leaderOf(undo), undo.database).lineage()) ?? {};
   if (areRelated(own, cluster)) return { isOwn: own === cluster, doubts: [] };
   const problem = `the archive belongs to another cluster (${cluster}) than the servers do (${own})`;
   if (isKnown) throw new UsageError(`${problem}: check --from, --cluster and --servers`);
@@ -166,6 +174,7 @@ function readAndReverse(undo: Undo, origin: Origin): Promise<void> {
   };
   const use = async (effect: RangeEffect): Promise<void> => {
     assert(history !== undefined, 'a range has a commit');
+    await undo.guard?.check(leaderOf(undo));
     progress.end();
     names.check(options.table, 'undo');
     const doubts = [...origin.doubts, ...checkTransactions(undo, effect)];
@@ -274,7 +283,8 @@ function warnAbout({ terminal }: Undo, { cause, check }: Doubt): void {
 }
 
 async function copy(undo: Undo, effect: RangeEffect, name: string): Promise<void> {
-  const { options, progress, queries, steps, terminal } = undo;
+  const { guard, options, progress, queries, steps, terminal } = undo;
+  await guard?.check(leaderOf(undo));
   progress.end();
   const [wanted = ''] = options.table ?? [];
   const id = textOfId(effect.first);

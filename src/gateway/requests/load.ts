@@ -1,9 +1,10 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError, WireError } from '../../base/errors.ts';
+import { isLimit, problemOfSetting } from '../../protocol/database-settings.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { loadCondition } from '../../protocol/load-condition.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
-import type { RequestOf } from '../../protocol/requests.ts';
+import type { LoadTemplate, RequestOf } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
 import { peekAt } from '../../replica/freed-pages.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -16,6 +17,7 @@ import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
+import { checkLimitsHold } from './check-limits.ts';
 import { newDigest } from './new-digest.ts';
 
 /**
@@ -28,8 +30,10 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
   if (!session.ready) yield* session.untilReady();
   const open = session.database(database);
   if (first === 1) {
+    const maxSize = inherited(session, open, check?.template).get('max-size');
+    if (maxSize !== undefined && isLimit('max-size', maxSize)) yield* checkLimitsHold(session);
     session.arriving?.release();
-    session.arriving = begin(session, open, pageCount, digest);
+    session.arriving = begin(session, open, pageCount, digest, maxSize !== undefined);
   }
   const { arriving } = session;
   if (arriving === undefined || first !== arriving.arrivedPages + 1) {
@@ -61,15 +65,18 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
   session.reply(response);
 }
 
+/** @param bringsLimit whether a new database gets a `max-size` in place of the cluster's default */
 function begin(
   session: Session,
   open: OpenDatabase,
   pageCount: number,
   digest: PagesDigest | undefined,
+  bringsLimit: boolean,
 ): NewContent {
   open.checkWrites();
   if (open.transaction.needsEnd) throw DqliteError.of('openTransaction');
-  const { database } = replicaOf(session, open);
+  const { database, written } = replicaOf(session, open);
+  if (bringsLimit && !written) database.maxPages = undefined;
   const { capacityOnDisk: capacity, head, store } = database;
   const { limits } = store;
   const refusal =
@@ -90,8 +97,7 @@ function* replace(
   const replica = replicaOf(session, open);
   const { database } = replica;
   const condition = check?.onlyNew;
-  const values =
-    check?.template === undefined ? undefined : inherited(session, open, check.template);
+  const values = inherited(session, open, check?.template);
   yield* open.executor.replaceContent(function* () {
     const isInTheWay =
       condition === loadCondition.empty
@@ -102,25 +108,42 @@ function* replace(
     const published = yield* publishContent(database, content.complete());
     if (isReplacement)
       session.login.audit('database replaced', { database: textOfName(open.name) });
-    for (const one of published) if (values) session.shared.machine.settings.inherit(one, values);
+    for (const one of published) session.shared.machine.settings.inherit(one, values);
     return published;
   });
   content.published();
 }
 
-/** Returns the settings that a copy of `template` gets. Only a manager chooses a copy's size limit. */
+/**
+ * Returns the settings that the database gets if this load creates it. Only a manager chooses its
+ * size limit.
+ */
 function inherited(
-  { identity, shared }: Session,
+  session: Session,
   { name }: OpenDatabase,
-  template: string,
+  template: LoadTemplate | undefined,
 ): Map<string, string> {
-  const { settings } = shared.machine;
-  checkDatabase(identity, template);
-  if (!settings.mayHaveSettings(template)) throw DqliteError.of('databaseNotFound');
-  const values = new Map(settings.ownValuesOf(template));
+  const values = new Map(template && valuesOf(session, template));
   values.delete('access');
-  if (!manages(identity, name)) values.delete('max-size');
+  if (!manages(session.identity, name)) values.delete('max-size');
   return values;
+}
+
+function valuesOf(
+  { identity, shared }: Session,
+  template: LoadTemplate,
+): Iterable<readonly [string, string]> {
+  if (template.settings !== undefined) {
+    return template.settings.map(({ name, value }) => {
+      const problem = problemOfSetting(name, value);
+      if (problem !== undefined) throw DqliteError.of('badSetting', problem);
+      return [name, value];
+    });
+  }
+  const { settings } = shared.machine;
+  checkDatabase(identity, template.name);
+  if (!settings.mayHaveSettings(template.name)) throw DqliteError.of('databaseNotFound');
+  return settings.ownValuesOf(template.name);
 }
 
 function replicaOf({ shared }: Session, { name }: OpenDatabase): Replica {

@@ -1,0 +1,111 @@
+import { askForSettings, type Settings } from '../admin/database-settings.ts';
+import { Databases } from '../admin/databases.ts';
+import { LeaderAccess } from '../admin/leader-access.ts';
+import type { Replaces } from '../admin/load.ts';
+import type { RestoredFile } from '../admin/offline/restoration.ts';
+import { errorTable, Failure, isExpected } from '../base/errors.ts';
+import { problemOfSetting } from '../protocol/database-settings.ts';
+import { withSqliteFile } from '../sqlite-file/sqlite-file.ts';
+import { DropGuard } from '../undo/drop-guard.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { signalOf } from '../wire/deadline.ts';
+import { importFile } from './commands/import.ts';
+import { ProgressBar } from './output/progress.ts';
+import { say, type Terminal } from './output/terminal.ts';
+import type { ServersOptions } from './shared-options.ts';
+
+/** The live database that receives a restored one. */
+export interface LiveTarget {
+  readonly name: string;
+  readonly replaces: Replaces;
+  /** Whether it must be the restored database itself, if it exists. */
+  readonly isGuarded: boolean;
+}
+
+/** Loads a restored database into the running cluster. If that creates it, it gets its settings. */
+export async function loadRestored(
+  terminal: Terminal,
+  file: RestoredFile,
+  { isGuarded, name, replaces }: LiveTarget,
+  options: ServersOptions,
+): Promise<void> {
+  const { dial, servers, timeout } = options;
+  const leader = new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
+  const check = isGuarded ? lifetimeCheck(terminal, file, name, leader) : undefined;
+  const exists = await (check?.() ?? new Databases(leader).exists(name));
+  const archived = Object.fromEntries(
+    [...file.settings].filter((row) => row[0] !== 'access' && !problemOfSetting(...row)),
+  );
+  const target = {
+    replaces: isGuarded && !exists ? 'nothing' : replaces,
+    template: exists ? undefined : archived,
+    onOpen: check,
+  } as const;
+  try {
+    // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.
+    await importFile(terminal, name, file.path, target, { ...options, skipCheck: true });
+  } catch (error) {
+    if (error instanceof ClientError && error.message === errorTable.databaseNotFound.message) {
+      throw new Failure(
+        `nothing was restored, because the leader is too old to create ${name} with its settings: upgrade it, or transfer leadership to another server`,
+      );
+    }
+    // If the name has passed on meanwhile, this says so.
+    if (!(error instanceof ClientError) || error.code === 'refused') await check?.();
+    throw error;
+  }
+  // The database has been restored by now, so a leader that cannot tell must not fail the command.
+  const own = await askForSettings(leader, name, undefined, 'own').catch(() => undefined);
+  if (own !== undefined) reportSettings(terminal, name, archived, own, !exists);
+  await warnOfDamage(terminal, name, file.path);
+}
+
+/** Returns a function that calls `DropGuard.check`, and shows its progress. */
+function lifetimeCheck(
+  terminal: Terminal,
+  { archive, position }: RestoredFile,
+  database: string,
+  leader: LeaderAccess,
+): () => Promise<boolean> {
+  const progress = new ProgressBar(terminal, 'looking for a later drop');
+  let readBytes = 0;
+  const onRead = (sizeBytes: number): void => {
+    readBytes += sizeBytes;
+    progress.show(readBytes, undefined);
+  };
+  const guard = new DropGuard({ archive, database, after: position, onRead });
+  return () => guard.check(leader).finally(() => progress.end());
+}
+
+function reportSettings(
+  terminal: Terminal,
+  name: string,
+  archived: Settings,
+  own: Settings,
+  isNew: boolean,
+): void {
+  const listed = (areInEffect: boolean): string =>
+    Object.entries(archived)
+      .filter(([setting, value]) => (own[setting] === value) === areInEffect)
+      .map((row) => row.join(' '))
+      .join(', ');
+  const [given, lacking] = [listed(true), listed(false)];
+  if (isNew && given !== '') say(terminal, `${name} has its archived settings: ${given}`);
+  if (lacking === '') return;
+  const reason = isNew ? 'only a manager can choose a size limit' : 'it keeps its current ones';
+  say(
+    terminal,
+    `warning: ${name} lacks these archived settings, because ${reason}: ${lacking}; \`dqlited database set\` applies them`,
+  );
+}
+
+async function warnOfDamage(terminal: Terminal, name: string, path: string): Promise<void> {
+  const options = { force: true, isQuick: false, name, signal: undefined };
+  await withSqliteFile(path, options, (file) => file.sound).catch((error: unknown) => {
+    if (!isExpected(error)) throw error;
+    say(
+      terminal,
+      `warning: ${name} matches the archive, but has not passed SQLite's integrity check: run "PRAGMA integrity_check" on it, and if it is corrupt, restore an earlier time`,
+    );
+  });
+}
