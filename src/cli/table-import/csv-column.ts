@@ -61,7 +61,7 @@ class Reading {
   separated: string | undefined;
   /** An example of a number that a double would round. */
   rounded: string | undefined;
-  readonly zeros = new TrailingZeros();
+  readonly zeros: TrailingZeros;
   /** An example of a number or currency amount that parses only with this mark. */
   hint: string | undefined;
   /** The number of cells that parse as numbers or currency amounts. */
@@ -69,6 +69,7 @@ class Reading {
 
   constructor(notation: Notation) {
     this.notation = notation;
+    this.zeros = new TrailingZeros(notation.mark);
     this.separator = notation.mark === '.' ? ',' : '.';
   }
 }
@@ -100,6 +101,8 @@ export class CsvColumn {
    */
   readonly #groupCounts = new Set<number>();
   readonly #isMarkNamed: boolean;
+  /** Set by --decimal, which says that cells such as 3.10 are numbers. */
+  readonly #hasDecimals: boolean;
   readonly #isTextual: boolean;
   readonly #nullText: string | undefined;
   readonly #converts: boolean;
@@ -116,6 +119,7 @@ export class CsvColumn {
     this.isNumeric = !this.#isTextual && kind !== 'blob' && kind !== 'any';
     this.#expectation = declared?.expectation ?? 'nothing';
     this.#isMarkNamed = namedMarkOf(options) !== undefined;
+    this.#hasDecimals = options.decimal !== undefined;
     this.#nullText = options.null;
     this.#isExact = isExact;
     this.#converts = options.convert !== false;
@@ -156,7 +160,7 @@ export class CsvColumn {
       const { notation, separator } = reading;
       if (number.isRounded) reading.rounded ??= cell;
       if (cell.includes(separator)) reading.separated ??= cell;
-      if (plainFractionIn(cell, notation.mark)) reading.zeros.add(cell);
+      reading.zeros.add(cell);
       if (other !== undefined) continue;
       if (cell.includes(notation.mark)) reading.fraction ??= cell;
       else if (lookalike.test(cell)) reading.lookalike ??= cell;
@@ -220,10 +224,8 @@ export class CsvColumn {
     if (mark === '.' && this.likelyThousands) {
       return `${shown(this.likelyThousands)} may be a fraction or have a thousands separator (see --decimal)`;
     }
-    const version = zeros.significant;
-    return (
-      version && `${shown(version)} may be a version or a code (a REAL column takes it as a number)`
-    );
+    const version = this.#hasDecimals ? undefined : zeros.significant;
+    return version && `${shown(version)} may be a version or a code (see --decimal)`;
   }
 
   /** Returns the warnings about the cells that have been read since the last call to `reset`. */
@@ -330,7 +332,7 @@ export class CsvColumn {
     const takesIntegers = isNumeric || type !== 'empty';
     const isProven = this.#isMarkNamed || this.proofOf(mark) !== undefined;
     const takesFractions = isProven && type === 'REAL';
-    const watchesZeros = isSample && !isNumeric;
+    const watchesZeros = isSample && !isNumeric && !this.#hasDecimals;
     // Beyond the sample, these marks are new evidence, which the whole file must be checked for.
     const unseen = marks.filter((one) => (one === mark ? !isProven : !reading.separated));
     const isNumberAtAll = (cell: string): boolean =>

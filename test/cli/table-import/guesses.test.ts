@@ -421,6 +421,29 @@ t.test('a header with unnamed columns is not skipped as a title', async (t) => {
   }
 });
 
+t.test('one cell that cannot be a version makes a column numeric', async (t) => {
+  for (const [cell, value] of [
+    ['0.00', 0],
+    ['2.05', 2.05],
+    ['52.520010', 52.52001],
+    ['0.125', 0.125],
+    [' 7.05 ', 7.05],
+    ['-3', -3],
+  ]) {
+    for (const mark of ['.', ',']) {
+      for (const count of [1, 20_000]) {
+        const cells = ['0.3', ...Array(count).fill('10.10'), cell];
+        const { rows, said } = await load(
+          `v\tw\n${cells.join('\tx\n')}\tx\n`.replaceAll('.', mark),
+        );
+        const values = [rows[0], rows[1], rows.at(-1)].map(([first]) => first);
+        t.strictSame(values, [0.3, 10.1, value], `${cell} with ${mark} after ${count} rows`);
+        t.match(said, 'v REAL');
+      }
+    }
+  }
+});
+
 t.test('a new column is TEXT if a number would change one of its values', async (t) => {
   const column = async (cells, options) => {
     const { error, rows, said } = await load(`v\tw\n${cells.join('\tx\n')}\tx\n`, options);
@@ -428,6 +451,7 @@ t.test('a new column is TEXT if a number would change one of its values', async 
   };
   for (const cells of [
     ['3.9', '3.10', '3.1'],
+    ['3.9', '3.10', '4.0', '4'],
     ['1,2', '5,10'],
     ['0.1', '12345678901234567.89'],
     ['10', '2.500'],
@@ -459,6 +483,9 @@ t.test('a new column is TEXT if a number would change one of its values', async 
       ['331,893,745', '83,240,525'],
       [331893745n, 83240525n],
     ],
+    [['3.9', '3.10'], [3.9, 3.1], { decimal: '.' }],
+    [['3,9', '3,10'], [3.9, 3.1], { decimal: ',' }],
+    [['3.9', '3.10'], ['3.9', '3.10'], { thousands: ',' }],
     [['10', '2.500'], [10n, 2500n], { thousands: '.' }],
     [['10', '2.500'], [10, 2.5], { decimal: '.' }],
     [['101,102,103'], [101102103n], { thousands: ',' }],
