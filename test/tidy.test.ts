@@ -72,8 +72,8 @@ const imports = {
     'frontends/relay protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
     'protocol runtime/native gateway/ports runtime/process observe frontends/dqlite',
-  'sqlite-file': 'protocol sql sql-extensions admin formats sql-threads wire',
   'observe/explain': 'protocol runtime/native sql sql-threads',
+  'sqlite-file': 'observe/explain protocol sql sql-extensions admin formats sql-threads wire',
   'sqlite-bridge': 'protocol runtime/native admin wire wire/queries',
   undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process wire wire/queries',
   follow: 'protocol vfs client wire admin/offline runtime/native runtime/process',

@@ -32,7 +32,7 @@ export interface ServerSettings {
   readonly httpOnMainPort?: boolean;
   /**
    * Whether dqlite drivers may write a string as an unknown "identifier"; on by default.
-   * Turn this off on all servers to make a misspelled column name in double quotes an error for every client. Views and triggers that rely on such strings then fail, unless you set `double-quoted-strings on` for their database.
+   * Turn this off on all servers to make a misspelled column name in double quotes an error for every client. Views and triggers that were created with such strings then fail, unless you set `double-quoted-strings on` for their database.
    * Default: `true`
    */
   readonly doubleQuotedStrings?: boolean;

@@ -20,7 +20,7 @@ import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 import { schemaFingerprintOf } from './schema-fingerprint.ts';
 import type { StartedSql } from './start-sql.ts';
-import { StoredStringsFinder } from './stored-strings.ts';
+import { StoredStringsCheck } from './stored-strings.ts';
 
 /** The modules that the gateway needs to execute requests. */
 interface GatewayModules {
@@ -42,10 +42,11 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
   const { cluster, entry, limits, replication, resources, slowStatements, sql } = modules;
   const { access, identity } = resources;
   access.enforce(replication.machine.settings);
+  new StoredStringsCheck(deps, replication.machine).start();
   const gateway: Gateway = new Gateway({
     handlers: featureHandlers(modules, () => gateway),
     leases: replication.pageServer,
-    storedStrings: new StoredStringsFinder(deps, replication.machine),
+    driversQuoteStrings: config.doubleQuotedStrings,
     schemaFingerprintOf,
     observe: modules.statistics.observe,
     machine: replication.machine,

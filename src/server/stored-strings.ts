@@ -1,6 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Term } from '../base/ids.ts';
-import type { StoredStrings } from '../gateway/ports/stored-strings.ts';
 import type { SchemaObject } from '../observe/explain/schema.ts';
 import {
   isResolvedOnUse,
@@ -17,28 +16,23 @@ import { storedSchemaOf } from './stored-schema.ts';
 const setting = 'double-quoted-strings';
 /** A long migration spends at most this share of its time on rereading the schema. */
 const maxRereadShare = 0.02;
-
-/** What is known about a database, as of its first use under the present leader. */
-interface Examination {
-  pending: Promise<void> | undefined;
-  needsStrings: boolean;
-  schemaCookie: number;
-}
+/** Up to this many databases, it costs little if every new leader reads their schemas. */
+const maxRereadDatabases = 100;
 
 /**
- * Turns `double-quoted-strings` on for a database whose views or triggers need it, if it was
- * imported, or stored before that setting existed.
+ * Turns `double-quoted-strings` on for the databases that were stored before that setting existed, if
+ * their views or triggers need it. A new leader checks them in the background.
  *
- * The latter must happen only once, or a later typo in a view would relax the rule. A mark in the
- * settings records that every older database has been examined. It is written as soon as any view or
- * trigger contains a double quote, so other clusters never read the databases that nobody opens.
+ * This must happen only once, or a later typo in a view would relax the rule. A mark in the settings
+ * records it. The mark is written as soon as any view or trigger contains a double quote, so that a
+ * small cluster without such views needs no settings database.
  */
-export class StoredStringsFinder implements StoredStrings {
+export class StoredStringsCheck {
   readonly #deps: DaemonDependencies;
   readonly #machine: SqlStateMachine;
-  #examined = new WeakMap<Database, Examination>();
-  #term: Term | undefined;
-  #isMarking = false;
+  /** The check of the present or last leadership. */
+  #checked = Promise.resolve();
+  readonly #schemaCookies = new WeakMap<Database, number>();
   readonly #changed = new Set<Database>();
   #rereadMs = 0;
   /** The last answer, because the databases of tenants have the same schema. */
@@ -47,47 +41,44 @@ export class StoredStringsFinder implements StoredStrings {
   constructor(deps: DaemonDependencies, machine: SqlStateMachine) {
     this.#deps = deps;
     this.#machine = machine;
+  }
+
+  start(): void {
+    const machine = this.#machine;
+    const leadershipReady = (): void => {
+      const term = this.#termToCheck();
+      if (term !== undefined) this.#checked = this.#checkAll(term);
+    };
+    machine.listen({ leadershipReady });
     machine.commits.subscribe({ committed: ({ database }) => this.#noteCommit(database) });
+    leadershipReady();
   }
 
-  allowsByDefault(name: string): boolean | undefined {
-    if (!this.#deps.config.doubleQuotedStrings) return false;
-    if (this.#machine.settings.hasExaminedStrings) return undefined;
-    const database = this.#machine.replicas.get(name)?.database;
-    return (database && this.#examined.get(database)?.needsStrings) || undefined;
+  /** Returns the term in which this server leads, unless the mark exists. */
+  #termToCheck(): Term | undefined {
+    const { leadingTerm, settings } = this.#machine;
+    return leadingTerm === undefined || settings.hasExaminedStrings ? undefined : leadingTerm;
   }
 
-  examine(name: string): Promise<void> | undefined {
-    const { leadingTerm, replicas, restoring, settings } = this.#machine;
-    const database = replicas.get(name)?.database;
-    if (database === undefined || restoring || settings.hasExaminedStrings) return undefined;
-    if (leadingTerm !== this.#term) this.#examined = new WeakMap();
-    this.#term = leadingTerm;
-    const known = this.#examined.get(database);
-    if (known !== undefined) return known.pending;
-    const { schemaCookie } = database;
-    const examination: Examination = { pending: undefined, needsStrings: false, schemaCookie };
-    this.#examined.set(database, examination);
-    const objects = objectsIfQuoted(database);
-    if (objects === undefined) return undefined;
-    examination.pending = this.#turnOnIfNeeded(database, objects).then((needsStrings) => {
-      Object.assign(examination, { needsStrings, pending: undefined });
-      void this.#markWhenExamined();
-    });
-    return examination.pending;
-  }
-
-  examineImport(name: string): Promise<void> | undefined {
-    const database = this.#machine.replicas.get(name)?.database;
-    const objects = database && objectsIfQuoted(database);
-    return database && objects && this.#turnOnIfNeeded(database, objects).then(() => {});
+  async #checkAll(term: Term): Promise<void> {
+    const databases = Array.from(this.#machine.visibleReplicas().values(), (one) => one.database);
+    let needsMark = databases.length > maxRereadDatabases;
+    for (const database of databases) {
+      await nextTurn();
+      if (this.#termToCheck() !== term) return;
+      const objects = objectsIfQuoted(database);
+      if (objects === undefined) continue;
+      needsMark = true;
+      const neededBy = await this.#usersOfStrings(objects);
+      if (neededBy.length > 0) await this.#write(term, () => this.#turnOn(database, neededBy));
+    }
+    if (needsMark) await this.#mark(term);
   }
 
   #noteCommit(database: Database): void {
-    const examination = this.#examined.get(database);
-    if (examination === undefined || examination.schemaCookie === database.schemaCookie) return;
-    examination.schemaCookie = database.schemaCookie;
-    if (!this.#mayWrite() || this.#machine.settings.hasExaminedStrings) return;
+    if (this.#termToCheck() === undefined) return;
+    if (this.#schemaCookies.get(database) === database.schemaCookie) return;
+    this.#schemaCookies.set(database, database.schemaCookie);
     if (this.#changed.size === 0)
       setTimeout(() => this.#markIfQuoted(), this.#rereadMs / maxRereadShare).unref();
     this.#changed.add(database);
@@ -96,63 +87,45 @@ export class StoredStringsFinder implements StoredStrings {
   #markIfQuoted(): void {
     const changed = [...this.#changed];
     this.#changed.clear();
+    const term = this.#termToCheck();
+    if (term === undefined) return;
     const startedAt = performance.now();
-    const isQuoted = this.#mayWrite() && changed.some((one) => objectsIfQuoted(one) !== undefined);
+    const isQuoted = changed.some((one) => objectsIfQuoted(one) !== undefined);
     this.#rereadMs = performance.now() - startedAt;
-    if (isQuoted) void this.#markWhenExamined();
+    if (isQuoted) void this.#checked.then(() => this.#mark(term));
   }
 
-  async #markWhenExamined(): Promise<void> {
-    const { leadingTerm, settings } = this.#machine;
-    if (this.#isMarking) return;
-    this.#isMarking = true;
-    const mayContinue = (): boolean =>
-      this.#mayWrite() && this.#machine.leadingTerm === leadingTerm;
-    for (const name of [...this.#machine.visibleReplicas().keys()]) {
-      if (!mayContinue()) break;
-      await (this.examine(name) ?? nextTurn());
-      // The leader may have been unable to write when it examined the database.
-      if (this.allowsByDefault(name) === true) this.#turnOn(name);
-    }
-    if (mayContinue()) settings.markStringsExamined();
-    this.#isMarking = false;
+  #mark(term: Term): Promise<void> {
+    return this.#write(term, () => this.#machine.settings.markStringsExamined());
   }
 
-  /** Returns true if the database needs the setting. A leader also stores it, and awaits the commit. */
-  async #turnOnIfNeeded(database: Database, objects: readonly SchemaObject[]): Promise<boolean> {
-    const { name } = database;
-    const neededBy = await this.#usersOfStrings(objects);
-    if (neededBy.length === 0 || database.closed || !this.#isUnset(name)) return false;
-    if (!this.#turnOn(name)) return true;
+  #turnOn({ closed, name }: Database, neededBy: readonly string[]): void {
+    const { settings } = this.#machine;
+    // An operator may have chosen one rule for all clients.
+    if (!this.#deps.config.doubleQuotedStrings || settings.of(name).quotedStrings !== 'auto')
+      return;
+    if (closed || !settings.mayHaveSettings(name)) return;
+    settings.set(name, setting, 'on');
     this.#deps.logger.warn(
       { database: textOfName(name), neededBy },
       `turned ${setting} on, because views or triggers need it, so a misspelled "name" is still read as text: recreate them as .dump prints them, and set it to auto`,
     );
-    const replica = this.#machine.replicas.get(settingsDatabase);
-    if (replica === undefined || replica.database.speculativeCount === 0) return true;
-    await new Promise<void>((resume) =>
-      replica.whenCommitted(replica.database.headVersion, { resume, fail: () => resume() }),
-    );
-    return true;
   }
 
-  #turnOn(name: string): boolean {
-    const { settings } = this.#machine;
-    const isPossible = this.#mayWrite() && settings.mayHaveSettings(name) && this.#isUnset(name);
-    if (isPossible) settings.set(name, setting, 'on');
-    return isPossible;
-  }
-
-  /** Returns true unless an operator has chosen one rule for all clients. */
-  #isUnset(name: string): boolean {
-    const { quotedStrings } = this.#machine.settings.of(name);
-    return this.#deps.config.doubleQuotedStrings && quotedStrings === 'auto';
-  }
-
-  #mayWrite(): boolean {
-    const { leadingTerm, refusesWrites, settings, transferring } = this.#machine;
-    if (leadingTerm === undefined || refusesWrites || transferring) return false;
-    return settings.isReserved(settingsDatabase);
+  /** Calls `change` once this server accepts writes, unless it has stopped leading in `term`. */
+  async #write(term: Term, change: () => void): Promise<void> {
+    const machine = this.#machine;
+    while (machine.leadingTerm === term && (machine.refusesWrites || machine.transferring)) {
+      await new Promise<void>((resolve) => {
+        const stopListening = machine.listen({
+          transition: () => {
+            stopListening();
+            resolve();
+          },
+        });
+      });
+    }
+    if (machine.leadingTerm === term && machine.settings.isReserved(settingsDatabase)) change();
   }
 
   /** Returns the names of the views and triggers that have double-quoted strings. */

@@ -80,7 +80,7 @@ export const settings = {
     group: 'server',
     shares: 'value',
     doc: 'Whether dqlite drivers may write a string as an unknown "identifier"; on by default',
-    note: 'Turn this off on all servers to make a misspelled column name in double quotes an error for every client. Views and triggers that rely on such strings then fail, unless you set `double-quoted-strings on` for their database.',
+    note: 'Turn this off on all servers to make a misspelled column name in double quotes an error for every client. Views and triggers that were created with such strings then fail, unless you set `double-quoted-strings on` for their database.',
   }),
   extendedErrorCodes: setting({
     kind: flag,

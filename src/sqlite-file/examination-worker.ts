@@ -35,6 +35,7 @@ async function examine(): Promise<void> {
   let given: OverlayFile | undefined;
   try {
     const examined = new ExaminedFile(sqlite, path, name, true);
+    await examined.requote();
     const { conversions, image, isDump } = examined;
     const missing = await missingOnServer(examined.missing);
     // A dump has already been used in a cluster without these features.

@@ -4,6 +4,7 @@ import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../base/errors.ts';
 import { labelOf } from '../base/missing-sql.ts';
 import { quotedName } from '../base/sql-names.ts';
+import { isResolvedOnUse, singleQuoted } from '../observe/explain/single-quoted.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { looksLikeDump } from '../protocol/library-version.ts';
 import {
@@ -11,6 +12,7 @@ import {
   addedTableFunctionNames,
 } from '../sql-extensions/functions/added-functions.ts';
 import { withAddedFunctions } from './added-functions.ts';
+import { replaceDefinitions, schemaObjectsIn } from './definitions.ts';
 import { computedColumns, type DependentIndex, dependentIndexes, isAbout } from './index-needs.ts';
 import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { type MissingFeature, MissingFeatures } from './missing-features.ts';
@@ -44,7 +46,7 @@ export class DamagedFile extends Failure {
 
 /** A user-supplied file, opened with SQLite. `name` is its path as the user typed it. */
 export class ExaminedFile {
-  /** Notes for the user about the changes that were needed to make a libSQL file usable. */
+  /** Notes for the user about the changes that were needed to make the file usable. */
   readonly conversions: string[] = [];
   /** Whether the file comes straight from a cluster, judging by its header. */
   readonly isDump: boolean;
@@ -92,6 +94,19 @@ export class ExaminedFile {
       this.conversions.push(...convertVectorIndexes(this.#database));
       this.#database.exec('PRAGMA wal_checkpoint');
     });
+  }
+
+  /**
+   * Gives the double-quoted strings of views and triggers single quotes, so that they work on
+   * connections that allow no such strings. Those of tables and indexes work there anyway.
+   */
+  async requote(): Promise<void> {
+    const objects = this.#translatingErrors(() => schemaObjectsIn(this.#database));
+    const replacements = await singleQuoted(objects, isResolvedOnUse);
+    const changed = this.#translatingErrors(() => replaceDefinitions(this.#database, replacements));
+    this.conversions.push(
+      ...changed.map((one) => `the double-quoted strings of the ${one} now have single quotes`),
+    );
   }
 
   get indexes(): readonly DependentIndex[] {

@@ -1,6 +1,5 @@
 import { type Command, Option } from 'commander';
 import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
-import { askForSettings } from '../../admin/database-settings.ts';
 import { isExistsError } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { type LoadedFile, type LoadTarget, loadFile } from '../../admin/load.ts';
@@ -161,11 +160,6 @@ export async function importFile(
       });
     const replacing = hasReplaced ? ', replacing its previous contents' : '';
     say(terminal, `loaded ${bytes} bytes into ${database}${replacing}`);
-    if (!(await hasQuotedStrings(leader, database))) return;
-    say(
-      terminal,
-      `${database} has double-quoted-strings on, so a misspelled "name" is read as text: recreate any views and triggers that need it as .dump prints them, and set it to auto`,
-    );
   };
   if (skipCheck) return upload(await uncheckedFile(path));
   const askServer = () => askForSqlFeatures(leader, database);
@@ -173,10 +167,4 @@ export async function importFile(
     await upload(file);
     for (const warning of file.warnings(database)) say(terminal, warning);
   });
-}
-
-/** Returns true if a database has `double-quoted-strings on`. A failure only costs the message. */
-async function hasQuotedStrings(leader: LeaderAccess, database: string): Promise<boolean> {
-  const own = await askForSettings(leader, database, undefined, 'own').catch(() => undefined);
-  return own?.['double-quoted-strings'] === 'on';
 }

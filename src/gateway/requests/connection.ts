@@ -8,7 +8,6 @@ import type { Session } from '../sessions/session.ts';
 import type { SessionLogin } from '../sessions/session-login.ts';
 import { ReportedState } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
-import { resultOf } from '../waiting/waits.ts';
 
 /**
  * The timeout advertised to clients in WELCOME. Like C servers, this server does not enforce it.
@@ -74,8 +73,6 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   if (!follows && !session.ready) yield* session.untilReady();
   const format = formatOf(flags, session.replies.isPythonDriver);
   session.openDatabase(filename, { follows, format }, (flags & openFlag.administers) !== 0n);
-  const examined = session.shared.storedStrings?.examine(filename);
-  if (examined !== undefined) yield* resultOf(session.task, examined);
   const isDescribed = format === 'described';
   const reportsState = isDescribed && (flags & openFlag.toldState) !== 0n;
   session.replies.toldState = reportsState ? new ReportedState() : undefined;

@@ -59,9 +59,6 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
     if (!continues) session.arriving = undefined;
   }
   if (!open.conditions.mayRespond) yield* open.conditions.untilMet();
-  const examined = continues ? undefined : session.shared.storedStrings?.examineImport(open.name);
-  if (examined !== undefined)
-    yield* session.task.pause((task) => waitForPromise(examined, task), 'leadershipLost');
   session.reply(response);
 }
 

@@ -19,8 +19,6 @@ import { checkLimitsHold } from './check-limits.ts';
 /** Responds with a database's settings, reflecting every change acknowledged before the request. */
 export function* settings(session: Session, { filename, format }: RequestOf<'settings'>): Steps {
   if (format > settingsFormats.own) throw DqliteError.of('badFormatVersion');
-  const examined = session.shared.storedStrings?.examine(filename);
-  if (examined !== undefined) yield* resultOf(session.task, examined);
   yield* untilProvenLeader(session);
   const owner = ownerOf(session, filename, format);
   const { settings } = session.shared.machine;

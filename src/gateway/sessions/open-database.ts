@@ -15,7 +15,6 @@ import { Executor } from '../execution/executor.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
-import type { StoredStrings } from '../ports/stored-strings.ts';
 import { ResponseConditions } from '../reads/response-conditions.ts';
 import { RunningTime } from '../statements/running-time.ts';
 import type { StatementObserver } from '../statements/statement-observer.ts';
@@ -68,7 +67,7 @@ export class OpenDatabase {
   /** True if the next request must be authorized even for a client with all permissions. */
   isRestricted = false;
   readonly #machine: SqlStateMachine;
-  readonly #storedStrings: StoredStrings | undefined;
+  readonly #driversQuoteStrings: boolean;
   readonly #term: Term | undefined;
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
@@ -200,7 +199,7 @@ export class OpenDatabase {
     this.use = common.use;
     this.follows = follows;
     this.#machine = machine;
-    this.#storedStrings = shared.storedStrings;
+    this.#driversQuoteStrings = shared.driversQuoteStrings;
     this.#term = machine.leadingTerm;
     this.replica = replica;
     this.#common = common;
@@ -281,12 +280,12 @@ export class OpenDatabase {
   /** Applies the `double-quoted-strings` setting. A transaction keeps the rule that it began with. */
   chooseQuotingRule({ quotedStrings } = this.#machine.settings.of(this.name)): void {
     if (this.transaction.isOpen) return;
-    const { connection, format, name } = this;
+    const { connection, format } = this;
     // Programs such as LXD rely on C dqlite's rule. Their drivers ask for none of our row formats.
     const isDqliteDriver = format === 'declared' || format === 'nullable';
     connection.allowsQuotedStrings =
       quotedStrings === 'auto'
-        ? (this.#storedStrings?.allowsByDefault(name) ?? isDqliteDriver)
+        ? isDqliteDriver && this.#driversQuoteStrings
         : quotedStrings === 'on';
   }
 

@@ -13,7 +13,6 @@ import type { Grant } from '../ports/grant.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import { type DatabaseUse, RequestTimes } from '../ports/request-times.ts';
 import type { SlowStatement } from '../ports/slow-statement.ts';
-import type { StoredStrings } from '../ports/stored-strings.ts';
 import type { WriteLeases } from '../ports/write-leases.ts';
 import { FollowerProof } from '../reads/follower-proof.ts';
 import { FollowerReads } from '../reads/follower-reads.ts';
@@ -42,7 +41,8 @@ export interface SharedDependencies {
   /** If undefined, every statement runs to completion on the main thread. */
   readonly sqlThreads?: SqlThreads | undefined;
   readonly leases?: WriteLeases;
-  readonly storedStrings?: StoredStrings;
+  /** False if not even dqlite drivers may use double-quoted strings by default. */
+  readonly driversQuoteStrings?: boolean;
   readonly schemaFingerprintOf?: (database: Replica['database']) => string;
   /** Called when a session opens a database. */
   readonly observe?: (replica: Replica, connection: Connection) => StatementObserver | undefined;
@@ -106,7 +106,7 @@ export class Shared {
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads | undefined;
   readonly leases: WriteLeases | undefined;
-  readonly storedStrings: StoredStrings | undefined;
+  readonly driversQuoteStrings: boolean;
   readonly schemaFingerprintOf: ((database: Replica['database']) => string) | undefined;
   readonly observe: SharedDependencies['observe'];
   readonly onSlowStatement: SharedDependencies['onSlowStatement'];
@@ -147,7 +147,7 @@ export class Shared {
     this.memoryQueue = new MemoryQueue(clock);
     this.sqlThreads = deps.sqlThreads;
     this.leases = deps.leases;
-    this.storedStrings = deps.storedStrings;
+    this.driversQuoteStrings = deps.driversQuoteStrings ?? true;
     this.schemaFingerprintOf = deps.schemaFingerprintOf;
     this.observe = deps.observe;
     this.onSlowStatement = deps.onSlowStatement;

@@ -78,6 +78,6 @@ function requoted(job: RequoteJob): Requoted[] {
 }
 
 const job: ExplainJob | RequoteJob = workerData;
-// Sessions may be waiting for a requoted schema, whereas a plan is never urgent.
+// A dump or an import waits for a requoted schema, whereas a plan is never urgent.
 if ('sql' in job) system.setThreadPriority(statementPriority);
 parentPort?.postMessage('sql' in job ? outcomeOf(job) : requoted(job));

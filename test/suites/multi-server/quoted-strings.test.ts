@@ -32,6 +32,13 @@ const withView = `${checked}
 const withTrigger = `${checked}
   CREATE TABLE log (what);
   CREATE TRIGGER logs AFTER DELETE ON tasks BEGIN INSERT INTO log VALUES ("it's gone"); END;`;
+/** A view of a virtual table, with a trigger, beside a view that does not compile. */
+const tangled = `
+  CREATE VIEW broken AS SELECT "a" FROM gone;
+  CREATE VIRTUAL TABLE notes USING fts5(body);
+  CREATE VIEW notes_in AS SELECT "body", "état" AS state FROM notes;
+  CREATE TRIGGER adds INSTEAD OF INSERT ON notes_in WHEN "new"."body" <> ""
+    BEGIN INSERT INTO notes ("body") VALUES (new."body" || "!"); END`;
 const wellQuoted = `${users}; CREATE VIEW "emails" AS SELECT "email" FROM "users"`;
 
 const cluster = await TestCluster.of(t, 3);
@@ -161,35 +168,70 @@ t.test('a pragma overrides the rule for its connection, on every thread', async 
   }
 });
 
-t.test('--no-double-quoted-strings applies to every driver, and to imported views', async (t) => {
+t.test('--no-double-quoted-strings applies to every driver, and imported views work', async (t) => {
   const strict = await daemonFor(t, ['--no-double-quoted-strings']);
   await csv(strict, 'app', users);
   t.match(await (await driver(t, strict, 'app'))(request.querySql(typo)), unknown);
   await run(strict, 'import', 'old', fileWith(await temporaryDirectory(t), 'old', withView));
-  t.match(await csv(strict, 'old', 'SELECT * FROM todo'), /no such column.*set old double-quoted/);
+  t.equal(await csv(strict, 'old', 'SELECT * FROM todo'), 'id\n1\n');
 });
 
-t.test('an import turns the setting on only if a view or trigger needs it', async (t) => {
+t.test('an import gives the strings of views and triggers single quotes', async (t) => {
   const directory = await temporaryDirectory(t);
-  for (const [name, sql, expected] of [
-    ['view', withView, 'on'],
-    ['trigger', withTrigger, 'on'],
-    ['checked', checked, 'auto'],
-    ['quoted', wellQuoted, 'auto'],
+  const ways = {
+    command: async (name, path) => (await run(follower, 'import', name, path)).err,
+    upload: async (name, path) => {
+      const url = `http://${follower.address}/v1/namespaces/${name}/file`;
+      return (await fetch(url, { method: 'PUT', body: readFileSync(path) })).text();
+    },
+  };
+  for (const [kind, schema, rewritten, sql, rows] of [
+    ['view', withView, ['view todo'], 'SELECT * FROM todo', 'id\n1\n'],
+    ['trigger', withTrigger, ['trigger logs'], 'DELETE FROM tasks; SELECT * FROM log', 'gone\n'],
+    ['checked', checked, [], 'SELECT label FROM tasks', 'label\ntask 1\ntask 2\n'],
+    ['quoted', wellQuoted, [], 'SELECT * FROM emails', 'email\na\n'],
+    [
+      'small-pages',
+      `PRAGMA page_size = 1024; PRAGMA journal_mode = WAL; ${withView}`,
+      ['view todo'],
+      'SELECT * FROM todo',
+      'id\n1\n',
+    ],
+    [
+      'tangled',
+      tangled,
+      ['view notes_in', 'trigger adds'],
+      "INSERT INTO notes_in VALUES ('x', 'y'); SELECT * FROM notes_in",
+      'x!,état\n',
+    ],
   ]) {
-    const { code, err } = await run(follower, 'import', name, fileWith(directory, name, sql));
-    t.equal(code, 0);
-    t.equal(/has double-quoted-strings on, so/.test(err), expected === 'on', name);
-    t.equal(await settingOf(leader, name), expected, name);
+    const path = fileWith(directory, kind, schema);
+    const before = readFileSync(path);
+    for (const [way, load] of Object.entries(ways)) {
+      const name = `${way}-${kind}`;
+      const notes = (await load(name, path)).match(/(?<=strings of the ).*?(?= now have)/g);
+      t.strictSame(notes ?? [], rewritten, name);
+      t.ok((await csv(follower, name, sql)).endsWith(rows), name);
+      t.match(await csv(follower, name, 'SELECT "emial"'), unknown, name);
+      t.equal(await csv(leader, name, 'PRAGMA integrity_check'), 'integrity_check\nok\n');
+      t.equal(await settingOf(leader, name), 'auto', name);
+    }
+    t.ok(before.equals(readFileSync(path)), 'the file is unchanged');
   }
-  await set(leader, 'view', 'auto');
-  await run(leader, 'import', 'view', join(directory, 'view.db'), '--yes');
-  t.equal(await settingOf(leader, 'view'), 'on', 'another import turns it on again');
+});
+
+t.test('a copy and an unchecked import keep their views, and relax nothing', async (t) => {
+  const path = fileWith(await temporaryDirectory(t), 'view', withView);
+  await run(leader, 'import', 'view', path, '--skip-check');
+  await run(leader, 'database', 'copy', 'view', 'strict-copy');
+  for (const name of ['view', 'strict-copy'])
+    t.match(await csv(leader, name, 'SELECT * FROM todo'), `set ${name} double-quoted-strings on`);
+  await set(leader, 'view', 'on');
   await run(leader, 'database', 'copy', 'view', 'copy');
   t.equal(await csv(follower, 'copy', 'SELECT * FROM todo'), 'id\n1\n');
 });
 
-t.test('a damaged schema does not end the server that examines it', async (t) => {
+t.test('a damaged schema does not end the server that checks it', async (t) => {
   const server = await daemonFor(t);
   const path = fileWith(await temporaryDirectory(t), 'damaged', withView);
   const sound = readFileSync(path);
@@ -213,14 +255,19 @@ t.test('tables and indexes with such strings can be vacuumed and altered', async
     'ALTER TABLE jobs ALTER COLUMN more TO more TEXT',
     'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
   ]) {
-    t.match(await run(leader, 'sql', 'checked', sql), { code: 0 }, sql);
+    t.match(await run(leader, 'sql', 'command-checked', sql), { code: 0 }, sql);
   }
-  t.match(await csv(leader, 'checked', 'VACUUM; CREATE INDEX i ON jobs ("emial")'), unknown);
+  t.match(
+    await csv(leader, 'command-checked', 'VACUUM; CREATE INDEX i ON jobs ("emial")'),
+    unknown,
+  );
 });
 
 t.test('a dump reloads into a database that allows no such strings', async (t) => {
   const directory = await temporaryDirectory(t);
   await run(leader, 'import', 'tables', fileWith(directory, 'tables', checked));
+  await run(leader, 'import', 'trigger', fileWith(directory, 'old', withTrigger), '--skip-check');
+  await set(leader, 'trigger', 'on');
   const dumps = {
     shell: async (name) => (await run(leader, 'sql', name, '.dump')).out,
     http: async (name) => (await fetch(`http://${follower.address}/${name}/dump`)).text(),
@@ -252,35 +299,32 @@ t.test('a typo in a new view never turns the setting on', async (t) => {
   t.equal(await settingOf(node, 'app'), 'auto');
 });
 
-t.test('an upgrade turns the setting on once, and no view fails meanwhile', async (t) => {
+t.test('a leader turns the setting on once for the data of 0.7.0', async (t) => {
   const old = await TestCluster.empty(t);
   old.command = builtRelease(releases().find(({ version }) => version === '0.7.0').commit);
-  await old.populate(3);
-  const first = await old.leader();
-  const schemas = { view: withView, unused: withTrigger, checked, quoted: wellQuoted };
-  for (const [name, sql] of Object.entries(schemas)) await csv(first, name, sql);
+  const node = await old.add();
+  const schemas = { checked, quoted: wellQuoted, view: withView, trigger: withTrigger };
+  for (const [name, sql] of Object.entries(schemas)) await csv(node, name, sql);
   old.command = undefined;
-  const restart = async (node) => {
+  const restart = async () => {
     await node.process.stop();
     await old.start(node);
-    await old.untilApplied();
   };
-  for (const node of [...old.nodes.filter((one) => one !== first), first]) {
-    await restart(node);
-    for (const one of old.nodes) t.equal(await csv(one, 'view', 'SELECT * FROM todo'), 'id\n1\n');
-  }
-  const second = await old.leader();
+  await restart();
   await until(
-    () => /"unused".*"logs".*turned double-quoted-strings on/.test(second.process.log()),
-    () => 'the log names the trigger of a database that nobody has opened',
+    () => node.process.log().match(/turned double-quoted-strings on/g)?.length === 2,
+    () => 'the leader has checked the databases, which nobody has opened',
   );
-  const expected = { view: 'on', unused: 'on', checked: 'auto', quoted: 'auto' };
+  t.match(node.process.log(), /"trigger".*"logs"/);
+  await old.untilApplied();
+  const expected = { view: 'on', trigger: 'on', checked: 'auto', quoted: 'auto' };
   for (const [name, value] of Object.entries(expected))
-    t.equal(await settingOf(second, name), value, name);
-  t.match(await csv(second, 'quoted', typo), unknown);
+    t.equal(await settingOf(node, name), value, name);
+  t.equal(await csv(node, 'view', 'SELECT * FROM todo'), 'id\n1\n');
+  t.match(await csv(node, 'quoted', typo), unknown);
 
-  await set(second, 'view', 'default');
-  await restart(second);
-  t.match(await csv(second, 'view', 'SELECT * FROM todo'), /no such column/);
-  t.equal(await settingOf(second, 'view'), 'auto');
+  await set(node, 'view', 'default');
+  await restart();
+  t.match(await csv(node, 'view', 'SELECT * FROM todo'), /no such column/);
+  t.equal(await settingOf(node, 'view'), 'auto');
 });
