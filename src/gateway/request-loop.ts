@@ -83,6 +83,7 @@ export class RequestLoop {
       client: this.#output.client,
       user: identity.name,
       database: open && textOfName(open.name),
+      ...(open?.isOutdated && { isOutdated: true }),
       doing,
       work: `${doing}-${doing === 'transaction' ? this.#transactionNumber : this.#requestNumber}`,
       forMs: statement?.forMs ?? (isOpen ? idleMs : undefined),

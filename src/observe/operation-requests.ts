@@ -10,13 +10,22 @@ import {
 } from '../protocol/statement-statistics.ts';
 import { areValidHosts } from '../security/certificates/holder.ts';
 import type { InvitationMade, InvitationRequest } from '../security/certificates/invitations.ts';
-import { type OperationRequest, Refusal } from './operation-row.ts';
+import { type OperationRequest, Refusal, type Visibility } from './operation-row.ts';
 
 const defaultLimit = 100;
 
 /** Returns true if the user may write to the database. */
 export function mayWrite(identity: Identity, database: string): boolean {
   return readerOf(identity, nameOfText(database)) === undefined;
+}
+
+/** Returns the items of a list that the user may see. */
+export async function serveVisible(
+  list: () => Promise<readonly Parameters<Visibility>[0][]>,
+  { visibility }: OperationRequest,
+): Promise<object> {
+  const isVisible = await visibility();
+  return (await list()).filter(isVisible);
 }
 
 /** Resets the statement statistics of the requested databases that the user may write to. */

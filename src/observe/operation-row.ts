@@ -1,5 +1,6 @@
 import { Failure } from '../base/errors.ts';
 import type { Identity } from '../gateway/ports/access.ts';
+import type { Dated } from '../gateway/ports/session-status.ts';
 
 /** A row of `operationTable`. The HTTP front end's `Route` explains the first five fields. */
 export interface OperationRow<Given extends unknown[] = unknown[], Result = unknown> {
@@ -35,7 +36,12 @@ export interface OperationRequest {
   readonly names: { readonly [name: string]: string | undefined };
   readonly query: URLSearchParams;
   shortText(): Promise<string>;
+  /** Returns the filter for everything in the result that concerns a database. */
+  visibility(): Promise<Visibility>;
 }
+
+/** Returns true if the user may see a piece of information about a database. */
+export type Visibility = (item: Dated & { readonly database?: string | undefined }) => boolean;
 
 /** Declares an operation's types. An operation with arguments must have `encode` and `serve`. */
 export function operation<Result extends object | string, Given extends unknown[] = []>(

@@ -1,4 +1,3 @@
-import { type Identity, sees } from '../gateway/ports/access.ts';
 import type { DatabaseUse } from '../gateway/ports/request-times.ts';
 import type { Interruption, SessionStatus } from '../gateway/ports/session-status.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
@@ -9,8 +8,20 @@ import type { Health } from './health.ts';
 import type { SettingStatus } from './live-settings.ts';
 import type { Load } from './load.ts';
 import type { LoadSample } from './load-history.ts';
-import { mayWrite, serveInvitation, serveReset, statementQuery } from './operation-requests.ts';
-import { type OperationRow, operation, Refusal, type Run } from './operation-row.ts';
+import {
+  mayWrite,
+  serveInvitation,
+  serveReset,
+  serveVisible,
+  statementQuery,
+} from './operation-requests.ts';
+import {
+  type OperationRow,
+  operation,
+  Refusal,
+  type Run,
+  type Visibility,
+} from './operation-row.ts';
 import type { LogEntry } from './server-log.ts';
 import type { SlowText } from './slow-statements.ts';
 import type { ArchiveContents, Status } from './status.ts';
@@ -27,13 +38,14 @@ const prometheusText = 'text/plain; version=0.0.4; charset=utf-8';
 export const operationTable = {
   status: operation<Status>({
     ...diagnostic('/api/status', 'login'),
-    async serve(run, { identity }) {
+    async serve(run, { visibility }) {
+      const isVisible = await visibility();
       const status = await run();
       return {
         ...status,
-        databases: status.databases.filter((name) => sees(identity, name)),
-        leases: status.leases.filter(isVisibleTo(identity)),
-        statements: status.statements.filter(isVisibleTo(identity)),
+        databases: status.databases.filter((database) => isVisible({ database })),
+        leases: status.leases.filter(isVisible),
+        statements: status.statements.filter(isVisible),
       };
     },
     revive: serverIds,
@@ -41,10 +53,11 @@ export const operationTable = {
   /** Returns the state of the whole cluster, which takes seconds if a server doesn't respond. */
   overview: operation<ClusterOverview>({
     ...diagnostic('/api/overview', 'login'),
-    async serve(run, { identity }) {
+    async serve(run, { visibility }) {
+      const isVisible = await visibility();
       const overview = await run();
       const bottlenecks = overview.bottlenecks?.filter(
-        ({ database }) => database === undefined || sees(identity, database),
+        ({ database }) => database === undefined || isVisible({ database }),
       );
       return { ...overview, bottlenecks };
     },
@@ -64,7 +77,10 @@ export const operationTable = {
     wantsIdentity: true,
     textType: prometheusText,
     encode: () => ({}),
-    serve: (run, { identity }) => run((name) => sees(identity, name)),
+    async serve(run, { visibility }) {
+      const isVisible = await visibility();
+      return run((database) => isVisible({ database }));
+    },
   }),
   /** Issues a token with which a new server can join the cluster. See `dqlited cluster invite`. */
   invite: operation<InvitationMade, [request: InvitationRequest, by?: string]>({
@@ -82,15 +98,17 @@ export const operationTable = {
   history: operation<readonly LoadSample[]>(diagnostic('/api/history', 'login')),
   databases: operation<readonly DatabaseStatus[]>({
     ...diagnostic('/api/databases', 'login'),
-    serve: async (run, { identity }) =>
-      (await run())
-        .filter(({ name }) => sees(identity, name))
-        .map((database) => ({ ...database, mayWrite: mayWrite(identity, database.name) })),
+    async serve(run, { identity, visibility }) {
+      const isVisible = await visibility();
+      return (await run())
+        .filter(({ name }) => isVisible({ database: name }))
+        .map((database) => ({ ...database, mayWrite: mayWrite(identity, database.name) }));
+    },
   }),
   /** Returns up to 1000 connected clients, active ones first. */
   sessions: operation<readonly ClientStatus[]>({
     ...diagnostic('/api/sessions', 'login'),
-    serve: async (run, { identity }) => (await run()).filter(isVisibleTo(identity)),
+    serve: serveVisible,
   }),
   /**
    * Ends a connection's subscription, or else its running statement, or else its transaction. With
@@ -113,12 +131,12 @@ export const operationTable = {
     encode: ({ id }) => ({ names: { id } }),
     serve: (run, { names }) => run({ id: encodeURIComponent(names.id ?? ''), acknowledges: false }),
   }),
-  /** Returns the whole cluster's statement statistics, for the databases that `sees` selects. */
-  statements: operation<StatementReport, [query: StatementQuery, sees?: DatabaseFilter]>({
+  /** Returns the whole cluster's statement statistics, as far as `isVisible` selects them. */
+  statements: operation<StatementReport, [query: StatementQuery, isVisible?: Visibility]>({
     path: '/api/statements',
     needs: 'login',
     encode: inQuery,
-    serve: (run, request) => run(statementQuery(request), (name) => sees(request.identity, name)),
+    serve: async (run, request) => run(statementQuery(request), await request.visibility()),
   }),
   /** Resets those statistics on every member, for one database or for all that `owns` selects. */
   resetStatements: operation<
@@ -133,7 +151,7 @@ export const operationTable = {
   }),
   slowStatements: operation<readonly SlowText[]>({
     ...diagnostic('/api/slow-statements', 'login'),
-    serve: async (run, { identity }) => (await run()).filter(isVisibleTo(identity)),
+    serve: serveVisible,
   }),
   /** Returns the most recent log lines, newest first. */
   log: operation<readonly LogEntry[]>(diagnostic('/api/log', 'admin')),
@@ -209,10 +227,6 @@ export type DatabaseStatus = Readonly<DatabaseUse> & {
 
 function diagnostic(path: string, needs: OperationRow['needs']) {
   return { path, needs, isDiagnostic: true } as const;
-}
-
-function isVisibleTo(identity: Identity): (item: { database?: string | undefined }) => boolean {
-  return ({ database }) => sees(identity, database);
 }
 
 function inQuery(parameters: object): { query: string } {

@@ -45,6 +45,8 @@ type Statement = Readonly<StatementTotals> & {
 
 /** One server's statistics on a statement, which it sends to other servers as JSON. */
 export type MemberStatement = Statement & {
+  /** Set if the server cannot confirm that it is current, so that it may have missed a drop. */
+  readonly isOutdated?: true;
   /** The number of calls in each `durationBucket` that has any. */
   readonly durations: readonly (readonly [bucket: number, calls: number])[];
 };

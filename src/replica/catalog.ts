@@ -69,6 +69,7 @@ export class Catalog {
     const { database } = replica;
     if (!replica.disposable || this.#replicas.get(database.name) !== replica) return;
     this.#replicas.delete(database.name);
+    replica.endLifetime('drop');
     database.close();
   }
 
@@ -84,7 +85,9 @@ export class Catalog {
   replaceBy(restored: ReadonlySet<Database>, index: Index): void {
     const previous = this.#replicas;
     this.#replicas = new Map();
-    for (const [name, { database }] of previous) {
+    for (const [name, old] of previous) {
+      const { database } = old;
+      old.endLifetime(restored.has(database) ? 'snapshot' : 'drop');
       if (restored.has(database)) {
         const replica = new Replica(database, this.#deps.limits, true);
         replica.changedIndex = index;

@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { DqliteError, WireError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
+import { Lifetime } from '../base/lifetime.ts';
 import type { PartPosition } from '../protocol/commands.ts';
 import { PendingWait, type Wait, type Waiter } from '../sql/waiter.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
@@ -41,11 +42,10 @@ export class Replica {
   onCapacity: (() => void) | undefined;
   /** Called when a session has to wait for another session's transaction to commit. */
   onCommitNeeded: (() => void) | undefined;
-  /** Called when a committed transaction has deleted the database. */
-  onDeleted: (() => void) | undefined;
   /** Returns the number of sessions waiting for the write lock. Set by the gateway. */
   waitingWriters = (): number => 0;
   readonly #limits: SpeculationLimits;
+  #lifetime = new Lifetime();
   #transactions = 0;
   #pages = 0;
   #waits: CommitWait[] = [];
@@ -69,6 +69,16 @@ export class Replica {
    */
   get replicated(): boolean {
     return this.#replicated;
+  }
+
+  /** The database that has this name now, or else the one that the next write creates. */
+  get lifetime(): Lifetime {
+    return this.#lifetime;
+  }
+
+  endLifetime(cause: NonNullable<Lifetime['endedBy']>): void {
+    this.#lifetime.endedBy = cause;
+    this.#lifetime = new Lifetime();
   }
 
   /** True if the database has a committed or speculative transaction. */
@@ -129,7 +139,7 @@ export class Replica {
     this.#transactions--;
     this.#pages -= transaction.changedPages;
     this.#replicated = !transaction.deletes;
-    if (!this.#replicated) this.onDeleted?.();
+    if (!this.#replicated) this.endLifetime('drop');
   }
 
   /**
@@ -157,7 +167,7 @@ export class Replica {
     this.#checkParts();
     this.database.applyRemote(pages, pageCount);
     this.#replicated = !isDeletion(pages);
-    if (!this.#replicated) this.onDeleted?.();
+    if (!this.#replicated) this.endLifetime('drop');
   }
 
   /**

@@ -76,8 +76,8 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     logIn: access.logIn,
     identifyGrant: access.identifyGrant,
     servesTokens: access.servesTokens,
-    onSlowStatement: (statement, normalizedSql) => {
-      slowStatements.add(statement);
+    onSlowStatement: (statement, lifetime, normalizedSql) => {
+      slowStatements.add(statement, lifetime);
       logger.warn({ ...statement, sql: normalizedSql }, 'slow statement');
     },
     onDropped: (database, { children, table }) => {

@@ -392,7 +392,8 @@ export class ServerOperations implements Operations {
     });
   }
 
-  statements: Operations['statements'] = (query, sees) => this.#statements.report(query, sees);
+  statements: Operations['statements'] = (query, isVisible) =>
+    this.#statements.report(query, isVisible);
 
   resetStatements: Operations['resetStatements'] = (database, owns) =>
     this.#statements.reset(database, owns);

@@ -106,7 +106,6 @@ export class SqliteConnection implements CoreConnection {
   #emulated: EmulatedPragma | undefined;
   /** The value of `history.statisticsEpoch` when SQLite last loaded the schema. */
   #statisticsEpoch: number | undefined = 0;
-  #schemaEpoch: number;
   /** The schema cookie of the newest database version at the time SQLite last loaded the schema. */
   #schemaCookie: number;
   #hasPartialSchema = false;
@@ -121,7 +120,6 @@ export class SqliteConnection implements CoreConnection {
     this.file = file;
     this.pointer = pointer;
     this.schemas = new LoadedSchemas(core.build.memory, pointer);
-    this.#schemaEpoch = file.database.schemaEpoch;
     this.#schemaCookie = file.database.schemaCookie;
   }
 
@@ -362,10 +360,10 @@ export class SqliteConnection implements CoreConnection {
     // check covers the whole SQL text, including the later statements in it.
     const excess = offset === 0 && !isRest ? excessIn(sql) : undefined;
     if (excess !== undefined) throw DqliteError.of('tooDeep', excess);
-    this.refreshSchema();
     if (!this.autocommit && isLikePragma(sql, offset)) endHiddenStatements(this);
     // Compile against the newest version's schema, since most statements run on that version.
     if (file.idle) file.startsOnHead = true;
+    this.refreshSchema();
     // Loading the schema later would end a transaction of its own, and so reset this setting.
     if (pragmaOf(sql, offset)?.name === 'defer_foreign_keys' && this.autocommit) this.#loadSchema();
     let compiled = this.#compile(sql, offset);
@@ -553,9 +551,9 @@ export class SqliteConnection implements CoreConnection {
   }
 
   startOn<Result>(version: Version, begin: () => Result): Result {
-    this.refreshSchema();
     this.file.startsOn = version;
     try {
+      this.refreshSchema();
       const result = begin();
       if (!this.autocommit && this.file.idle) this.holds('PRAGMA main.schema_version');
       return result;
@@ -689,20 +687,18 @@ export class SqliteConnection implements CoreConnection {
   }
 
   /**
-   * Makes SQLite reload the schema if it may have cached one from a discarded transaction (see
-   * `Database.schemaEpoch`). SQLite cannot detect this itself, because it only compares schema
-   * cookies, and a discarded transaction and a committed one may have set the same cookie. New
-   * statistics do not change the cookie either.
+   * Makes SQLite reload the schema unless it has cached that of the epoch which it is about to read
+   * (see `Version.schemaEpoch`). New statistics do not change the schema cookie either.
    */
   refreshSchema(): void {
     if (this.#hasPartialSchema) this.forgetSchema();
-    const { schemaEpoch } = this.database;
+    const { file } = this;
+    if (!file.idle) return;
+    const { schemaEpoch } = file.nextVersion;
     const { statisticsEpoch } = this.history;
-    const isCurrent =
-      schemaEpoch === this.#schemaEpoch && statisticsEpoch === this.#statisticsEpoch;
-    if (isCurrent || !this.file.idle) return;
+    if (schemaEpoch === file.schemaEpoch && statisticsEpoch === this.#statisticsEpoch) return;
     this.#statisticsEpoch = statisticsEpoch;
-    this.#schemaEpoch = schemaEpoch;
+    file.schemaEpoch = schemaEpoch;
     this.forgetSchema();
   }
 

@@ -514,12 +514,12 @@ export class SqliteStatement implements Statement {
     const { file } = connection;
     file.hasInterrupted = false;
     connection.core.replayableHost.touched = file.touched;
+    if (file.idle) file.startsOnHead = !this.readOnly || !connection.autocommit;
     connection.refreshSchema();
     connection.confinement.admitProgram(this.#programBytes);
     if (!file.idle) return;
     connection.uses.begin('run');
     file.hasCommitted = false;
-    file.startsOnHead = !this.readOnly || !connection.autocommit;
   }
 
   #onRow(code: number): boolean {

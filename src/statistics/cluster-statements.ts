@@ -30,10 +30,13 @@ export class ClusterStatements {
     this.#dial = dial;
   }
 
-  async report(query: StatementQuery, sees: Filter = () => true): Promise<StatementReport> {
+  async report(
+    query: StatementQuery,
+    isVisible: (statement: MemberStatement) => boolean = () => true,
+  ): Promise<StatementReport> {
     const sums = new StatementSums();
     const unanswered = await this.#collect(query.database, (statement) => {
-      if (sees(statement.database)) sums.add(statement);
+      if (isVisible(statement)) sums.add(statement);
     });
     return { ...sums.report(query), unanswered };
   }
@@ -69,8 +72,13 @@ export class ClusterStatements {
         if (pause !== undefined) await pause;
       }
     };
-    await takeAll(this.#own.statementsOf(name));
-    return this.#withOthers(async (ask) => takeAll(parsed(await ask(name, false))));
+    const [unanswered] = await Promise.all([
+      this.#withOthers(async (ask) => takeAll(parsed(await ask(name, false)))),
+      this.#shared
+        .provesCurrent()
+        .then((isCurrent) => takeAll(this.#own.statementsOf(name, isCurrent))),
+    ]);
+    return unanswered;
   }
 
   /** Runs `use` for every other member at once, and returns the members for which it failed. */

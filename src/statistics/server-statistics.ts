@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
+import type { Lifetime } from '../base/lifetime.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { MemberStatement } from '../protocol/statement-statistics.ts';
-import type { Replica } from '../replica/replica.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
 import type { Connection } from '../sql/engine.ts';
 import { StatementMeter } from './statement-meter.ts';
@@ -18,7 +18,7 @@ export interface ServerStatisticsDependencies {
 export class ServerStatistics {
   readonly #deps: ServerStatisticsDependencies;
   readonly #statistics: StatementStatistics;
-  readonly #tables = new WeakMap<Replica, StatementTable>();
+  readonly #tables = new WeakMap<Lifetime, StatementTable>();
 
   constructor(deps: ServerStatisticsDependencies) {
     this.#deps = deps;
@@ -28,19 +28,26 @@ export class ServerStatistics {
   }
 
   /** Returns the meter for a new session, unless the statistics are disabled. */
-  readonly observe = (replica: Replica, connection: Connection): StatementMeter | undefined => {
+  readonly observe = (
+    lifetime: () => Lifetime,
+    connection: Connection,
+  ): StatementMeter | undefined => {
     const { clock, maxBytes } = this.#deps;
     if (maxBytes === 0) return undefined;
-    const table = this.#tables.get(replica) ?? this.#createTable(replica);
+    const table = (): StatementTable => this.#tableOf(lifetime());
     return new StatementMeter({ clock, connection, statistics: this.#statistics, table });
   };
 
-  /** Describes the statements of one database, or of all. */
-  *statementsOf(name: string | undefined): Generator<MemberStatement> {
+  /**
+   * Describes the statements of one database, or of all.
+   * @param isCurrent the result of `Shared.provesCurrent`
+   */
+  *statementsOf(name: string | undefined, isCurrent = true): Generator<MemberStatement> {
     const { clock } = this.#deps;
     const epochOffsetMs = (clock.wallMs?.() ?? 0) - clock.now();
     for (const [database, table] of this.#select(name)) {
-      yield* statementsOf(table, textOfName(database), epochOffsetMs);
+      for (const statement of statementsOf(table, textOfName(database), epochOffsetMs))
+        yield isCurrent ? statement : { ...statement, isOutdated: true };
     }
   }
 
@@ -48,18 +55,19 @@ export class ServerStatistics {
     for (const [, table] of this.#select(name)) table.clear();
   }
 
-  #createTable(replica: Replica): StatementTable {
-    const table: StatementTable = new Map();
-    this.#tables.set(replica, table);
-    // The name may go to another tenant next.
-    replica.onDeleted = () => table.clear();
+  #tableOf(lifetime: Lifetime): StatementTable {
+    let table = this.#tables.get(lifetime);
+    if (table === undefined) {
+      table = new Map();
+      this.#tables.set(lifetime, table);
+    }
     return table;
   }
 
   #select(only?: string): [name: string, table: StatementTable][] {
     const tables: [string, StatementTable][] = [];
     for (const [name, replica] of this.#deps.machine.replicas) {
-      const table = this.#tables.get(replica);
+      const table = this.#tables.get(replica.lifetime);
       if (table !== undefined && (only ?? name) === name) tables.push([name, table]);
     }
     return tables;

@@ -9,7 +9,8 @@ import type { Call, StatementStatistics, StatementTable } from './statement-stat
 export interface StatementMeterDependencies {
   readonly clock: Clock;
   readonly statistics: StatementStatistics;
-  readonly table: StatementTable;
+  /** Returns the table of the database that the current statement runs on. */
+  readonly table: () => StatementTable;
   readonly connection: Pick<Connection, 'changes'>;
 }
 
@@ -114,7 +115,7 @@ export class StatementMeter implements Call, StatementObserver {
     this.endedAt = endedAt;
     this.failed = failed;
     if (fingerprint.id !== uncounted.id) {
-      this.#deps.statistics.record(this.#deps.table, fingerprint, this);
+      this.#deps.statistics.record(this.#deps.table(), fingerprint, this);
       if (durationMs >= this.#slowestMs) {
         this.slowestSql = fingerprint.sql;
         this.#slowestMs = durationMs;

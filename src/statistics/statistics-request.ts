@@ -1,7 +1,7 @@
 import { DqliteError } from '../base/errors.ts';
 import type { Session } from '../gateway/sessions/session.ts';
 import type { Steps } from '../gateway/waiting/task.ts';
-import { waitForTurn } from '../gateway/waiting/waits.ts';
+import { waitForPromise, waitForTurn } from '../gateway/waiting/waits.ts';
 import type { RequestOf } from '../protocol/requests.ts';
 import type { ServerStatistics } from './server-statistics.ts';
 
@@ -20,7 +20,12 @@ export function* serveStatistics(
   const lines: string[] = [];
   if (request.resets !== 0n) statistics.reset(name);
   else {
-    for (const statement of statistics.statementsOf(name)) {
+    let isCurrent = false;
+    const proof = shared.provesCurrent().then((result) => {
+      isCurrent = result;
+    });
+    yield* session.task.pause((waiter) => waitForPromise(proof, waiter), undefined);
+    for (const statement of statistics.statementsOf(name, isCurrent)) {
       if (lines.push(`${JSON.stringify(statement)}\n`) % statementsPerTurn !== 0) continue;
       yield* session.task.pause((waiter) => waitForTurn(shared.clock, waiter), undefined);
     }

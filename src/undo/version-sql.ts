@@ -64,7 +64,7 @@ export function unlessFailing<Result>(query: () => Result): Result | undefined {
 
 function databaseOf(pages: Pages): PagedDatabase {
   const { capacity, name, store } = scratchDatabase();
-  const version = new Version(1, { root: 0, levels: 0 }, pages.pageCount, 1);
+  const version = new Version(1, { root: 0, levels: 0 }, pages.pageCount, 1, 0);
   const publish = (): never => {
     assert(false, 'an archived version is never changed');
   };
@@ -72,7 +72,6 @@ function databaseOf(pages: Pages): PagedDatabase {
     name,
     store,
     capacity,
-    schemaEpoch: 0,
     schemaCookie: cookieOf(pages),
     schemaCookieIn: () => cookieOf(pages),
     closed: false,

@@ -28,7 +28,7 @@ async function three(options: HarnessOptions): Promise<[Client, Client, Client]>
 
 function conflictsOf({ harness }: Client): Record<string, number> {
   const replica = harness.machine.replicas.get('test.db');
-  return Object.fromEntries(harness.gateway.shared.databaseOf(replica).conflicts);
+  return Object.fromEntries(harness.gateway.shared.conflictsOf(replica));
 }
 
 const holdsLock = ({ session }: Client): boolean => session.status.holdsWriteLock;

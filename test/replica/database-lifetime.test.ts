@@ -49,26 +49,29 @@ t.test('a database whose only transaction is dropped is removed after the listen
   t.end();
 });
 
-t.test('a committed deletion is reported, and removes the database unless it is open', (t) => {
-  for (const leads of [true, false]) {
-    const server = ScriptedServer.leading();
-    const commit = (name: string, pages = pagesOf(1)): void => {
-      if (leads) server.write(name, pages);
-      else server.apply(encodeFrames(name, pages));
-      server.commit();
-    };
-    const [open, closed] = [server.replica('open'), server.replica('closed')];
-    let deletions = 0;
-    open.onDeleted = () => deletions++;
-    for (const name of ['open', 'closed']) commit(name);
-    server.machine.close(closed);
-    t.strictSame([deletions, open.replicated], [0, true]);
-    for (const name of ['open', 'closed']) commit(name, deletion);
-    t.strictSame([deletions, open.replicated], [1, false]);
-    t.strictSame([...server.machine.replicas.keys()], ['open']);
-  }
-  t.end();
-});
+t.test(
+  'a committed deletion ends the lifetime, and removes the database unless it is open',
+  (t) => {
+    for (const leads of [true, false]) {
+      const server = ScriptedServer.leading();
+      const commit = (name: string, pages = pagesOf(1)): void => {
+        if (leads) server.write(name, pages);
+        else server.apply(encodeFrames(name, pages));
+        server.commit();
+      };
+      const [open, closed] = [server.replica('open'), server.replica('closed')];
+      const { lifetime } = open;
+      for (const name of ['open', 'closed']) commit(name);
+      server.machine.close(closed);
+      t.strictSame([lifetime.endedBy, open.replicated], [undefined, true]);
+      for (const name of ['open', 'closed']) commit(name, deletion);
+      t.strictSame([lifetime.endedBy, open.replicated], ['drop', false]);
+      t.not(open.lifetime, lifetime);
+      t.strictSame([...server.machine.replicas.keys()], ['open']);
+    }
+    t.end();
+  },
+);
 
 t.test('the settings of a database are hidden, and are deleted after it', (t) => {
   const server = ScriptedServer.leading();

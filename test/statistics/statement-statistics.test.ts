@@ -118,7 +118,9 @@ t.test('a database that is deleted takes its statistics with it', async (t) => {
   const { calls, client } = await start({ moving: 'none' });
   await client.query('SELECT a FROM t');
   await client.exec('BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT');
-  t.strictSame(calls(), { COMMIT: 1 });
+  t.strictSame(calls(), {});
+  await client.exec('CREATE TABLE u (b)');
+  t.strictSame(Object.values(calls()), [1], 'the same session counts for the next database');
 });
 
 t.test('a limit of 0 turns the statistics off', async (t) => {

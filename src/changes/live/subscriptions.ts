@@ -5,7 +5,8 @@ import type { ClientStatus, SubscriptionCounts } from '../../observe/operations.
 export type SubscriptionKind = keyof SubscriptionCounts;
 
 /** A streaming response that stays open until the client or the server closes it. */
-export interface Subscription extends Pick<ClientStatus, 'client' | 'database' | 'sql' | 'user'> {
+export interface Subscription
+  extends Pick<ClientStatus, 'client' | 'database' | 'isOutdated' | 'sql' | 'user'> {
   readonly kind: SubscriptionKind;
   /** Whether the subscription is waiting for the client to read data that was already sent. */
   readonly waitsForClient: boolean;
@@ -77,6 +78,7 @@ export class Subscriptions {
       client: subscription.client,
       user: subscription.user,
       database: subscription.database,
+      ...(subscription.isOutdated && { isOutdated: true }),
       doing: 'subscription',
       subscription: subscription.kind,
       forMs: Math.round(clock.now() - since),

@@ -1,17 +1,28 @@
+import { type Identity, sees } from '../../gateway/ports/access.ts';
+import type { Shared } from '../../gateway/sessions/shared.ts';
 import { type Health, withoutSql } from '../../observe/health.ts';
 import { mayWrite } from '../../observe/operation-requests.ts';
-import { type OperationRow, Refusal, type Run } from '../../observe/operation-row.ts';
+import {
+  type OperationRow,
+  Refusal,
+  type Run,
+  type Visibility,
+} from '../../observe/operation-row.ts';
 import { type OperationName, type Operations, operationTable } from '../../observe/operations.ts';
 import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';
 import type { Route } from './route.ts';
 
 /** Returns the routes with which operators inspect and control the server at `address`. */
-export function operationsRoutes(operations: Operations, address: string): readonly Route[] {
+export function operationsRoutes(
+  operations: Operations,
+  shared: Shared,
+  address: string,
+): readonly Route[] {
   return [
     ...Object.entries(operationTable).map(([name, row]) => {
       const run = operations[name as OperationName] as Run<unknown[], unknown>;
-      return routeOf(row as OperationRow, run.bind(operations), address);
+      return routeOf(row as OperationRow, run.bind(operations), shared, address);
     }),
     {
       method: 'GET',
@@ -54,7 +65,12 @@ export function operationsRoutes(operations: Operations, address: string): reado
   ];
 }
 
-function routeOf(row: OperationRow, run: Run<unknown[], unknown>, address: string): Route {
+function routeOf(
+  row: OperationRow,
+  run: Run<unknown[], unknown>,
+  shared: Shared,
+  address: string,
+): Route {
   const {
     isDiagnostic = false,
     method = 'GET',
@@ -66,7 +82,15 @@ function routeOf(row: OperationRow, run: Run<unknown[], unknown>, address: strin
   } = row;
   const handle = async (exchange: Exchange): Promise<void> => {
     try {
-      const result = await (serve?.(run, exchange, address) ?? run());
+      const { identity, names, query } = exchange;
+      const request = {
+        identity,
+        names,
+        query,
+        shortText: () => exchange.shortText(),
+        visibility: () => visibilityFor(identity, shared),
+      };
+      const result = await (serve?.(run, request, address) ?? run());
       if (textType === undefined) exchange.json(result);
       else exchange.send(String(result), textType);
     } catch (error) {
@@ -75,6 +99,17 @@ function routeOf(row: OperationRow, run: Run<unknown[], unknown>, address: strin
     }
   };
   return { method, path, needs, isDiagnostic, wantsIdentity, handle };
+}
+
+/**
+ * A token is for one database, whereas other permissions are for a name. A server that lags may have
+ * missed a drop, so it shows a token's holder nothing about any database.
+ */
+async function visibilityFor(identity: Identity, shared: Shared): Promise<Visibility> {
+  const isTrusted =
+    identity.proof !== 'token' || sees(identity, undefined) || (await shared.provesCurrent());
+  return ({ database, isOutdated }) =>
+    sees(identity, isTrusted && !isOutdated ? database : undefined);
 }
 
 /**

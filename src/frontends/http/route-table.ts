@@ -117,7 +117,7 @@ export function routeTable(
   const unlessWitness = (routes: Route[]): Route[] =>
     config.witness ? redirectedRoutes(routes, witness) : routes;
   const routes = refusingRepeats([
-    ...operationsRoutes(server.operations, address),
+    ...operationsRoutes(server.operations, gateway.shared, address),
     enrollmentRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes(links),

@@ -56,6 +56,7 @@ function* movesToHead(context: ExecutionContext, snapshot: Version): Steps<boole
   const { connection, database, transaction } = context;
   const { settings } = connection;
   const { head } = database;
+  if (!database.mayRebase(snapshot)) return false;
   if (transaction.validation === 'replay') {
     database.pin(snapshot);
     try {

@@ -1,5 +1,11 @@
+/** Information about the database of some name. */
+export type Dated = {
+  /** Set if it may concern an earlier database of that name. Only administrators see it then. */
+  readonly isOutdated?: boolean;
+};
+
 /** An SQL request that is still in flight. */
-export type RunningStatement = {
+export type RunningStatement = Dated & {
   /** The connection id, as accepted by `dqlited kill`. */
   readonly id: number;
   /** The client's address. */
@@ -22,7 +28,7 @@ export type RunningStatement = {
 };
 
 /** The status of a connected client. */
-export type SessionStatus = {
+export type SessionStatus = Dated & {
   /** The connection id. */
   readonly id: number;
   /** The client's address. */

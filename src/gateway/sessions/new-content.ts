@@ -89,7 +89,7 @@ export class NewContent {
     const pageOne = Buffer.from(memory.page(slot));
     const previous = readablePageOne(database, database.head);
     // Without the old schema cookie, the new one may equal a cookie that a connection has cached.
-    if (previous === undefined) database.schemaEpoch++;
+    if (previous === undefined) database.beginSchemaEpoch();
     replacePageOne(pageOne, previous, this.#pageCount);
     memory.pageForOverwrite(slot).set(pageOne);
     return this.#slots;

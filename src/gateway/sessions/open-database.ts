@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Term } from '../../base/ids.ts';
+import type { Lifetime } from '../../base/lifetime.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
@@ -20,6 +21,7 @@ import { RunningTime } from '../statements/running-time.ts';
 import type { StatementObserver } from '../statements/statement-observer.ts';
 import { Commits } from '../writes/commits.ts';
 import { WriteAccess } from '../writes/write-access.ts';
+import type { DatabaseCounters } from './database-counters.ts';
 import type { OpenOptions } from './open-options.ts';
 import { SessionStatements } from './session-statements.ts';
 import type { Shared } from './shared.ts';
@@ -57,7 +59,6 @@ export class OpenDatabase {
    * get another row format.
    */
   readonly servesGo: boolean;
-  readonly use: DatabaseUse;
   /** True for a read-only session on a follower. */
   readonly follows: boolean;
   readonly replica: Replica;
@@ -66,6 +67,7 @@ export class OpenDatabase {
   external: ExternalTransaction | undefined;
   /** True if the next request must be authorized even for a client with all permissions. */
   isRestricted = false;
+  readonly #shared: Shared;
   readonly #machine: SqlStateMachine;
   readonly #driversQuoteStrings: boolean;
   readonly #term: Term | undefined;
@@ -73,6 +75,8 @@ export class OpenDatabase {
   readonly #writeAccess: WriteAccess;
   readonly #repeated: RepeatedStatements;
   readonly #sqlThreads: SqlThreads | undefined;
+  #lifetime: Lifetime;
+  #counters: DatabaseCounters;
   #isClosed = false;
   #beganWithLock = false;
 
@@ -110,7 +114,7 @@ export class OpenDatabase {
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
-    const observer = shared.observe?.(replica, connection);
+    const observer = shared.observe?.(() => this.#lifetime, connection);
     const createWriteAccess = (onWaited?: (waitedMs: number) => void): WriteAccess =>
       new WriteAccess({
         clock,
@@ -178,7 +182,7 @@ export class OpenDatabase {
       observer,
       isLost,
       convertsBegin: () => machine.settings.of(database.name).transactions === 'concurrent',
-      onConflict: (table) => common.countConflict(textOfName(table)),
+      onConflict: (table) => this.#counters.countConflict(textOfName(table)),
       onRan: trace && ((statement) => trace.ran(statement, this)),
     };
     this.executor = new Executor(context, common.readers, engine);
@@ -196,7 +200,9 @@ export class OpenDatabase {
     this.commits = commits;
     this.observer = observer;
     this.format = format;
-    this.use = common.use;
+    this.#shared = shared;
+    this.#lifetime = replica.lifetime;
+    this.#counters = shared.countersOf(replica.lifetime);
     this.follows = follows;
     this.#machine = machine;
     this.#driversQuoteStrings = shared.driversQuoteStrings;
@@ -230,6 +236,22 @@ export class OpenDatabase {
     this.transaction.abort(cause);
   }
 
+  /**
+   * The database that had this name when the session's latest request or transaction began. After a
+   * drop, the session moves on to the next one with its first request outside a transaction.
+   */
+  get lifetime(): Lifetime {
+    return this.#lifetime;
+  }
+
+  get isOutdated(): boolean {
+    return this.#lifetime.endedBy !== undefined;
+  }
+
+  get use(): DatabaseUse {
+    return this.#counters.use;
+  }
+
   get name(): string {
     return this.replica.database.name;
   }
@@ -259,7 +281,13 @@ export class OpenDatabase {
    */
   startRequest(isPooled: boolean): void {
     const settings = this.#machine.settings.of(this.name);
-    if (isPooled && !this.transaction.isOpen) this.connection.foreignKeyMode = settings.foreignKeys;
+    const movesOn = this.isOutdated && !this.inTransaction;
+    if (movesOn) {
+      this.#lifetime = this.replica.lifetime;
+      this.#counters = this.#shared.countersOf(this.#lifetime);
+    }
+    if (movesOn || (isPooled && !this.transaction.isOpen))
+      this.connection.foreignKeyMode = settings.foreignKeys;
     this.chooseQuotingRule(settings);
     const { access, maxBytes } = settings;
     this.replica.database.maxPages = maxBytes && Math.floor(maxBytes / pageBytes);

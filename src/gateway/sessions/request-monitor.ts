@@ -69,6 +69,7 @@ export class RequestMonitor {
     const { clock, limits } = this.#shared;
     return {
       database: textOfName(open.name),
+      ...(open.isOutdated && { isOutdated: true }),
       request: request.kind,
       forMs: Math.round(clock.now() - this.#waitingSince),
       sql: textOf(request, open, limits.maxLoggedSqlBytes),
@@ -173,6 +174,7 @@ export class RequestMonitor {
     const normalized = open.observer?.slowestSql;
     onSlowStatement(
       statement,
+      open.lifetime,
       normalized && shortened(Buffer.from(normalized), limits.maxLoggedSqlBytes),
     );
   }

@@ -1,6 +1,7 @@
 import type { SessionBug } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
+import type { Lifetime } from '../../base/lifetime.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, DropReport } from '../../sql/engine.ts';
@@ -25,6 +26,7 @@ import { MemoryQueue } from '../waiting/memory-queue.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
 import type { WriterTimes } from '../writes/lock-waits.ts';
 import type { ClientMemory } from './client-memory.ts';
+import { DatabaseCounters } from './database-counters.ts';
 import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenOptions } from './open-options.ts';
 import { SharedDatabase } from './shared-database.ts';
@@ -45,10 +47,19 @@ export interface SharedDependencies {
   readonly driversQuoteStrings?: boolean;
   readonly schemaFingerprintOf?: (database: Replica['database']) => string;
   /** Called when a session opens a database. */
-  readonly observe?: (replica: Replica, connection: Connection) => StatementObserver | undefined;
-  /** Called for a statement that took longer than `limits.slowStatementMs`. */
-  /** @param normalizedSql the request's slowest statement without its values, if that is known */
-  readonly onSlowStatement: (statement: SlowStatement, normalizedSql?: string) => void;
+  readonly observe?: (
+    lifetime: () => Lifetime,
+    connection: Connection,
+  ) => StatementObserver | undefined;
+  /**
+   * Called for a statement that took longer than `limits.slowStatementMs`.
+   * @param normalizedSql the request's slowest statement without its values, if that is known
+   */
+  readonly onSlowStatement: (
+    statement: SlowStatement,
+    lifetime: Lifetime,
+    normalizedSql?: string,
+  ) => void;
   /** Called when a DROP TABLE commits that has skipped its foreign key actions, or affected rows. */
   readonly onDropped?: (database: string, report: DropReport) => void;
   /**
@@ -132,6 +143,7 @@ export class Shared {
   readonly readConnectionBudget: ReadConnectionBudget;
   readonly times = new RequestTimes();
   readonly #databases = new WeakMap<Replica, SharedDatabase>();
+  readonly #counters = new WeakMap<Lifetime, DatabaseCounters>();
 
   constructor(deps: SharedDependencies) {
     const { clock, consensus, limits } = deps;
@@ -188,6 +200,25 @@ export class Shared {
     return follows ? new FollowerProof({ accepted, machine, reads, replica }) : this.leaderProof;
   }
 
+  /**
+   * Resolves to true once this server has applied every write that was acknowledged before the call,
+   * or to false if it cannot confirm that within `limits.followerWaitMs`.
+   */
+  provesCurrent(): Promise<boolean> {
+    const { clock, followerReads, leaderProof, limits, machine } = this;
+    if (!machine.follows && machine.leadingTerm === undefined) return Promise.resolve(false);
+    if (!machine.follows && leaderProof.held()) return Promise.resolve(true);
+    return new Promise((resolve) => {
+      const timer = clock.after(limits.followerWaitMs, () => resolve(false));
+      const settle = (isCurrent: boolean): void => {
+        timer.cancel();
+        resolve(isCurrent);
+      };
+      const proof = machine.follows ? followerReads : leaderProof;
+      proof.wait({ resume: () => settle(true), fail: () => settle(false) });
+    });
+  }
+
   databaseOf(replica: Replica): SharedDatabase {
     let database = this.#databases.get(replica);
     if (database === undefined) {
@@ -195,6 +226,15 @@ export class Shared {
       this.#databases.set(replica, database);
     }
     return database;
+  }
+
+  countersOf(lifetime: Lifetime): DatabaseCounters {
+    let counters = this.#counters.get(lifetime);
+    if (counters === undefined) {
+      counters = new DatabaseCounters(this.clock.now());
+      this.#counters.set(lifetime, counters);
+    }
+    return counters;
   }
 
   /** Lists the databases that have had writers on this server lately, and how those spent their time. */
@@ -209,17 +249,17 @@ export class Shared {
 
   /** Returns the request counters of a database. */
   useOf(replica: Replica): Readonly<DatabaseUse> {
-    return this.#databases.get(replica)?.use ?? { reads: 0, writes: 0, spentMs: 0 };
+    return this.#counters.get(replica.lifetime)?.use ?? { reads: 0, writes: 0, spentMs: 0 };
   }
 
   /** See `DatabaseUsage.activity`. */
   activityOf(replica: Replica): number {
-    return this.#databases.get(replica)?.activityAt(this.clock.now()) ?? 0;
+    return this.#counters.get(replica.lifetime)?.activityAt(this.clock.now()) ?? 0;
   }
 
-  /** See `SharedDatabase.conflicts`. */
+  /** See `DatabaseCounters.conflicts`. */
   conflictsOf(replica: Replica): Iterable<[table: string, count: number]> {
-    return this.#databases.get(replica)?.conflicts ?? [];
+    return this.#counters.get(replica.lifetime)?.conflicts ?? [];
   }
 }
 

@@ -72,7 +72,8 @@ export class PageSnapshot {
 
   /** Moves to the newest committed version, and returns how it differs from the previous one. */
   advance(): Invalidation {
-    const { committed, head, schemaEpoch, store } = this.#database;
+    const { committed, head, store } = this.#database;
+    const { schemaEpoch } = head;
     const since = this.#version?.number;
     this.pin(committed);
     if (this.#schema?.epoch !== schemaEpoch) {

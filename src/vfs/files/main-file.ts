@@ -52,6 +52,11 @@ export class MainFile {
   /** If set, the next transaction sees this version, whatever `startsOnHead` says. */
   startsOn: Version | undefined;
   /**
+   * The `Version.schemaEpoch` of the schema that SQLite has cached. The connection sets it when it
+   * empties that cache, and it becomes undefined if SQLite reads a version of another epoch.
+   */
+  schemaEpoch: number | undefined;
+  /**
    * The number of the newest database version that any transaction on this connection has read
    * since the caller last reset this field to 0.
    */
@@ -109,6 +114,14 @@ export class MainFile {
 
   constructor(database: PagedDatabase) {
     this.database = database;
+    this.schemaEpoch = database.head.schemaEpoch;
+  }
+
+  /** The version that a transaction would see if SQLite started one now. */
+  get nextVersion(): Version {
+    const { database } = this;
+    if (this.#isConcurrent) return this.#snapshot ?? database.committed;
+    return this.startsOn ?? (this.startsOnHead ? database.startVersion : database.committed);
   }
 
   /** True if no transaction is open. */
@@ -335,9 +348,7 @@ export class MainFile {
   lock(level: number): number {
     if (level >= lockLevel.shared && this.#level < lockLevel.shared) {
       if (this.database.closed) return resultCode.leadershipLost;
-      if (this.#isConcurrent) this.#pin(this.#ownVersion());
-      else if (this.startsOn !== undefined) this.#pin(this.startsOn);
-      else this.#pin(this.startsOnHead ? this.database.startVersion : this.database.committed);
+      this.#pin(this.#isConcurrent ? this.#ownVersion() : this.nextVersion);
       this.#level = lockLevel.shared;
     }
     if (level >= lockLevel.reserved && this.#level < lockLevel.reserved) {
@@ -450,6 +461,7 @@ export class MainFile {
   #pin(version: Version): void {
     this.database.pin(version);
     this.#version = version;
+    if (version.schemaEpoch !== this.schemaEpoch) this.schemaEpoch = undefined;
     if (version.number > this.newestRead) this.newestRead = version.number;
   }
 

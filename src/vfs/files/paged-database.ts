@@ -44,7 +44,6 @@ export interface PagedDatabase {
   /** The database name that the client gave in its OPEN request, decoded as Latin-1. */
   readonly name: string;
   readonly store: WriteStore;
-  readonly schemaEpoch: number;
   readonly schemaCookie: number;
   schemaCookieIn(version: Version): number;
   /** True once the database can no longer be read. */

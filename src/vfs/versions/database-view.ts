@@ -106,7 +106,6 @@ export class DatabaseView implements PagedDatabase {
   readonly name: string;
   /** Change it only while nothing has been written. */
   store: ThreadStore;
-  schemaEpoch = 0;
   writer: OpenWrite | undefined;
   readonly closed = false;
   readonly #shared: SharedPages;
@@ -125,7 +124,7 @@ export class DatabaseView implements PagedDatabase {
   /** Sets the version that new transactions start on. */
   show(version: SharedVersion): void {
     const { number, pageCount, counter, schemaEpoch, capacity } = version;
-    this.#shown = new Version(number, version, pageCount, counter);
+    this.#shown = new Version(number, version, pageCount, counter, schemaEpoch);
     // If the thread has a spill file, memory does not limit the transaction, because pages that do
     // not fit go to disk.
     const isUnlimited = this.store.memory.spillFile !== undefined;
@@ -133,14 +132,13 @@ export class DatabaseView implements PagedDatabase {
     this.#capacity = isUnlimited
       ? { ...capacity, growth: unlimited, changes: unlimited }
       : capacity;
-    this.schemaEpoch = schemaEpoch;
   }
 
   /** Shows these pages in place of those of the version, until the next call. Nothing may write. */
   overlay(uncommitted: UncommittedPages | undefined): void {
     const shown = this.committed;
     const pageCount = Math.max(shown.pageCount, uncommitted?.pageCount ?? 0);
-    this.#shown = new Version(shown.number, shown, pageCount, shown.counter);
+    this.#shown = new Version(shown.number, shown, pageCount, shown.counter, shown.schemaEpoch);
     this.#uncommitted = uncommitted;
   }
 
@@ -202,7 +200,6 @@ export class DatabaseView implements PagedDatabase {
   }
 
   publishDeletion(): SpeculativeTransaction {
-    this.schemaEpoch++;
     const slot = this.store.memory.take();
     this.store.memory.page(slot).set(deletedDatabasePage());
     return this.#publish(new Map([[1, slot]]), 1, true);
@@ -260,7 +257,7 @@ export class DatabaseView implements PagedDatabase {
     const numbers = [...slots.keys()];
     const before = this.head;
     if (this.#written.length === 0) this.#base = before.number;
-    const version = new OwnVersion(before, slots, pageCount);
+    const version = new OwnVersion(before, slots, pageCount, deletion);
     this.#shown = version;
     const own = { numbers, slots: [...slots.values()] };
     const transaction = new CapturedTransaction(this, before, version, own);
@@ -290,10 +287,18 @@ class OwnVersion extends Version {
   /** The slots of the changed pages, in this thread's memory. */
   readonly slots: ReadonlyMap<number, number>;
 
-  constructor(before: Version, slots: ReadonlyMap<number, number>, pageCount: number) {
+  constructor(
+    before: Version,
+    slots: ReadonlyMap<number, number>,
+    pageCount: number,
+    deletion: boolean,
+  ) {
     // Give this version the previous change counter plus one. That is the value that SQLite wrote
     // to page 1 when it committed, and any other value would make it discard its page cache.
-    super(before.number + 1, before, pageCount, (before.counter + 1) >>> 0);
+    const counter = (before.counter + 1) >>> 0;
+    // The main thread assigns the real epoch. Its epochs are never negative.
+    const schemaEpoch = deletion ? -before.number - 1 : before.schemaEpoch;
+    super(before.number + 1, before, pageCount, counter, schemaEpoch);
     this.slots = before instanceof OwnVersion ? new Map([...before.slots, ...slots]) : slots;
   }
 }

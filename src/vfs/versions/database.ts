@@ -12,6 +12,7 @@ import {
   claimedPageCount,
   deletedDatabasePage,
   emptyDatabasePage,
+  isDeletion,
   schemaCookieOf,
 } from '../page-one.ts';
 import type { PageCapacity, PageStore } from '../page-store.ts';
@@ -34,12 +35,6 @@ export class Database implements PagedDatabase {
   readonly store: PageStore;
   /** The database name that the client gave in its OPEN request, decoded as Latin-1. */
   readonly name: string;
-  /**
-   * Incremented to make connections reload their schema when SQLite's schema cookie would not
-   * reveal the change. That happens when an uncommitted transaction is dropped, or when the
-   * database is replaced or deleted.
-   */
-  schemaEpoch = 0;
   /** The transaction that holds SQLite's write lock. */
   writer: OpenWrite | undefined;
   /** The `max-size` setting, in pages. A session sets it before each of its requests. */
@@ -56,6 +51,8 @@ export class Database implements PagedDatabase {
   #head: Version;
   #nextVersion = 1;
   #pages = 0;
+  /** The `schemaEpoch` of the next version. */
+  #schemaEpoch = 0;
   #schemaEdits = 0;
   #closed = false;
   /** The large transaction that `applyPart` is currently receiving. */
@@ -76,7 +73,7 @@ export class Database implements PagedDatabase {
     memory.slots.setBirth(slot, 0);
     tree.put(1, slot);
     this.#pages = 1;
-    this.#committed = new Version(0, tree, 1, this.#counter.next());
+    this.#committed = new Version(0, tree, 1, this.#counter.next(), 0);
     this.#head = this.#committed;
     store.dataPages++;
   }
@@ -151,7 +148,7 @@ export class Database implements PagedDatabase {
     return this.store.refusesWrites ? this.#committed : this.#head;
   }
 
-  /** The schema cookie of the newest version. See also `schemaEpoch`. */
+  /** The schema cookie of the newest version. See also `Version.schemaEpoch`. */
   get schemaCookie(): number {
     return this.schemaCookieIn(this.#head);
   }
@@ -163,6 +160,14 @@ export class Database implements PagedDatabase {
       version.schemaCookie = pageOne && schemaCookieOf(pageOne);
     }
     return version.schemaCookie ?? 0;
+  }
+
+  /**
+   * Returns false if the database has been dropped since `snapshot`. A transaction must not move to
+   * the head then, even if it would see the same rows, because that is another database.
+   */
+  mayRebase(snapshot: Version): boolean {
+    return snapshot.schemaEpoch === this.#head.schemaEpoch;
   }
 
   /** Keeps every page of `version` alive until the matching `unpin`. */
@@ -223,7 +228,7 @@ export class Database implements PagedDatabase {
     draft.finish(pageCount);
     const { number, tree } = draft;
     this.#pages += draft.newPages;
-    const version = new Version(number, tree, pageCount, this.#counter.next());
+    const version = new Version(number, tree, pageCount, this.#counter.next(), this.#schemaEpoch);
     const transaction = new CapturedTransaction(this, this.#head, version, draft, annotation);
     this.#chain.push({ version, tree, transaction });
     this.#setHead(version);
@@ -232,14 +237,19 @@ export class Database implements PagedDatabase {
 
   /**
    * Returns a version in a form that another thread can read. Keep it pinned until that thread is
-   * done with it. It has the epoch in which it was created, because the same connection may see
-   * older and newer versions in any order.
+   * done with it.
    */
   shared(version: Version): SharedVersion {
-    const { number, root, levels, pageCount, counter, schemaEpoch } = version;
+    const { number, root, levels, pageCount, counter } = version;
+    const schemaEpoch = version.schemaEpoch + version.schemaEdits;
     const { capacity } = this;
     const schemaCookie = this.schemaCookieIn(version);
     return { number, root, levels, pageCount, counter, schemaCookie, schemaEpoch, capacity };
+  }
+
+  /** Call this if the next version may reuse a schema cookie for a different schema. */
+  beginSchemaEpoch(): void {
+    this.#schemaEpoch++;
   }
 
   /**
@@ -247,8 +257,7 @@ export class Database implements PagedDatabase {
    * connections do not notice that. Those of SQL threads must, because they stand in for new ones.
    */
   noteSchemaEdit(): void {
-    this.#schemaEdits++;
-    this.#setHead(this.#head);
+    this.#head.schemaEdits = ++this.#schemaEdits;
   }
 
   /**
@@ -256,7 +265,7 @@ export class Database implements PagedDatabase {
    * database.
    */
   publishDeletion(): SpeculativeTransaction {
-    this.schemaEpoch++;
+    this.beginSchemaEpoch();
     return this.publish(new Map([[1, this.#copied(deletedDatabasePage())]]), 1);
   }
 
@@ -300,7 +309,7 @@ export class Database implements PagedDatabase {
       // one.
       this.#counter.next();
     }
-    this.schemaEpoch++;
+    this.beginSchemaEpoch();
     this.#restamp();
     if (kept.size === 0) return;
     this.#arriving = this.#beginArrival();
@@ -381,6 +390,7 @@ export class Database implements PagedDatabase {
   applyRemote(pages: readonly CapturedPage[], pageCount = this.#pageCountAfter(pages)): void {
     assert(this.#chain.length === 0, 'nothing is speculative while another server leads');
     if (this.writer !== undefined) this.dropSpeculative();
+    if (isDeletion(pages)) this.beginSchemaEpoch();
     const latest = new Map<number, CapturedPage>();
     for (const page of pages) if (page.number <= pageCount) latest.set(page.number, page);
     const draft = this.draft();
@@ -402,6 +412,7 @@ export class Database implements PagedDatabase {
   restore(image: Iterable<Uint8Array>, keptPages = 0): void {
     this.dropParts();
     this.dropSpeculative();
+    this.beginSchemaEpoch();
     const slots = new Map<number, number>();
     for (const content of image) slots.set(keptPages + slots.size + 1, this.#copied(content));
     assert(slots.size > 0, 'an image has at least one page');
@@ -442,14 +453,15 @@ export class Database implements PagedDatabase {
    */
   #restamp(): void {
     const { number, pageCount } = this.#committed;
-    this.#committed = new Version(number, this.#committed, pageCount, this.#counter.next());
+    const counter = this.#counter.next();
+    this.#committed = new Version(number, this.#committed, pageCount, counter, this.#schemaEpoch);
     this.#setHead(this.#committed);
   }
 
   #setHead(version: Version): void {
     this.store.dataPages += version.pageCount - this.#head.pageCount;
     this.#head = version;
-    version.schemaEpoch = this.schemaEpoch + this.#schemaEdits;
+    version.schemaEdits = this.#schemaEdits;
   }
 
   #retireAll(things: readonly number[], death: number): void {
@@ -482,7 +494,6 @@ export class Database implements PagedDatabase {
     if (pageOne === undefined) return highest;
     const claimed = claimedPageCount(pageOne);
     if (claimed > 0) return claimed;
-    if (pages.length === 1) this.schemaEpoch++;
     return pages.length === 1 ? 1 : highest;
   }
 

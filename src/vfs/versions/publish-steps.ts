@@ -59,7 +59,7 @@ export function* publishWritten(
         else
           draft.copy({ number, content: contents.subarray(at * pageBytes, (at + 1) * pageBytes) });
       }
-      if (deletion) database.schemaEpoch++;
+      if (deletion) database.beginSchemaEpoch();
       published.push(database.publishDraft(draft, pageCount, annotation));
       draft = undefined;
     }

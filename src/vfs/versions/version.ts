@@ -14,15 +14,28 @@ export class Version implements Tree {
   pinCount = 0;
   /** Caches the result of `Database.schemaCookieIn`. */
   schemaCookie: number | undefined;
-  /** Versions with the same epoch and the same cookie have the same schema. See `Database.shared`. */
-  schemaEpoch = 0;
+  /**
+   * SQLite notices a new schema only by its cookie, which starts over when a database is dropped, and
+   * repeats when uncommitted transactions are discarded. Either begins a new epoch, so versions with
+   * the same epoch and the same cookie have the same schema.
+   */
+  readonly schemaEpoch: number;
+  /** See `Database.noteSchemaEdit`. */
+  schemaEdits = 0;
 
-  constructor(number: number, { root, levels }: Tree, pageCount: number, counter: number) {
+  constructor(
+    number: number,
+    { root, levels }: Tree,
+    pageCount: number,
+    counter: number,
+    schemaEpoch: number,
+  ) {
     this.number = number;
     this.root = root;
     this.levels = levels;
     this.pageCount = pageCount;
     this.counter = counter;
+    this.schemaEpoch = schemaEpoch;
   }
 }
 
@@ -30,7 +43,7 @@ export class Version implements Tree {
  * The range of versions that contain an object such as a page: from `birth` up to, but not
  * including, `death`.
  */
-export interface Lifetime {
+export interface VersionSpan {
   readonly birth: number;
   readonly death: number;
 }
@@ -83,7 +96,7 @@ export class PinnedVersions<Thing> {
    * Offers an object that new versions no longer use to the pinned versions. Returns true if one of
    * them contains it and now keeps it alive, or false if it can be freed.
    */
-  keep(thing: Thing, { birth, death }: Lifetime): boolean {
+  keep(thing: Thing, { birth, death }: VersionSpan): boolean {
     const pins = this.#pins;
     let at = pins.length - 1;
     while (at >= 0 && (pins[at]?.version.number ?? 0) >= death) at--;

@@ -258,7 +258,8 @@ export function settingsConformance(t: Test, make: EngineMaker): void {
     t.ok(first.prepare('ANALYZE').analyzes);
     t.notOk(first.prepare('SELECT 1').analyzes);
     first.run('PRAGMA user_version; PRAGMA table_info(t); PRAGMA foreign_keys = 0; VACUUM');
-    bench.database.schemaEpoch++;
+    bench.commitAll();
+    bench.database.dropSpeculative();
     t.equal(first.value('SELECT b FROM t'), 'one');
     t.notOk(first.inner.customized);
     for (const sql of [

@@ -12,6 +12,7 @@ import {
 } from '../../../changes/feed/table-filter.ts';
 import { type ValueFormat, valueFormats } from '../../../changes/feed/value-marks.ts';
 import type { Subscriptions } from '../../../changes/live/subscriptions.ts';
+import type { Identity } from '../../../gateway/ports/access.ts';
 import type { Shared } from '../../../gateway/sessions/shared.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { shown } from '../body/values.ts';
@@ -44,13 +45,13 @@ const parameters = ['after', 'format', 'initial', 'tables'];
 /** Returns the routes that serve a database's change feed. */
 export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[] {
   const handle = (exchange: Exchange): Promise<void> => {
-    const restoreOptions = parseFeedRequest(exchange);
-    const subject = { kind: 'changes', database: restoreOptions.database } as const;
+    const request = parseFeedRequest(exchange);
+    const subject = { kind: 'changes', database: request.database } as const;
     return subscribe(exchange, deps.subscriptions, subject, (stream) =>
-      follow(restoreOptions, stream, deps).catch((error: unknown) => {
+      follow(request, exchange.identity, stream, deps).catch((error: unknown) => {
         if (error instanceof DamagedDatabaseError)
-          throw DqliteError.corruption(restoreOptions.database, error.message);
-        throw error instanceof FeedEnd ? failureOf(error, restoreOptions, stream.hasBegun) : error;
+          throw DqliteError.corruption(request.database, error.message);
+        throw error instanceof FeedEnd ? failureOf(error, request, stream.hasBegun) : error;
       }),
     );
   };
@@ -59,15 +60,16 @@ export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[]
 }
 
 async function follow(
-  restoreOptions: FeedRequest,
+  request: FeedRequest,
+  identity: Identity,
   stream: Stream,
   deps: ChangesRoutesDependencies,
 ): Promise<void> {
   const { feeds, shared } = deps;
   const { machine } = shared;
-  const { after, initial, tables, values } = restoreOptions;
+  const { after, initial, tables, values } = request;
   const { signal } = stream;
-  const name = nameOfText(restoreOptions.database);
+  const name = nameOfText(request.database);
   await untilCurrent(shared, 0, signal);
   const history = await feeds.historyOf(name);
   if (after !== undefined && after.history !== history) throw new FeedEnd('foreign');
@@ -81,7 +83,7 @@ async function follow(
   const database = replica?.replicated === true ? replica.database : undefined;
   const reader = new FeedReader(
     {
-      feed: feedFor(restoreOptions, feeds.of(name), database !== undefined),
+      feed: feedFor(request, feeds.of(name), database !== undefined, identity),
       backfill: feeds.backfill,
       format: {
         key: JSON.stringify([stream.frame(''), tables, values]),
@@ -116,9 +118,16 @@ async function warningsOf(
 }
 
 /** @throws FeedEnd, or an HttpError */
-function feedFor({ after, database }: FeedRequest, feed: Feed | undefined, exists: boolean): Feed {
+function feedFor(
+  { after, database }: FeedRequest,
+  feed: Feed | undefined,
+  exists: boolean,
+  { proof }: Identity,
+): Feed {
   if (feed?.isOn === true) return feed;
-  if (after !== undefined && feed?.log.wasDropped === true && !exists) return feed;
+  // A drop revokes the database's tokens, so a valid token is for the next database of that name.
+  if (after !== undefined && feed?.log.wasDropped === true && !exists && proof !== 'token')
+    return feed;
   if (after !== undefined) throw new FeedEnd(exists ? 'off' : 'dropped');
   if (exists) throw new FeedEnd('off');
   throw new HttpError(404, 'NOT_FOUND', `there is no database ${shown(database)}`);

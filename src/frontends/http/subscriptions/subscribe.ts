@@ -1,4 +1,5 @@
 import { DqliteError, errorTable } from '../../../base/errors.ts';
+import type { Lifetime } from '../../../base/lifetime.ts';
 import { LiveMemoryFull } from '../../../changes/live/live-memory.ts';
 import type {
   Subscription,
@@ -13,6 +14,7 @@ import {
 } from '../../../gateway/ports/access.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { certificateEndEvent } from '../../../security/tls/certificate-end.ts';
+import { shown } from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';
 import { memoryUsedUp } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
@@ -122,6 +124,10 @@ class HttpSubscription implements Stream, Subscription {
   readonly #ending = new AbortController();
   /** The database name, in the encoding that `Rights` uses. */
   readonly #name: string;
+  /** Undefined until the database exists. */
+  #lifetime: Lifetime | undefined;
+  #hasOutlivedOne = false;
+  #hasSent = false;
 
   constructor(exchange: Exchange, subscriptions: Subscriptions, subject: Subject) {
     this.kind = subject.kind;
@@ -136,6 +142,10 @@ class HttpSubscription implements Stream, Subscription {
     this.#name = nameOfText(subject.database);
   }
 
+  get isOutdated(): boolean {
+    return this.#hasOutlivedOne || this.#lifetime?.endedBy !== undefined;
+  }
+
   get waitsForClient(): boolean {
     return this.#writer.stalledSince !== undefined;
   }
@@ -146,6 +156,7 @@ class HttpSubscription implements Stream, Subscription {
    */
   open(): void {
     this.#checkRights();
+    this.#checkLifetime();
     this.signal.throwIfAborted();
     const refusal = this.#subscriptions.add(this);
     if (refusal === 'stopping') throw stopping();
@@ -174,8 +185,10 @@ class HttpSubscription implements Stream, Subscription {
 
   #beforeSending(lines: number): void {
     this.#checkRights();
+    this.#checkLifetime();
     this.#endIfHead();
     this.signal.throwIfAborted();
+    this.#hasSent = true;
     this.#subscriptions.counts[this.kind].lines += lines;
   }
 
@@ -196,6 +209,7 @@ class HttpSubscription implements Stream, Subscription {
    */
   check(): void {
     this.#checkRights();
+    this.#checkLifetime();
     const { clock, limits } = this.#subscriptions.shared;
     const stalledMs = clock.now() - (this.#writer.stalledSince ?? Number.POSITIVE_INFINITY);
     if (limits.maxStalledQueryMs > 0 && stalledMs > limits.maxStalledQueryMs) this.end(undefined);
@@ -211,6 +225,20 @@ class HttpSubscription implements Stream, Subscription {
     this.#subscriptions.remove(this);
     if (this.#exchange.response.headersSent) this.#writer.end(error);
     this.#ending.abort(error);
+  }
+
+  /**
+   * Ends a live query with its database. A feed reports the drop itself, and a followed file follows
+   * the name. Before the first line, this server may still be catching up with an earlier drop.
+   */
+  #checkLifetime(): void {
+    const endedBy = this.#lifetime?.endedBy;
+    if (this.#lifetime !== undefined && endedBy === undefined) return;
+    if (endedBy === 'drop' && this.kind === 'live' && this.#hasSent)
+      this.end(new HttpError(404, 'NOT_FOUND', `the database ${shown(this.database)} was dropped`));
+    this.#hasOutlivedOne ||= endedBy !== undefined;
+    const replica = this.#subscriptions.shared.machine.replicas.get(this.#name);
+    this.#lifetime = replica?.replicated === true ? replica.lifetime : undefined;
   }
 
   #checkRights(): void {

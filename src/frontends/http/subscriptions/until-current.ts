@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Shared } from '../../../gateway/sessions/shared.ts';
-import type { Waiter } from '../../../sql/waiter.ts';
 import { HttpError } from '../http-error.ts';
 
 /**
@@ -38,7 +37,7 @@ export async function untilCurrent(
         'this server is a spare, and has no feed: use another one',
       );
     }
-    if ((await hasProof(shared)) && !machine.restoring) return true;
+    if ((await shared.provesCurrent()) && !machine.restoring) return true;
     if (!hasLeader(shared) || !machine.follows) ledSince = clock.now();
     if (clock.now() - ledSince >= proofWaitMs && machine.appliedIndex >= index) return false;
     if (clock.now() > deadline) throw noLeader();
@@ -61,16 +60,6 @@ export function leaderCheck(shared: Shared): () => void {
 
 function hasLeader({ consensus, machine }: Shared): boolean {
   return consensus.latest.leader !== undefined && machine.stopped === undefined;
-}
-
-function hasProof({ followerReads, leaderProof, machine }: Shared): Promise<boolean> {
-  return new Promise((resolve) => {
-    const waiter: Waiter = { resume: () => resolve(true), fail: () => resolve(false) };
-    if (machine.follows) followerReads.wait(waiter);
-    else if (machine.leadingTerm === undefined) resolve(false);
-    else if (leaderProof.held()) resolve(true);
-    else leaderProof.wait(waiter);
-  });
 }
 
 function noLeader(): HttpError {

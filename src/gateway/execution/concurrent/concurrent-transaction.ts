@@ -141,6 +141,7 @@ export class ConcurrentTransaction {
     // may not have committed yet. Delay the response until that version is committed, so that the
     // client's retry will read it.
     conditions.dependOn(database.headVersion);
+    if (!database.mayRebase(this.snapshot)) throw this.conflict(undefined);
     const lostIn = this.#context.ids.lostIn();
     if (lostIn !== undefined) throw this.conflict(lostIn);
     const isUnchanged = this.#isUnchanged();

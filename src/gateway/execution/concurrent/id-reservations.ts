@@ -55,7 +55,8 @@ export class IdReservations {
    * all reservations, because their statements were rewritten for the old schema.
    */
   syncSchema(): { readonly cookie: number } {
-    const { schemaCookie: cookie, schemaEpoch: epoch } = this.#database;
+    const { head, schemaCookie: cookie } = this.#database;
+    const epoch = head.schemaEpoch;
     if (cookie === this.#schema.cookie && epoch === this.#schema.epoch) return this.#schema;
     for (const { holders, table } of this.#tables.values()) {
       for (const holder of holders.keys()) holder.lose(table.name);
@@ -67,7 +68,9 @@ export class IdReservations {
 
   /** Returns true if a snapshot has the same schema as the head. */
   hasCurrentSchema(snapshot: Version): boolean {
-    return this.#database.schemaCookieIn(snapshot) === this.#database.schemaCookie;
+    const database = this.#database;
+    if (snapshot.schemaEpoch !== database.head.schemaEpoch) return false;
+    return database.schemaCookieIn(snapshot) === database.schemaCookie;
   }
 
   /** Returns the largest id that a transaction other than `own` has reserved in a table, if any. */
