@@ -215,7 +215,7 @@ export class Shared {
         resolve(isCurrent);
       };
       const proof = machine.follows ? followerReads : leaderProof;
-      proof.wait({ resume: () => settle(true), fail: () => settle(false) });
+      proof.wait({ resume: () => settle(!machine.restoring), fail: () => settle(false) });
     });
   }
 

@@ -37,7 +37,7 @@ export async function untilCurrent(
         'this server is a spare, and has no feed: use another one',
       );
     }
-    if ((await shared.provesCurrent()) && !machine.restoring) return true;
+    if (await shared.provesCurrent()) return true;
     if (!hasLeader(shared) || !machine.follows) ledSince = clock.now();
     if (clock.now() - ledSince >= proofWaitMs && machine.appliedIndex >= index) return false;
     if (clock.now() > deadline) throw noLeader();
