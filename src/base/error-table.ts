@@ -250,6 +250,11 @@ const ownErrors = {
     message: 'a transaction is open: commit it first',
     doc: 'A LOAD request was sent inside a transaction.',
   },
+  onlySqlOnFork: {
+    wire: 1,
+    message: 'a fork takes only SQL: open the database again',
+    doc: 'A request that transfers pages was sent after FORK.',
+  },
   wrongParameters: {
     wire: 25,
     message: 'wrong parameters',
@@ -369,7 +374,7 @@ const ownErrors = {
   mayNotManage: {
     wire: 23,
     message: 'NAME may not manage "DATABASE"',
-    doc: 'Dropping a database, changing its settings and revoking its tokens require the permission `manage`, as do creating and copying through the API.',
+    doc: 'Dropping a database, changing its settings, revoking its tokens and rehearsing its migrations require the permission `manage`, as do creating and copying through the API.',
   },
   mayNotRevokeHolders: {
     wire: 23,

@@ -83,6 +83,8 @@ export async function forEachDatabase(
       }
       if (fatal.length > 0) return;
     }
+    // Its session may hold resources, such as a fork, while the other workers finish.
+    held?.close();
   };
   await Promise.all(Array.from({ length: concurrency }, worker)).finally(() => pool.close());
   if (fatal.length > 0) throw fatal[0];

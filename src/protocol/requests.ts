@@ -183,6 +183,12 @@ export const requestTable = {
     doc: 'Sets the values that `changes()`, `total_changes()` and `last_insert_rowid()` return. A server sends it when it reuses a session for another client.',
     fields: { changes: int64, totalChanges: int64, lastInsertRowid: int64 },
   },
+  fork: {
+    type: 3,
+    schemas: [extensionSchema + 2],
+    doc: 'Replaces the session by a new one on a private fork of the open database, or on the same fork if it has one. What it commits there is not logged, and is discarded when the database is closed. The response is `empty`. The format is 0.',
+    fields: { format: uint64 },
+  },
   prepare: {
     type: 4,
     schemas: [0, 1],

@@ -67,6 +67,7 @@ export const rows: Readonly<Record<string, Row>> = {
   interrupt: { send: request.interrupt(), allowed: accepted },
   newestEntry: { send: request.newestEntry(), allowed: accepted },
   accept: { send: request.accept(0, 0), allowed: accepted },
+  fork: { send: frame(3, uint64(0), 130), allowed: ['admin'] },
   setCounts: { send: frame(3, Buffer.alloc(24), 129), allowed: accepted },
   'open shop': { send: request.open('shop'), allowed: readers, first: true },
   'open payroll': { send: request.open('payroll'), allowed: ['admin'], first: true },

@@ -13,6 +13,7 @@ import {
 } from '../../protocol/database-settings.ts';
 import { signalOf } from '../../wire/deadline.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
+import { megabytes } from '../output/megabytes.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -211,7 +212,7 @@ function asJson({ name, schema, sizeBytes, tables, writtenMs }: ListedDatabase) 
 function tableOf(databases: readonly ListedDatabase[]): string {
   const rows = databases.map(({ name, schema, sizeBytes, tables, writtenMs }) => [
     name,
-    `${(sizeBytes / 1e6).toFixed(sizeBytes < 1e7 ? 2 : 0)} MB`,
+    megabytes(sizeBytes),
     String(tables),
     schema ?? 'unknown',
     writtenMs === undefined ? 'before the leader started' : new Date(writtenMs).toISOString(),

@@ -1,14 +1,22 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
-import { databasesMatching, forEachDatabase, leaderFor } from '../each-database.ts';
+import { escapedBreaks } from '../../base/json.ts';
+import {
+  databasesMatching,
+  forEachDatabase,
+  leaderFor,
+  type NewSession,
+} from '../each-database.ts';
 import { explain } from '../failure.ts';
 import type { Migration } from '../migrate/migration-files.ts';
 import { describeIgnored, readMigrationFolder } from '../migrate/migration-folder.ts';
 import { compareNames } from '../migrate/migration-names.ts';
 import { HistoryConflict, type Plan, RefusedFile } from '../migrate/migration-plan.ts';
-import { Migrator, type MigratorOptions } from '../migrate/migrator.ts';
-import { someOf } from '../migrate/some-of.ts';
+import { isDone, Migrator, type MigratorOptions } from '../migrate/migrator.ts';
+import { type Rehearsal, rehearse } from '../migrate/rehearsal.ts';
+import { rehearsalText } from '../migrate/rehearsal-text.ts';
+import { groupedBy, someOf } from '../migrate/some-of.ts';
 import { StepProgress } from '../output/step-progress.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -18,9 +26,19 @@ interface MigrateOptions extends ServersOptions {
   readonly each?: boolean;
   readonly baseline?: string;
   readonly dryRun?: boolean;
+  readonly rehearse?: boolean;
+  readonly json?: boolean;
 }
 
 const fileTimeoutMs = 3_600_000;
+
+const outcomeTexts: Record<Rehearsal['outcome'], string> = {
+  migrates: 'would be migrated',
+  fails: 'would fail',
+  current: 'already up to date',
+  dropped: 'dropped meanwhile',
+  unknown: 'could not be rehearsed',
+};
 
 /** Adds `dqlited migrate`, which applies a folder of SQL files to one database or to many. */
 export function addMigrateCommand(program: Command, terminal: Terminal): void {
@@ -35,6 +53,13 @@ export function addMigrateCommand(program: Command, terminal: Terminal): void {
       'the last file that a database already has, if it has tables but no record of migrations',
     )
     .option('--dry-run', 'show which databases are at which step, and change nothing')
+    .addOption(
+      new Option(
+        '--rehearse',
+        'run the pending files on the current data, report what would fail or be lost, and keep nothing',
+      ).conflicts('dryRun'),
+    )
+    .option('--json', 'with --rehearse, print the findings for each database as JSON')
     .addHelpText(
       'after',
       `
@@ -44,12 +69,13 @@ failure, run the command again to continue. --timeout applies to each file in ea
 
 Examples:
   dqlited migrate app migrations
-  dqlited migrate --each 'tenant-*' migrations --dry-run
+  dqlited migrate --each 'tenant-*' migrations --rehearse
   dqlited migrate app migrations --baseline 0003_orders.sql`,
     );
   withServers(command, fileTimeoutMs).action(
     async (target: string, directory: string, options: MigrateOptions) => {
       const { dial, each = false, servers, timeout: timeoutMs } = options;
+      if (options.json && !options.rehearse) throw new UsageError('--json needs --rehearse');
       if (!each && target.includes('*'))
         throw new UsageError(`"${target}" looks like a pattern: add --each`);
       const folder = await readMigrationFolder(directory);
@@ -81,7 +107,8 @@ class MigrateRun {
   readonly #options: MigrateOptions;
   readonly #shared: MigratorOptions;
   readonly #progress: StepProgress;
-  readonly #failures: Error[] = [];
+  /** The message for each database that has failed. */
+  readonly #failures = new Map<string, string>();
 
   constructor(terminal: Terminal, options: MigrateOptions, shared: MigratorOptions) {
     this.#terminal = terminal;
@@ -92,61 +119,95 @@ class MigrateRun {
 
   async run(names: readonly string[]): Promise<void> {
     const plans = new Map<string, Plan>();
-    const conflicts = new Map<string, string[]>();
-    let refusal: RefusedFile | undefined;
-    await this.#forEach('checking', names, async (name, migrator) => {
+    const conflicts: HistoryConflict[] = [];
+    const refusals: RefusedFile[] = [];
+    await this.#forEach('checking', names, async (name, newSession) => {
       try {
-        plans.set(name, await migrator.plan());
+        plans.set(name, await new Migrator(newSession, this.#shared).plan());
       } catch (error) {
-        if (error instanceof RefusedFile) {
-          refusal ??= error;
-          return;
-        }
-        if (!(error instanceof HistoryConflict)) throw error;
-        this.#failures.push(error);
-        const group = conflicts.get(error.message) ?? [];
-        group.push(name);
-        conflicts.set(error.message, group);
+        if (error instanceof RefusedFile) refusals.push(error);
+        if (error instanceof HistoryConflict) conflicts.push(error);
+        throw error;
       }
     });
-    if (refusal !== undefined) throw refusal;
-    // If the folder is at fault, a thousand databases report the same.
-    for (const [message, group] of conflicts) this.#say(`${someOf(group)}: ${message}`);
+    // A tenant can edit its own record, so only a majority shows that the folder is at fault.
+    if (refusals.length > names.length / 2) throw refusals[0];
     const checked = names.flatMap((name) => {
       const plan = plans.get(name);
       return plan === undefined ? [] : [[name, plan] as const];
     });
+    const records = conflicts.length + checked.filter(([, plan]) => hasRecord(plan)).length;
+    const isFolderAtFault = conflicts.length > records / 2;
+    // A rehearsal has these in its report.
+    if (isFolderAtFault || !this.#options.rehearse) this.#sayGrouped([...this.#failures]);
     if (this.#options.dryRun) return this.#show(checked);
-    const differing = [...conflicts.values()].flat().length;
-    const records = differing + checked.filter(([, plan]) => hasRecord(plan)).length;
-    if (differing > records / 2) {
-      const where = this.#options.each ? ` in ${differing} of ${records} databases` : '';
+    if (isFolderAtFault) {
+      const where = this.#options.each ? ` in ${conflicts.length} of ${records} databases` : '';
       throw new Failure(
         `the folder does not match what was applied${where}, so nothing was changed`,
       );
     }
-    const due = checked.filter(([, plan]) => !isDone(plan)).map(([name]) => name);
-    let migrated = 0;
-    await this.#forEach('migrating', due, async (name, migrator) => {
-      if (await this.#migrate(name, migrator, plans.get(name))) migrated++;
-    });
-    const failed = this.#failures.length;
+    const due = new Map(checked.filter(([, plan]) => !isDone(plan)));
+    if (this.#options.rehearse) return this.#rehearse(names, [...due.keys()]);
+    const migrated = await this.#migrate(due);
+    const failed = this.#failures.size;
     const summary = this.#options.each
-      ? `${migrated} migrated, ${checked.length - due.length} already up to date, ${failed} failed`
+      ? `${migrated} migrated, ${checked.length - due.size} already up to date, ${failed} failed`
       : `${names[0]} is ${failed > 0 ? 'not ' : ''}up to date`;
     if (failed > 0) throw new Failure(`${summary}: fix the cause, and run this again to continue`);
     say(this.#terminal, summary);
   }
 
-  /** Returns false if the database has been dropped. */
-  async #migrate(name: string, migrator: Migrator, first: Plan | undefined): Promise<boolean> {
-    let plan = first;
-    while (plan !== undefined && !isDone(plan)) {
-      plan = await migrator.step(plan);
-      if (plan === undefined) this.#say(`${name}: skipped, because it has been dropped`);
-      else if (!this.#options.each) this.#say(`${name} is now at ${plan.last ?? 'the start'}`);
-    }
-    return plan !== undefined;
+  /** Returns the number of databases that are now up to date. */
+  async #migrate(due: ReadonlyMap<string, Plan>): Promise<number> {
+    let migrated = 0;
+    const warnings: [string, string][] = [];
+    const work = async (name: string, newSession: NewSession): Promise<void> => {
+      const migrator = new Migrator(newSession, this.#shared);
+      const onStep = ({ last = 'the start' }: Plan): void => {
+        if (!this.#options.each) this.#say(`${name} is now at ${last}`);
+      };
+      try {
+        if (await migrator.migrate(due.get(name) as Plan, onStep)) migrated++;
+        else this.#say(`${name}: skipped, because it has been dropped`);
+      } finally {
+        for (const { file, kind, name: object } of migrator.vanished)
+          warnings.push([
+            name,
+            `${file} dropped the ${kind} ${object} along with its table: create it again in a new file`,
+          ]);
+      }
+    };
+    await this.#forEach('migrating', [...due.keys()], work, (name, message) =>
+      this.#say(`${name}: ${message}`),
+    ).finally(() => this.#sayGrouped(warnings));
+    return migrated;
+  }
+
+  async #rehearse(names: readonly string[], due: readonly string[]): Promise<void> {
+    const found = new Map<string, Rehearsal>();
+    for (const [database, error] of this.#failures)
+      found.set(database, { database, outcome: 'fails', error });
+    await this.#forEach(
+      'rehearsing',
+      due,
+      async (name, newSession) =>
+        void found.set(name, await rehearse(name, newSession, this.#shared)),
+      (database, error) => found.set(database, { database, outcome: 'unknown', error }),
+    );
+    const all = names.map(
+      (database): Rehearsal => found.get(database) ?? { database, outcome: 'current' },
+    );
+    const { each = false, json } = this.#options;
+    await print(
+      this.#terminal,
+      json ? `${escapedBreaks(JSON.stringify(all, undefined, 2))}\n` : rehearsalText(all, each),
+    );
+    const outcomes = groupedBy(all, ({ outcome }) => outcomeTexts[outcome]);
+    const counts = outcomes.map(([text, { length }]) => `${each ? length : names[0]} ${text}`);
+    const summary = `${counts.join(', ')}; nothing was changed`;
+    if (all.some(({ error }) => error !== undefined)) throw new Failure(summary);
+    say(this.#terminal, summary);
   }
 
   async #show(plans: readonly (readonly [string, Plan])[]): Promise<void> {
@@ -161,14 +222,15 @@ class MigrateRun {
     for (const [, step = ''] of rows) counts.set(step, (counts.get(step) ?? 0) + 1);
     const steps = [...counts].sort(([a], [b]) => compareNames(a, b));
     if (rows.length > 1) this.#say(steps.map(([step, count]) => `${count} at ${step}`).join(', '));
-    const { length } = this.#failures;
-    if (length > 0) throw new Failure(`${length} of ${length + rows.length} would be refused`);
+    const { size } = this.#failures;
+    if (size > 0) throw new Failure(`${size} of ${size + rows.length} would be refused`);
   }
 
   #forEach(
     activity: string,
     names: readonly string[],
-    work: (name: string, migrator: Migrator) => Promise<void>,
+    work: (name: string, newSession: NewSession) => Promise<void>,
+    onFailure?: (name: string, message: string) => void,
   ): Promise<void> {
     let done = 0;
     const show = (): void =>
@@ -180,25 +242,28 @@ class MigrateRun {
       names,
       this.#options,
       (name, newSession) =>
-        work(name, new Migrator(newSession, this.#shared)).finally(() => {
+        work(name, newSession).finally(() => {
           done++;
           show();
         }),
       (name, error) => {
-        this.#failures.push(error);
-        this.#say(`${name}: ${explain(error, {}).line}`);
+        const { line = '' } = explain(error, {});
+        this.#failures.set(name, line);
+        onFailure?.(name, line);
       },
     ).finally(() => this.#progress.end());
+  }
+
+  /** Prints each message once, because a thousand databases may all report the same. */
+  #sayGrouped(messages: readonly (readonly [database: string, message: string])[]): void {
+    for (const [message, group] of groupedBy(messages, ([, message]) => message))
+      this.#say(`${someOf(group.map(([name]) => name))}: ${message}`);
   }
 
   #say(line: string): void {
     this.#progress.clear();
     say(this.#terminal, line);
   }
-}
-
-function isDone({ baseline, pending }: Plan): boolean {
-  return baseline.length + pending.length === 0;
 }
 
 function hasRecord({ baseline, last }: Plan): boolean {

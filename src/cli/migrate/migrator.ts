@@ -1,6 +1,7 @@
 import { effectsOf } from '../../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../../admin/leader-access.ts';
 import { isExpected } from '../../base/errors.ts';
+import { parseSize } from '../../base/quantities.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { quotedText } from '../../base/sql-names.ts';
 import { BusyError, SqlError } from '../../wire/client-error.ts';
@@ -8,10 +9,18 @@ import { pause, signalOf } from '../../wire/deadline.ts';
 import { type NewSession, settingsOf } from '../each-database.ts';
 import type { Statement } from '../sql/script-reader.ts';
 import type { SqlRunner } from '../sql-runner.ts';
+import { readSize } from './census.ts';
 import type { Migration } from './migration-files.ts';
 import type { MigrationFolder } from './migration-folder.ts';
 import { type Plan, planOf } from './migration-plan.ts';
 import { checkOrphans, countOrphans } from './orphans.ts';
+import { schemaEditsOf } from './schema-edits.ts';
+import {
+  listObjects,
+  type SchemaChange,
+  type VanishedObject,
+  vanishedIn,
+} from './vanished-objects.ts';
 
 export interface MigratorOptions {
   readonly folder: MigrationFolder;
@@ -26,7 +35,9 @@ export interface MigratorOptions {
 
 const createRecord = `CREATE TABLE IF NOT EXISTS dqlited_migrations (
   name TEXT PRIMARY KEY NOT NULL, hash TEXT NOT NULL, applied_at TEXT NOT NULL) WITHOUT ROWID`;
-const readRecord = 'SELECT name, hash FROM dqlited_migrations';
+/** A tenant could put an endless view in the table's place. */
+const readRecord = `SELECT name, hash FROM dqlited_migrations
+  WHERE (SELECT type FROM sqlite_master WHERE name = 'dqlited_migrations') = 'table'`;
 const countTables = `SELECT sum(name = 'dqlited_migrations'), sum(name NOT GLOB 'dqlited_*')
   FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*'`;
 
@@ -40,16 +51,67 @@ const busyPauseMs = 100;
  * safe to simply try again.
  */
 export class Migrator {
+  /** The file that has held the write lock longest. */
+  longestLock: { readonly file: string; readonly ms: number } | undefined;
   readonly #newSession: NewSession;
   readonly #options: MigratorOptions;
   #runner!: SqlRunner;
   #signal: AbortSignal | undefined;
-  /** The line of the statement at which the current attempt has failed. */
-  #line: number | undefined;
+  /** The file of the current attempt, and the line of the statement at which it has failed. */
+  #position: { file?: string | undefined; line?: number | undefined } = {};
+  /** The files that have run up to their COMMIT, and what those that matter did to the schema. */
+  readonly #ran = new Map<Migration, SchemaChange | undefined>();
+  #pending: readonly Migration[] = [];
 
   constructor(newSession: NewSession, options: MigratorOptions) {
     this.#newSession = newSession;
     this.#options = options;
+  }
+
+  /** Where the last failure happened. */
+  get position(): { readonly file?: string | undefined; readonly line?: number | undefined } {
+    return this.#position;
+  }
+
+  /** The files that `migrate` has applied, including those whose COMMIT went unanswered. */
+  get applied(): Migration[] {
+    return [...this.#ran.keys()].filter((file) => !this.#pending.includes(file));
+  }
+
+  /** The triggers and indexes that the applied files have removed unasked. */
+  get vanished(): VanishedObject[] {
+    return vanishedIn(this.applied.flatMap((file) => this.#ran.get(file) ?? []));
+  }
+
+  /** Calls `use` with a function that runs queries in a new session. */
+  read<T>(use: (query: (sql: string) => Promise<string[][]>) => Promise<T>): Promise<T> {
+    return this.#inSession(() => use((sql) => this.#query(sql)));
+  }
+
+  isDropped(): Promise<boolean> {
+    return this.#inSession(() => this.#isDropped());
+  }
+
+  /**
+   * Finds the statement with which the next file outgrows `max-size`, which the server may notice only
+   * at COMMIT. This runs the file again, and rolls it back.
+   */
+  lineOverMaxSize(): Promise<number | undefined> {
+    const [file] = this.#pending;
+    return this.#inSession(async () => {
+      const settings = await settingsOf(this.#runner, this.#signal);
+      const maxBytes = parseSize(settings?.['max-size'] ?? '');
+      if (file === undefined || maxBytes === undefined) return undefined;
+      await this.#setUp(file);
+      await this.#query('BEGIN EXCLUSIVE');
+      const sizeNow = async (): Promise<number> => Number((await this.#query(readSize))[0]?.[0]);
+      const allowed = Math.max(maxBytes, await sizeNow());
+      for (const statement of file.statements) {
+        await this.#run([statement]);
+        if ((await sizeNow()) > allowed) return statement.line;
+      }
+      return undefined;
+    });
   }
 
   /** Finds out what is pending, and changes nothing. */
@@ -58,27 +120,44 @@ export class Migrator {
   }
 
   /**
+   * Carries out a plan, and returns false if the database has been dropped.
+   * @param onStep called with the plan for the rest after each step
+   */
+  async migrate(first: Plan, onStep?: (rest: Plan) => void): Promise<boolean> {
+    for (let plan = first; !isDone(plan); ) {
+      this.#pending = plan.pending;
+      const rest = await this.#step(plan);
+      if (rest === undefined) return false;
+      plan = rest;
+      onStep?.(rest);
+    }
+    this.#pending = [];
+    return true;
+  }
+
+  /**
    * Takes the first step of a plan: records the baseline, or else applies one file. If the plan is
    * out of date, this changes nothing.
    * @returns the plan for the rest, or undefined if the database has been dropped
    */
-  step(expected: Plan): Promise<Plan | undefined> {
+  #step(expected: Plan): Promise<Plan | undefined> {
     const file = expected.baseline.length > 0 ? undefined : expected.pending[0];
     return this.#inSession(async () => {
       const check = file && (await this.#setUp(file));
       await this.#query('BEGIN EXCLUSIVE');
+      const lockedAt = performance.now();
       const plan = await this.#readPlan(expected.last !== undefined);
       const { baseline, last, pending } = plan;
-      const mayBeGone = last === undefined && !this.#options.creates;
-      if (mayBeGone && (await settingsOf(this.#runner, this.#signal)) === undefined) return;
+      if (last === undefined && (await this.#isDropped())) return;
       if (last !== expected.last || baseline.length !== expected.baseline.length) return plan;
       if (file === undefined) {
         await this.#commit(baseline);
         return { last, baseline: [], pending };
       }
-      await this.#run(file.statements);
-      await check?.();
-      await this.#commit([file]);
+      await this.#apply(file, check).finally(() => {
+        const ms = Math.ceil(performance.now() - lockedAt);
+        if (ms > (this.longestLock?.ms ?? 0)) this.longestLock = { file: file.name, ms };
+      });
       return { last: file.name, baseline, pending: pending.slice(1) };
     }, file);
   }
@@ -91,7 +170,7 @@ export class Migrator {
       try {
         return await leader.withRetries(async () => {
           this.#runner = this.#newSession();
-          this.#line = undefined;
+          this.#position = { file: file?.name };
           try {
             return await attempt();
           } finally {
@@ -104,11 +183,16 @@ export class Migrator {
           await pause(busyPauseMs, undefined);
           continue;
         }
+        const { line } = this.#position;
         if (file !== undefined && isExpected(error))
-          error.message = `${file.name}${this.#line ? `, line ${this.#line}` : ''}: ${error.message}`;
+          error.message = `${file.name}${line ? `, line ${line}` : ''}: ${error.message}`;
         throw error;
       }
     }
+  }
+
+  async #isDropped(): Promise<boolean> {
+    return !this.#options.creates && (await settingsOf(this.#runner, this.#signal)) === undefined;
   }
 
   /** @param expectsRecord saves a request if it is right */
@@ -141,6 +225,16 @@ export class Migrator {
     return before && (async () => checkOrphans(before, await this.#query(countOrphans), wayOut));
   }
 
+  async #apply(file: Migration, check: (() => Promise<void>) | undefined): Promise<void> {
+    // Only DROP and ALTER remove objects, but any later file may bring them back.
+    const isWatched = [...this.#ran.values()].some(Boolean) || schemaEditsOf(file).length > 0;
+    const before = isWatched ? await this.#query(listObjects) : undefined;
+    await this.#run(file.statements);
+    await check?.();
+    this.#ran.set(file, before && { file, before, after: await this.#query(listObjects) });
+    await this.#commit([file]);
+  }
+
   async #commit(files: readonly Migration[]): Promise<void> {
     const rows = files.map(
       ({ hash, name }) => `(${quotedText(name)}, '${hash}', strftime('%Y-%m-%dT%H:%M:%fZ'))`,
@@ -166,7 +260,7 @@ export class Migrator {
         at += progress?.count ?? 1;
         if (progress?.error !== undefined) throw progress.error;
       } catch (error) {
-        this.#line = statements[at]?.line;
+        this.#position.line = statements[at]?.line;
         throw error;
       }
     }
@@ -181,6 +275,11 @@ export class Migrator {
     );
     return rows;
   }
+}
+
+/** Whether nothing remains to be done. */
+export function isDone({ baseline, pending }: Plan): boolean {
+  return baseline.length + pending.length === 0;
 }
 
 function canBeBatched({ effects, sql }: Statement): boolean {

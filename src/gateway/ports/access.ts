@@ -204,6 +204,7 @@ const needs: {
   dump: 'database',
   checkedDump: 'database',
   settings: 'database',
+  fork: 'sql',
   prepare: 'sql',
   exec: 'sql',
   query: 'sql',

@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
+import { concernsOpenDatabase } from '../ports/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { batch } from './batch.ts';
@@ -34,6 +35,7 @@ import {
 } from './connection.ts';
 import { checkedDump, dump } from './dump.ts';
 import { exec, execSql } from './execute.ts';
+import { fork } from './fork.ts';
 import { join } from './join.ts';
 import { list } from './list.ts';
 import { load } from './load.ts';
@@ -75,6 +77,7 @@ export const coreHandlers = {
   actForToken,
   logIn,
   open,
+  fork,
   prepare,
   exec,
   query,
@@ -138,11 +141,20 @@ export function handle(
   const handler = handlers[request.kind] as Handler<Request> | undefined;
   if (handler === undefined) throw DqliteError.of('unrecognizedType');
   if (session.open === undefined) return handleBeforeOpen(session, request, handler);
+  if (session.open.fork !== undefined && !worksOnFork(request))
+    throw DqliteError.of('onlySqlOnFork');
   const { clientMemory, memoryQueue } = session.shared;
   if ((memoryQueue.isHolding || clientMemory.delaysRequest()) && beginsWork(session, request)) {
     return handleWithMemory(session, request, handler);
   }
   return handler(session, request);
+}
+
+/** Uploads and page transactions find their database by name, and so would reach the real one. */
+function worksOnFork(request: Request): boolean {
+  const { kind } = request;
+  const isSql = sqlRequests.has(kind) && kind !== 'lockPages';
+  return isSql || kind === 'fork' || !concernsOpenDatabase(request);
 }
 
 function handleBeforeOpen(

@@ -4,6 +4,7 @@ import type { Lifetime } from '../../base/lifetime.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
+import type { Fork } from '../../replica/fork.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, Engine } from '../../sql/engine.ts';
@@ -62,6 +63,7 @@ export class OpenDatabase {
   /** True for a read-only session on a follower. */
   readonly follows: boolean;
   readonly replica: Replica;
+  readonly fork: Fork | undefined;
   /** Creates a claim on the write lock that is independent of the session's SQL transaction. */
   readonly createWriteAccess: () => WriteAccess;
   external: ExternalTransaction | undefined;
@@ -88,18 +90,19 @@ export class OpenDatabase {
     const { machine } = shared;
     if (machine.leadingTerm === undefined && !options.follows) throw DqliteError.of('notLeader');
     const engine = shared.engine.current;
-    const replica = machine.open(options.name);
+    const host = options.fork ?? machine;
+    const replica = host.open(options.name);
     try {
       return new OpenDatabase(shared, options, replica, engine);
     } catch (error) {
-      machine.close(replica);
+      host.close(replica);
       throw error;
     }
   }
 
   private constructor(shared: Shared, options: OpenOptions, replica: Replica, engine: Engine) {
     const { clock, leaderMonitor, limits, machine, sqlThreads } = shared;
-    const { client, follows, format, requester, trace } = options;
+    const { client, follows, fork, format, requester, trace } = options;
     const { task } = requester;
     const { database } = replica;
     this.servesGo = format === 'declared';
@@ -114,7 +117,7 @@ export class OpenDatabase {
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
-    const observer = shared.observe?.(() => this.#lifetime, connection);
+    const observer = fork ? undefined : shared.observe?.(() => this.#lifetime, connection);
     const createWriteAccess = (onWaited?: (waitedMs: number) => void): WriteAccess =>
       new WriteAccess({
         clock,
@@ -133,7 +136,7 @@ export class OpenDatabase {
     const writeAccess = createWriteAccess((waitedMs) => observer?.waitedForLock(waitedMs));
     connection.guardWrites(() => writeAccess.isLockedOut);
     const commits = new Commits({
-      machine,
+      machine: fork ?? machine,
       database,
       connection,
       writeAccess,
@@ -144,7 +147,9 @@ export class OpenDatabase {
         connection.history.dataVersionBase++;
       },
       onDropping: options.onDropping,
-      onDropped: (report) => shared.onDropped?.(textOfName(database.name), report),
+      onDropped: (report) => {
+        if (fork === undefined) shared.onDropped?.(textOfName(database.name), report);
+      },
     });
     const repeated = new RepeatedStatements(shared.statementCaches);
     const ids = new ReservedIds({
@@ -208,6 +213,7 @@ export class OpenDatabase {
     this.#driversQuoteStrings = shared.driversQuoteStrings;
     this.#term = machine.leadingTerm;
     this.replica = replica;
+    this.fork = fork;
     this.#common = common;
     this.#writeAccess = writeAccess;
     this.#repeated = repeated;
@@ -376,6 +382,6 @@ export class OpenDatabase {
     this.external?.close();
     this.transaction.close();
     this.#sqlThreads?.endSession(this.connection);
-    this.#machine.close(this.replica);
+    (this.fork ?? this.#machine).close(this.replica);
   }
 }

@@ -1,4 +1,5 @@
 import type { RowFormat } from '../../protocol/row-writer.ts';
+import type { Fork } from '../../replica/fork.ts';
 import type { Connection } from '../../sql/engine.ts';
 import type { Requester } from '../execution/context.ts';
 import type { Freshness } from '../ports/freshness.ts';
@@ -6,6 +7,8 @@ import type { RequestTrace } from './request-trace.ts';
 
 export interface OpenOptions {
   readonly name: string;
+  /** If set, the session works on this private copy of the database. */
+  readonly fork?: Fork | undefined;
   /** The encoding of result rows. */
   readonly format: RowFormat;
   /** Throws if the client has lost its right to write since its request was authorized. */

@@ -7,6 +7,7 @@ import { textOfName } from '../../protocol/kinds.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Writer } from '../../protocol/words.ts';
+import type { Fork } from '../../replica/fork.ts';
 import type { Requester } from '../execution/context.ts';
 import {
   accessFor,
@@ -115,7 +116,8 @@ export class Session implements MemoryHolder, Requester {
       clock,
       task: this.task,
       limits,
-      expire: (open) => this.#expire(open, DqliteError.of('transactionExpired')),
+      expire: (open) =>
+        open.fork ? this.closeDatabase() : this.#expire(open, DqliteError.of('transactionExpired')),
     });
   }
 
@@ -228,7 +230,7 @@ export class Session implements MemoryHolder, Requester {
    */
   openDatabase(
     name: string,
-    { follows, format }: Pick<OpenOptions, 'follows' | 'format'>,
+    { follows, fork, format }: Pick<OpenOptions, 'follows' | 'fork' | 'format'>,
     administers = false,
   ): void {
     if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
@@ -247,9 +249,10 @@ export class Session implements MemoryHolder, Requester {
       name,
       format,
       follows,
+      fork,
       checkWriter: () => this.checkWriter(name),
       refusalToDrop: () => refusalToDrop(this.identity, name),
-      onDropping: () => this.#dropping(name),
+      onDropping: fork ? () => {} : () => this.#dropping(name),
       requester: this,
       trace: this.trace,
       client: this.login.userOrHost,
@@ -258,6 +261,13 @@ export class Session implements MemoryHolder, Requester {
     });
     this.#administers = administers;
     this.#database.restrict(readOnlyFor);
+  }
+
+  /** Starts afresh on a fork of the open database. If this throws, the session has no database. */
+  reopenOn(fork: Fork): void {
+    const { format, name } = this.database(0);
+    this.closeDatabase();
+    this.openDatabase(name, { follows: false, fork, format }, this.#administers);
   }
 
   /** Closes the session's database, if it has one, and rolls back its transaction. */

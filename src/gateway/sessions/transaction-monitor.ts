@@ -12,7 +12,7 @@ export interface TransactionMonitorDependencies {
   readonly expire: (open: OpenDatabase) => void;
 }
 
-/** Aborts a session's open transaction if the client stays idle for too long. */
+/** Aborts a session's open transaction, or ends its fork, if the client stays idle for too long. */
 export class TransactionMonitor {
   readonly #deps: TransactionMonitorDependencies;
   /**
@@ -29,7 +29,7 @@ export class TransactionMonitor {
 
   /** Called after each response to reset the idle time. */
   responded(open: OpenDatabase): void {
-    if (!open.inTransaction) return;
+    if (!pinsVersion(open)) return;
     const { clock, limits } = this.#deps;
     this.#idleSince = clock.now();
     if (this.#timer === undefined) this.#check(open, limits.idleTransactionTimeoutMs);
@@ -53,10 +53,14 @@ export class TransactionMonitor {
       this.#timer = undefined;
       // Reread the timeout, because an operator may have changed it since the timer was set.
       const { idleTransactionTimeoutMs: timeoutMs } = limits;
-      if (!open.inTransaction || timeoutMs === 0) return;
+      if (!pinsVersion(open) || timeoutMs === 0) return;
       const leftMs = task.busy ? timeoutMs : this.#idleSince + timeoutMs - clock.now();
       if (leftMs > 0) this.#check(open, leftMs);
       else expire(open);
     });
   }
+}
+
+function pinsVersion({ fork, inTransaction }: OpenDatabase): boolean {
+  return inTransaction || fork !== undefined;
 }

@@ -26,6 +26,13 @@ import { readablePageOne } from './readable-page-one.ts';
 import { PinnedVersions, Version } from './version.ts';
 import { VersionDraft } from './version-draft.ts';
 
+/** The pinned version of another database from which a fork starts. */
+export interface Origin {
+  readonly version: Version;
+  /** Called once the fork is closed and has no readers left. */
+  release(): void;
+}
+
 /**
  * The multi-version page store of one database. One version is committed by Raft. Speculative
  * transactions, which have been executed but not yet committed, form a chain of newer versions that
@@ -57,16 +64,31 @@ export class Database implements PagedDatabase {
   #closed = false;
   /** The large transaction that `applyPart` is currently receiving. */
   #arriving: ArrivingTransaction | undefined;
+  readonly #origin: Origin | undefined;
 
   /**
    * Creates an empty database.
    * @param counter generates the versions' change counters. Only tests pass their own, to show what
    * goes wrong when the values repeat
+   * @param origin makes this a fork, which starts with that content, and is not among the store's data
    */
-  constructor(store: PageStore, name: string, counter: Counter = new ChangeCounter()) {
+  constructor(
+    store: PageStore,
+    name: string,
+    counter: Counter = new ChangeCounter(),
+    origin?: Origin,
+  ) {
     this.store = store;
     this.name = name;
     this.#counter = counter;
+    this.#origin = origin;
+    if (origin !== undefined) {
+      const { number, pageCount } = origin.version;
+      this.#committed = new Version(number, origin.version, pageCount, counter.next(), 0);
+      this.#head = this.#committed;
+      this.#nextVersion = number + 1;
+      return;
+    }
     const { memory, nodes } = store;
     const tree = new TreeChange(nodes, { root: nodes.take(0), levels: 1 }, 0);
     const slot = this.#copied(emptyDatabasePage());
@@ -181,6 +203,7 @@ export class Database implements PagedDatabase {
     // needs them. No newer version can need them, because each such page is held by the newest
     // pinned version that contains it.
     this.#retireAll(this.#pinned.unpin(version), version.number + 1);
+    if (this.#closed && this.pinCount === 0) this.#origin?.release();
   }
 
   /** Returns the contents of a page in `version`, or undefined if it was never written. */
@@ -278,7 +301,7 @@ export class Database implements PagedDatabase {
     assert(oldest !== undefined, 'a transaction is committed after it was captured');
     const { version, tree, transaction } = oldest;
     this.#committed = version;
-    this.store.changedPages += transaction.changedPages;
+    if (this.#origin === undefined) this.store.changedPages += transaction.changedPages;
     this.#retireAll(tree.deadSlots, version.number);
     for (const node of tree.deadNodes) this.#retire(-node, version.number);
     return transaction;
@@ -429,7 +452,7 @@ export class Database implements PagedDatabase {
     this.dropParts();
     this.dropSpeculative();
     this.#closed = true;
-    this.store.dataPages -= this.#head.pageCount;
+    if (this.#origin === undefined) this.store.dataPages -= this.#head.pageCount;
     this.#committed.dropped = true;
     const { nodes } = this.store;
     const dead: number[] = [];
@@ -438,8 +461,10 @@ export class Database implements PagedDatabase {
       this.#committed,
       (node) => dead.push(-node),
       (slot) => dead.push(slot),
+      (node) => this.#owns(-node),
     );
     for (const thing of dead) this.#retire(thing, this.#nextVersion);
+    if (this.pinCount === 0) this.#origin?.release();
   }
 
   /** True once the database can no longer be read. */
@@ -459,13 +484,26 @@ export class Database implements PagedDatabase {
   }
 
   #setHead(version: Version): void {
-    this.store.dataPages += version.pageCount - this.#head.pageCount;
+    if (this.#origin === undefined)
+      this.store.dataPages += version.pageCount - this.#head.pageCount;
     this.#head = version;
     version.schemaEdits = this.#schemaEdits;
   }
 
   #retireAll(things: readonly number[], death: number): void {
-    this.store.freeing.add(things, (thing) => this.#retire(thing, death));
+    // Freeing may take several turns, by when the origin may have reused what it had lent.
+    const own = this.#origin === undefined ? things : things.filter((thing) => this.#owns(thing));
+    this.store.freeing.add(own, (thing) => this.#retire(thing, death));
+  }
+
+  /** False for a page or node that a fork shares with its origin. */
+  #owns(thing: number): boolean {
+    return this.#origin === undefined || this.#birthOf(thing) > this.#origin.version.number;
+  }
+
+  #birthOf(thing: number): number {
+    const { memory, nodes } = this.store;
+    return thing > 0 ? memory.slots.birthOf(thing) : (nodes.births[-thing] ?? 0);
   }
 
   /**
@@ -475,8 +513,8 @@ export class Database implements PagedDatabase {
    */
   #retire(thing: number, death: number): void {
     const { memory, nodes } = this.store;
-    const birth = thing > 0 ? memory.slots.birthOf(thing) : (nodes.births[-thing] ?? 0);
-    if (this.#pinned.keep(thing, { birth, death })) return;
+    if (!this.#owns(thing) || this.#pinned.keep(thing, { birth: this.#birthOf(thing), death }))
+      return;
     if (thing < 0) nodes.free(-thing);
     else {
       memory.free(thing);

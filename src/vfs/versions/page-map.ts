@@ -260,14 +260,16 @@ export class TreeChange implements Tree {
   }
 }
 
-/** Calls `onNode` for every node and `onSlot` for every slot in a tree. */
+/** Calls `onNode` for every node and `onSlot` for every slot in the subtrees that `enters` accepts. */
 export function walk(
   nodes: PageNodes,
   tree: Tree,
   onNode: (node: number) => void,
   onSlot: (slot: number) => void,
+  enters: (node: number) => boolean,
 ): void {
   const visit = (node: number, level: number): void => {
+    if (!enters(node)) return;
     onNode(node);
     for (let index = 0; index < entriesPerNode; index++) {
       const child = nodes.get(node, index);
