@@ -5,6 +5,7 @@ import type { Replaces } from '../admin/load.ts';
 import type { RestoredFile } from '../admin/offline/restoration.ts';
 import { errorTable, Failure, isExpected } from '../base/errors.ts';
 import { problemOfSetting } from '../protocol/database-settings.ts';
+import { requoteFile } from '../sqlite-file/requote-file.ts';
 import { withSqliteFile } from '../sqlite-file/sqlite-file.ts';
 import { DropGuard } from '../undo/drop-guard.ts';
 import { ClientError } from '../wire/client-error.ts';
@@ -41,6 +42,7 @@ export async function loadRestored(
     template: exists ? undefined : archived,
     onOpen: check,
   } as const;
+  const conversions = file.mayHaveQuotedStrings ? await requoteFile(file.path) : [];
   try {
     // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.
     await importFile(terminal, name, file.path, target, { ...options, skipCheck: true });
@@ -54,6 +56,7 @@ export async function loadRestored(
     if (!(error instanceof ClientError) || error.code === 'refused') await check?.();
     throw error;
   }
+  for (const note of conversions) say(terminal, note);
   // The database has been restored by now, so a leader that cannot tell must not fail the command.
   const own = await askForSettings(leader, name, undefined, 'own').catch(() => undefined);
   if (own !== undefined) reportSettings(terminal, name, archived, own, !exists);

@@ -18,6 +18,7 @@ import {
   readSettings,
   revocationOwners,
   type StoredSettings,
+  stringsExamined,
   withRevocation,
 } from './settings-file.ts';
 
@@ -31,9 +32,6 @@ export interface SettingsOfDatabase {
   readonly maxBytes: number | undefined;
   readonly access: DatabaseSettingValues['access'];
 }
-
-/** The row of the cluster's defaults that `markStringsExamined` writes. */
-const stringsExamined = 'strings-examined';
 
 /** The row of the cluster's defaults that records that someone has asked for a revocation. */
 const hasRevoked = 'has-revoked';

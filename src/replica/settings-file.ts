@@ -1,7 +1,7 @@
 // The file format of the database settings: one row for each setting that has been given a value.
 // Version 2 adds a row for each revocation. Older releases carry those along without reading them.
 
-import { settingsDatabase, settingsSchema } from '../protocol/database-settings.ts';
+import { defaultsOwner, settingsDatabase, settingsSchema } from '../protocol/database-settings.ts';
 import { isInternalFile } from '../protocol/internal-files.ts';
 import type { ReadPage } from '../vfs/table-reader.ts';
 import { pagesOfTextRows, readTextRows } from './text-table.ts';
@@ -11,6 +11,19 @@ import { pagesOfTextRows, readTextRows } from './text-table.ts';
  * setting name. All strings are decoded as Latin-1.
  */
 export type StoredSettings = ReadonlyMap<string, ReadonlyMap<string, string>>;
+
+/** The row of the cluster's defaults that `DatabaseSettings.markStringsExamined` writes. */
+export const stringsExamined = 'strings-examined';
+
+/**
+ * Returns true if a database's views and triggers may use double-quoted strings with every client:
+ * because of its setting, or because it may predate that setting.
+ */
+export function mayRelyOnQuotedStrings(stored: StoredSettings, database: string): boolean {
+  const [own, defaults] = [stored.get(database), stored.get(defaultsOwner)];
+  const value = own?.get('double-quoted-strings') ?? defaults?.get('double-quoted-strings');
+  return value === 'on' || defaults?.has(stringsExamined) !== true;
+}
 
 /**
  * Revocations are stored under these names, which no database can have. A row names a database or a

@@ -1,4 +1,5 @@
 import { closeSync, fstatSync, ftruncateSync, readSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { openTemporaryFile, writeTemporary } from './temporary-file.ts';
 
 /** Changes are tracked in blocks of this size, which is SQLite's minimum page size. */
@@ -79,6 +80,21 @@ export class OverlayFile {
   truncate(sizeBytes: number): void {
     this.state.sizeBytes = sizeBytes;
     if (this.state.temporary !== undefined) ftruncateSync(this.state.temporary, sizeBytes);
+  }
+
+  /** Writes the changes to the original, which is at `path`. */
+  async saveChanges(path: string): Promise<void> {
+    const original = await open(path, 'r+');
+    try {
+      const bytes = new Uint8Array(blockBytes);
+      for (const block of this.state.changedBlocks) {
+        const length = this.read(bytes, block * blockBytes);
+        await original.write(bytes, 0, length, block * blockBytes);
+      }
+      await original.truncate(this.state.sizeBytes);
+    } finally {
+      await original.close();
+    }
   }
 
   close(): void {

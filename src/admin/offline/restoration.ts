@@ -21,6 +21,7 @@ import { noKey } from '../../protocol/backup.ts';
 import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { isInternalName } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
+import { mayRelyOnQuotedStrings } from '../../replica/settings-file.ts';
 import { availableMemoryBytes } from '../../runtime/process/memory.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createDirectory } from '../../storage/disk/create-directory.ts';
@@ -63,6 +64,8 @@ export interface RestoredFile {
   readonly path: string;
   /** The values that had been set for it at that time. */
   readonly settings: ReadonlyMap<string, string>;
+  /** See `mayRelyOnQuotedStrings`. If false, such a string is a mistake, and must remain one. */
+  readonly mayHaveQuotedStrings: boolean;
   readonly archive: Archive;
   /** The last entry that it includes. */
   readonly position: LogPosition;
@@ -78,8 +81,10 @@ export function withRestoredFile(
   return withRestored({ ...workspace, also: settingsDatabase }, request, async (result) => {
     const { archive, files, restored } = result;
     const path = await finishedFile(result, database);
-    const settings = settingsIn(files).get(nameOfText(database)) ?? new Map();
-    await use({ path, settings, archive, position: restored });
+    const [stored, name] = [settingsIn(files), nameOfText(database)];
+    const settings = stored.get(name) ?? new Map();
+    const mayHaveQuotedStrings = mayRelyOnQuotedStrings(stored, name);
+    await use({ path, settings, mayHaveQuotedStrings, archive, position: restored });
     return restored;
   });
 }

@@ -1,6 +1,6 @@
 // Plan: long, downloads
 
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -67,6 +67,13 @@ async function driver(t, { address }, name) {
   await send(request.open(name));
   return send;
 }
+
+/** Waits until a server's log has the mark that docs/reference/storage-format.md describes. */
+const untilMarked = ({ directory }) =>
+  until(
+    () => spawnSync('grep', ['-rq', 'strings-examined', directory]).status === 0,
+    () => 'the leader has recorded its check',
+  );
 
 function fileWith(directory, name, sql) {
   const path = join(directory, `${name}.db`);
@@ -293,38 +300,72 @@ t.test('a typo in a new view never turns the setting on', async (t) => {
   await csv(node, 'app', `${users}; CREATE VIEW emails AS ${typo}`);
   t.match(await csv(node, 'app', 'SELECT * FROM emails'), unknown);
   t.match((await run(node, 'sql', 'app', '.dump')).out, typo, 'a dump keeps the mistake');
+  await untilMarked(node);
   await node.process.stop();
   await fresh.start(node);
   t.match(await csv(node, 'app', 'SELECT * FROM emails'), /emial.*double-quoted-strings on/);
   t.equal(await settingOf(node, 'app'), 'auto');
 });
 
-t.test('a leader turns the setting on once for the data of 0.7.0', async (t) => {
-  const old = await TestCluster.empty(t);
-  old.command = builtRelease(releases().find(({ version }) => version === '0.7.0').commit);
-  const node = await old.add();
-  const schemas = { checked, quoted: wellQuoted, view: withView, trigger: withTrigger };
-  for (const [name, sql] of Object.entries(schemas)) await csv(node, name, sql);
-  old.command = undefined;
-  const restart = async () => {
-    await node.process.stop();
-    await old.start(node);
-  };
-  await restart();
-  await until(
-    () => node.process.log().match(/turned double-quoted-strings on/g)?.length === 2,
-    () => 'the leader has checked the databases, which nobody has opened',
-  );
-  t.match(node.process.log(), /"trigger".*"logs"/);
-  await old.untilApplied();
-  const expected = { view: 'on', trigger: 'on', checked: 'auto', quoted: 'auto' };
-  for (const [name, value] of Object.entries(expected))
-    t.equal(await settingOf(node, name), value, name);
-  t.equal(await csv(node, 'view', 'SELECT * FROM todo'), 'id\n1\n');
-  t.match(await csv(node, 'quoted', typo), unknown);
-
-  await set(node, 'view', 'default');
-  await restart();
-  t.match(await csv(node, 'view', 'SELECT * FROM todo'), /no such column/);
-  t.equal(await settingOf(node, 'view'), 'auto');
+t.test('only one leader reads the schemas of many databases', async (t) => {
+  const many = await TestCluster.of(t, 1);
+  const [node] = many.nodes;
+  await Promise.all(Array.from({ length: 101 }, (_, at) => csv(node, `app${at}`, users)));
+  await node.process.stop();
+  await many.start(node);
+  await t.resolves(untilMarked(node));
 });
+
+t.test(
+  'the data of 0.7.0 is checked once, and its archive is restored with single quotes',
+  async (t) => {
+    const archive = await temporaryDirectory(t);
+    // A delta could split the mark's text.
+    const old = await TestCluster.empty(t, ['--backup-to', archive, '--page-deltas', 'off']);
+    old.command = builtRelease(releases().find(({ version }) => version === '0.7.0').commit);
+    const node = await old.add();
+    const schemas = { checked, quoted: wellQuoted, view: withView, trigger: withTrigger };
+    for (const [name, sql] of Object.entries(schemas)) await csv(node, name, sql);
+    const restoreAs = async (database, name) => {
+      await run(node, 'backup', 'snapshot');
+      return (await run(leader, 'restore', '--from', archive, '--database', database, '--as', name))
+        .err;
+    };
+    t.match(await restoreAs('view', 'restored'), 'the view todo now have single quotes');
+    t.equal(await csv(leader, 'restored', 'SELECT * FROM todo'), 'id\n1\n');
+    t.equal(await csv(leader, 'restored', 'PRAGMA integrity_check'), 'integrity_check\nok\n');
+    t.equal(await settingOf(leader, 'restored'), 'auto');
+
+    old.command = undefined;
+    const restart = async () => {
+      await node.process.stop();
+      await old.start(node);
+    };
+    await restart();
+    await until(
+      () => node.process.log().match(/turned double-quoted-strings on/g)?.length === 2,
+      () => 'the leader has checked the databases, which nobody has opened',
+    );
+    t.match(node.process.log(), /"trigger".*"logs"/);
+    await untilMarked(node);
+    await old.untilApplied();
+    const expected = { view: 'on', trigger: 'on', checked: 'auto', quoted: 'auto' };
+    for (const [name, value] of Object.entries(expected))
+      t.equal(await settingOf(node, name), value, name);
+    t.equal(await csv(node, 'view', 'SELECT * FROM todo'), 'id\n1\n');
+    t.match(await csv(node, 'quoted', typo), unknown);
+
+    await run(leader, 'database', 'create', 'existing');
+    await restoreAs('view', 'existing');
+    t.equal(await csv(leader, 'existing', 'SELECT * FROM todo'), 'id\n1\n');
+    t.equal(await settingOf(leader, 'existing'), 'auto');
+    await csv(node, 'quoted', `CREATE VIEW mistaken AS ${typo}`);
+    await restoreAs('quoted', 'mistaken');
+    t.match(await csv(leader, 'mistaken', 'SELECT * FROM mistaken'), unknown, 'a typo stays one');
+
+    await set(node, 'view', 'default');
+    await restart();
+    t.match(await csv(node, 'view', 'SELECT * FROM todo'), /no such column/);
+    t.equal(await settingOf(node, 'view'), 'auto');
+  },
+);
