@@ -91,7 +91,10 @@ function parse({ hash, name, text, tool }: MigrationFile): Migration {
       refuse(line, 'VACUUM cannot run in a transaction: use `dqlited database vacuum` instead');
     const placeholder = flywayName.test(name) && /\$\{[\w.:-]+\}/.exec(item.sql.toString());
     if (placeholder)
-      refuse(line, `${placeholder[0]} is a placeholder of Flyway: write its value instead`);
+      refuse(
+        line,
+        `${placeholder[0]} is a placeholder of Flyway: write its value, or '$' || '{' to keep the text`,
+      );
     const action = item.effects.control?.action;
     const pragma = pragmaOf(item.sql);
     const traits = pragma && pragmaTraits(pragma.name);

@@ -12,7 +12,8 @@ import { compareNames, flywayName, isCode, refusalsByName } from './migration-na
 /** An SQL file that is not a migration. */
 export interface IgnoredFile {
   readonly name: string;
-  readonly hash: string;
+  /** Undefined for a file in a subfolder, which may be a large dump, and is not read. */
+  readonly hash: string | undefined;
   /** A phrase that is the same for all files that are ignored for one reason. */
   readonly reason: string;
 }
@@ -33,7 +34,7 @@ interface Selection {
 const journalName = 'meta/_journal.json';
 const downName = /[./]down\.sql$/i;
 /** A file at the top, or the file of a migration that has its own folder, as with Prisma and Diesel. */
-const migrationPlace = /^[^/]+$|^[^/]+\/(migration|up)\.sql$/i;
+const migrationPlace = /^[^/]+$|^[^/]+\/(migration|up)(\.down)?\.sql$/i;
 const skippedEntry = /^(\.|node_modules$|lost\+found$)/;
 
 /**
@@ -41,17 +42,22 @@ const skippedEntry = /^(\.|node_modules$|lost\+found$)/;
  * @throws UsageError if the folder cannot be read, or has no migrations
  */
 export async function readMigrationFolder(directory: string): Promise<MigrationFolder> {
-  const paths = (await pathsIn(directory, '').catch(unreadable)).sort(compareNames);
+  const paths = await pathsIn(directory, '').catch(unreadable);
+  const sqlPaths = paths.filter((path) => /\.sql$/i.test(path));
+  const placed = sqlPaths.filter((path) => migrationPlace.test(path) || flywayName.test(path));
   const files: MigrationFile[] = [];
-  for (const path of paths.filter((one) => /\.sql$/i.test(one) || isCode(one)))
+  for (const path of [...placed, ...paths.filter(isCode)].sort(compareNames))
     files.push(await readMigrationFile(directory, path).catch(unreadable));
   const { migrations, reasonFor } = paths.includes(journalName)
     ? byJournal(files, await readFile(join(directory, journalName), 'utf8').catch(unreadable))
     : byNames(files);
   const selected = new Set(migrations.map(({ name }) => name));
-  const ignored = files
-    .filter(({ name }) => !selected.has(name) && !isCode(name))
-    .map(({ hash, name }) => ({ name, hash, reason: reasonFor(name) }));
+  const hashes = new Map(files.map(({ hash, name }) => [name, hash]));
+  const ignored = sqlPaths
+    .map((path) => path.normalize())
+    .filter((name) => !selected.has(name))
+    .sort(compareNames)
+    .map((name) => ({ name, hash: hashes.get(name), reason: reasonFor(name) }));
   if (migrations.length > 0) return { migrations, ignored };
   const lines = [`${directory} has no .sql files to apply`, ...describeIgnored(ignored)];
   throw new UsageError(lines.join('; '));
@@ -110,17 +116,18 @@ function tagsOf(journal: string): string[] {
 
 function byNames(files: readonly MigrationFile[]): Selection {
   const isNumbered = (name: string): boolean => /^\d/.test(name);
-  const placed = files.filter(
-    ({ name }) => (migrationPlace.test(name) || flywayName.test(name)) && !downName.test(name),
-  );
-  const tool = placed.find((file) => file.tool !== undefined && isNumbered(file.name))?.tool;
+  const forward = files.filter(({ name }) => !downName.test(name));
+  const first = forward.find((file) => file.tool !== undefined && isNumbered(file.name));
+  const tool = first?.tool;
   const needsNumber = tool === 'dbmate' || tool === 'goose';
-  const selected = placed.filter(({ name }) =>
+  const selected = forward.filter(({ name }) =>
     isCode(name)
       ? tool === undefined || (tool === 'goose' && name.endsWith('.go'))
       : !needsNumber || isNumbered(name),
   );
-  if (tool === 'dbmate') selected.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
+  // dbmate compares names as text. It requires down markers, so a folder without them is not its own.
+  if (tool === 'dbmate' && first?.text.includes('migrate:down'))
+    selected.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
   const refusals = refusalsByName(selected.map(({ name }) => name));
   return {
     migrations: selected.map((file) => migrationOf(file, refusals.get(file.name))),

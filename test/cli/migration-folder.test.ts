@@ -1,0 +1,208 @@
+import { createHash } from 'node:crypto';
+import { symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { describeIgnored, readMigrationFolder } from '../../src/cli/migrate/migration-folder.ts';
+import { planOf } from '../../src/cli/migrate/migration-plan.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { type Files, journalOf, writeFolder } from '../support/migration-folders.ts';
+
+const base = await temporaryDirectory(t);
+let count = 0;
+
+const read = (files: Files) => readMigrationFolder(writeFolder(join(base, `${count++}`), files));
+const named = (...names: string[]): Files => Object.fromEntries(names.map((name) => [name, '']));
+
+/** Plans for a database that has recorded the files `applied`. */
+async function plan(files: Files, applied: Record<string, string> = {}) {
+  const hashes = new Map(
+    Object.entries(applied).map(([name, text]) => [
+      name,
+      createHash('sha256').update(text).digest('hex'),
+    ]),
+  );
+  return planOf({ hashes, hasTables: hashes.size > 0 }, await read(files), []);
+}
+
+const pendingOf = async (files: Files, applied?: Record<string, string>) =>
+  (await plan(files, applied)).pending.map(({ name }) => name);
+
+/** Returns the statements of a file, each after its line number. */
+async function statementsOf(text: string): Promise<string[]> {
+  const [file] = (await plan({ '1_a.sql': text })).pending;
+  return file.statements.map(({ line, sql }) => `${line} ${String(sql).replace(/\s*;$/, '')}`);
+}
+
+t.test("drizzle-kit's journal decides the files and their order", async (t) => {
+  const files = named('0_a.sql', '1_b.sql', '1_stray.sql', '2_b_down.sql');
+  const folder = await read({ ...files, ...journalOf('0_a', '2_b_down', '1_b') });
+  t.strictSame(
+    folder.migrations.map(({ name, refusal }) => refusal ?? name),
+    ['0_a.sql', '2_b_down.sql', '1_b.sql'],
+  );
+  t.strictSame(describeIgnored(folder.ignored), [
+    'ignoring what meta/_journal.json does not list: 1_stray.sql',
+  ]);
+  await t.rejects(read({ ...files, ...journalOf('../0/0_a') }), /0_a.sql, which is missing/);
+  await t.rejects(read({ ...files, ...journalOf('0_a', '0_a') }), /0_a.sql twice/);
+  await t.rejects(read({ ...files, ...journalOf() }), /no .sql files to apply; ignoring .*0_a/);
+  for (const text of ['<<<<<<< HEAD', 'null', '{"entries":[{}]}'])
+    await t.rejects(read({ ...files, 'meta/_journal.json': text }), /is damaged/, text);
+});
+
+t.test('a layout runs its forward files, and lists the other SQL files', async (t) => {
+  const [dbmate, goose] = ['-- migrate:up\n-- migrate:down', '-- +goose Up'];
+  const layouts: [Files, string[], string[]][] = [
+    [
+      named('2_b/up.sql', '2_b/down.sql', '10_c/up.sql', 'old/x/1.sql', '.x.sql', 'embed.go'),
+      ['2_b/up.sql', '10_c/up.sql'],
+      ['ignoring down files: 2_b/down.sql', 'ignoring files in subfolders: old/x/1.sql'],
+    ],
+    [{ '9_a.sql': '-- migrate:up', '10_b.sql': dbmate }, ['9_a.sql', '10_b.sql'], []],
+    [named('1.up.sql', '1.DOWN.sql'), ['1.up.sql'], ['ignoring down files: 1.DOWN.sql']],
+    [
+      { '9_a.sql': dbmate, '10_b.sql': dbmate, 'schema.sql': '' },
+      ['10_b.sql', '9_a.sql'],
+      ['ignoring files without a number, as dbmate does: schema.sql'],
+    ],
+    [
+      { '9_a.sql': goose, '10_b.sql': goose, '10_b_test.go': '', '11_tool.py': '' },
+      ['9_a.sql', '10_b.sql'],
+      [],
+    ],
+  ];
+  for (const [files, pending, ignored] of layouts) {
+    t.strictSame(await pendingOf(files), pending);
+    t.strictSame(describeIgnored((await read(files)).ignored), ignored);
+  }
+});
+
+t.test('links to files and folders are followed', async (t) => {
+  const target = writeFolder(join(base, 'target'), { 'up.sql': 'SELECT 1' });
+  const directory = writeFolder(join(base, 'links'), named('3.sql'));
+  symlinkSync(target, join(directory, '1'));
+  symlinkSync(join(target, 'up.sql'), join(directory, '2.sql'));
+  symlinkSync(target, join(target, 'loop'));
+  const { migrations } = await readMigrationFolder(directory);
+  t.strictSame(
+    migrations.map(({ name, statements }) => `${name} ${statements.length}`),
+    ['1/up.sql 1', '2.sql 1', '3.sql 0'],
+  );
+});
+
+t.test('a file that reverses another is refused, and its advice excludes it', async (t) => {
+  for (const [forward, reverse] of [
+    ['0002.orders.sql', '0002.orders.rollback.sql'],
+    ['2_orders.sql', '2_orders_down.sql'],
+    ['2_orders.sql', '2_orders.UNDO.sql'],
+    ['2_orders.sql', '2_revert_orders.sql'],
+    ['2_orders.sql', 'rollback_2.sql'],
+    ['2_Orders.sql', '2_OrdersRollback.sql'],
+    ['2_UP.sql', '2_Down.sql'],
+    ['2_undo_log-up.sql', '2_undo_log-down.sql'],
+    ['2_upgrade_orders.sql', '2_downgrade_orders.sql'],
+    ['2.do.add.sql', '2.undo.remove.sql'],
+    ['V2__add.sql', 'U2__remove.sql'],
+    ['2.sql', 'rollback.sql'],
+    ['2_a/migration.sql', '2_a_down/migration.sql'],
+  ]) {
+    const message = await plan(named(forward, reverse)).then(String, (error) => error.message);
+    t.ok(message.startsWith(`${reverse} seems to reverse`), message);
+    const [, advised] = /name it (\S+) to exclude/.exec(message) ?? [];
+    t.strictSame(await pendingOf(named(forward, advised)), [forward]);
+  }
+});
+
+t.test('a name that merely has such a word runs', async (t) => {
+  const names = [
+    '1_down_payments.sql',
+    '1_markdown.sql',
+    '1_prices.sql',
+    '2_revert_prices.sql',
+    '3_rollback.sql',
+    '4_undo_log.sql',
+    'after_sales.sql',
+  ];
+  t.strictSame(await pendingOf(named(...names)), names);
+});
+
+t.test('a file that its tool would not simply run once is refused', async (t) => {
+  const refusals: [Files, RegExp][] = [
+    [named('V1__a.sql', 'R__views.sql'), /^R__views.sql is a repeatable/],
+    [named('V1__a.sql', 'B1__all.sql'), /^B1__all.sql is a baseline/],
+    [named('V1__a.sql', 'afterMigrate.sql'), /^afterMigrate.sql is a callback/],
+    [named('V1__a.sql', '2026/V2__b.sql'), /^2026.V2__b.sql is a migration in a subfolder/],
+    [named('1.up.sql', 'seed.sql'), /^seed.sql is not named like 1.up.sql/],
+    [named('1.sqlite3.up.sql', '1.mysql.up.sql'), /^1.mysql.up.sql is meant for another/],
+    [named('1/migration.sql', '1/up.sql'), /^1.up.sql has a migration.sql/],
+    [named('1.sql', '2.py', '3.py'), /^2.py is a migration in code.*1 of 2 refused/],
+    [{ '1_a.sql': '-- +goose Up', '2_b.go': '' }, /^2_b.go is a migration in code/],
+    [{ 'V1__a.sql': `\nSELECT '\${owner}'` }, /line 2: ..owner. is a placeholder/],
+  ];
+  for (const [files, message] of refusals) await t.rejects(plan(files), { message }, `${message}`);
+});
+
+t.test('only up sections run, and their lines keep their numbers', async (t) => {
+  const files: [string, string[]][] = [
+    [
+      "-- note\n-- migrate:up\nSELECT 1\n-- migrate:down\nit's\n-- migrate:up transaction:false\nSELECT 2",
+      ['3 SELECT 1', '7 SELECT 2'],
+    ],
+    [
+      '-- +goose NO TRANSACTION\r\n-- +goose up\r\n-- +goose StatementBegin\r\nSELECT 1\r\n-- +goose StatementEnd\r\nSELECT 2;\r\n-- +goose DOWN\r\n-- +goose ENVSUB ON\r\nVACUUM;',
+      ['4 SELECT 1', '6 SELECT 2'],
+    ],
+    ['-- +migrate Down\nSELECT 1;\n-- +migrate Up notransaction\nSELECT 2;', ['4 SELECT 2']],
+    ["SELECT '\n-- migrate:up\n'", ["1 SELECT '\n-- migrate:up\n'"]],
+    ['-- Rollback:\n-- DROP TABLE t;\nSELECT 1;\n-- rollback\n-- DROP TABLE t;', ['3 SELECT 1']],
+    [
+      '--changeset a:1\nSELECT 1;\n--rollback DROP TABLE t;\nSELECT 2',
+      ['2 SELECT 1', '4 SELECT 2'],
+    ],
+  ];
+  for (const [text, statements] of files) t.strictSame(await statementsOf(text), statements);
+});
+
+t.test('other down sections, and sections with a meaning of their own, are refused', async (t) => {
+  for (const marker of [
+    '-- migrate:down',
+    '-- ==== ROLLBACK ====\n-- the table',
+    '/* Revert */',
+    '# Down',
+    "# it's next\n-- //@UNDO",
+    '-- +micrate Down',
+    '---- create above / drop below ----',
+  ])
+    await t.rejects(statementsOf(`SELECT 1;\n${marker}\nDROP TABLE t`), /down section/, marker);
+  const refusals: [string, RegExp][] = [
+    ['-- rollback\nDROP TABLE t', /line 1: .* down section/],
+    ['-- migrate:up\nSELECT 1;\n  -- migrate:down\nSELECT 2', /line 3: .* down section/],
+    ['SELECT 1;\n-- +migrate Up\nSELECT 2;', /line 1: sql-migrate would not run this/],
+    ['-- +goose Up\n-- +goose ENVSUB ON', /line 2: .* not supported/],
+    ['-- atlas:txtar\n-- checks.sql --\nSELECT 1;', /line 1: .* not supported/],
+    ['-- atlas:checkpoint\nSELECT 1;', /line 1: .* not supported/],
+    ['\n--changeset a:1 runAlways:true\nSELECT 1;', /line 2: .* not supported/],
+  ];
+  for (const [text, message] of refusals) await t.rejects(statementsOf(text), { message }, text);
+});
+
+t.test("a file may end with BEGIN only if it has left its tool's transaction", async (t) => {
+  t.strictSame(await statementsOf('COMMIT; BEGIN; SELECT 1; COMMIT; BEGIN;'), ['1 SELECT 1']);
+  await t.rejects(statementsOf('BEGIN; SELECT 1; COMMIT; BEGIN; SELECT 2'), /has no COMMIT/);
+});
+
+t.test('a record stays valid whatever the folder now says about its files', async (t) => {
+  const applied = { '1.sql': 'SELECT 1', '1_down.sql': 'SELECT 2', '2.sql': 'VACUUM' };
+  const files = { ...applied, '3.sql': '' };
+  t.strictSame(await pendingOf(files, applied), ['3.sql'], 'an applied file is not judged');
+
+  const reordered = { ...files, ...journalOf('2', '1', '3') };
+  t.match(await plan(reordered, applied), { last: '1.sql', pending: { length: 1 } });
+  const inserted = { ...files, ...journalOf('2', '3', '1') };
+  await t.rejects(plan(inserted, applied), /3.sql is pending, but sorts before 1.sql/);
+
+  const { '1_down.sql': reverse, ...others } = files;
+  t.strictSame(await pendingOf({ ...others, '1_down.down.sql': reverse }, applied), ['3.sql']);
+  await t.rejects(plan({ ...others, '1_down.down.sql': '' }, applied), /1_down.sql was applied/);
+  t.equal((await plan({ '1.sql': 'SELECT 1' }, applied)).last, '2.sql', 'the folder may be older');
+});
