@@ -1,37 +1,137 @@
+// Going back in time must revive no token, and must not let the token of a database that is lost
+// with the restore open another one of the same name.
+
+import type { Archive } from '../../archive/format/archive.ts';
+import type { ArchiveLocation } from '../../archive/format/archive-location.ts';
+import { findArchives } from '../../archive/format/find-archive.ts';
+import { holderOf } from '../../archive/format/holder.ts';
+import { numberOf } from '../../archive/format/names.ts';
+import type { Timeline } from '../../archive/format/timeline.ts';
 import type { DatabaseFiles } from '../../archive/restore/database-files.ts';
-import { Failure } from '../../base/errors.ts';
-import { pageBytes } from '../../protocol/commands.ts';
+import type { Restored } from '../../archive/restore/restore.ts';
+import { extentOf } from '../../archive/restore/restore-plan.ts';
+import { sleep } from '../../base/sleep.ts';
+import { firstValidSecondAt, msUntilIssuedFrom } from '../../gateway/ports/grant.ts';
+import { areRelated } from '../../protocol/cluster-lineage.ts';
 import { settingsDatabase } from '../../protocol/database-settings.ts';
+import { importTargetOf, isInternalName } from '../../protocol/internal-files.ts';
+import { textOfName } from '../../protocol/kinds.ts';
 import {
   pagesOfSettings,
-  readSettings,
-  type StoredSettings,
+  revocationOwners,
   withRevocationsOf,
 } from '../../replica/settings-file.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { isInternalDatabase } from './internal-database.ts';
+import { SettingsPages } from './settings-pages.ts';
+import { type Findings, type ScanStart, TimelineScan } from './timeline-scan.ts';
 
-/** Adds the revocations of `newest` to `restored`, so that going back in time revives no token. */
-export async function addLaterRevocations(
-  restored: DatabaseFiles,
-  newest: DatabaseFiles,
-): Promise<void> {
-  const before = settingsIn(restored);
-  const after = withRevocationsOf(before, settingsIn(newest));
-  if (after === before) return;
-  const path = restored.existing.get(settingsDatabase)?.path;
-  if (path !== undefined && !(await isInternalDatabase(settingsDatabase, path)))
-    throw new Failure(`a user's database was named ${settingsDatabase} at that time`);
-  const pages = pagesOfSettings(after).map((content, at) => ({ number: at + 1, content }));
-  restored.open(settingsDatabase).applyRemote(pages);
+/** Where a cluster has been restored from. */
+interface RestoreSource {
+  readonly location: ArchiveLocation;
+  readonly archive: Archive;
+  readonly restored: Restored;
+  readonly beforeMs?: number | undefined;
 }
 
-/** Reads the settings of all databases from a restored state. */
-export function settingsIn(files: DatabaseFiles): StoredSettings {
-  const file = files.existing.get(settingsDatabase);
-  return readSettings((number) => {
-    if (file === undefined) return undefined;
-    const page = Buffer.alloc(pageBytes);
-    file.copyPage(number, page, 0);
-    return page;
-  });
+/** What `addLaterRevocations` has done. */
+export interface LaterRevocations {
+  /** The names that were created after the restored point, in order. */
+  readonly revoked: readonly string[];
+  /** Why revocations or names may be missing. */
+  readonly problems: readonly string[];
+}
+
+/**
+ * Gives the restored databases every revocation in the location, and revokes the names that were
+ * created after the restored point. Damage never makes this fail, because it may be the very reason
+ * for the restore.
+ */
+export async function addLaterRevocations(
+  files: DatabaseFiles,
+  source: RestoreSource,
+): Promise<LaterRevocations> {
+  const { existing } = files;
+  const file = existing.get(settingsDatabase);
+  const pages = SettingsPages.of(files);
+  const before = pages.read();
+  const findings: Findings = { settings: before, created: new Set(), problems: [] };
+  const { beforeMs, restored } = source;
+  const laterMs = beforeMs ?? (restored.timeMs ?? 0) + 1;
+  await scanLocation(source, findings, { laterMs, names: [...existing.keys()] }, pages);
+
+  const { problems, settings } = findings;
+  const created = [...findings.created].filter(isClientsName).sort();
+  const second = firstValidSecondAt(Date.now());
+  const rows = new Map(created.map((name) => [name, String(second)]));
+  const after = withRevocationsOf(settings, new Map([[revocationOwners.database, rows]]));
+  if (after !== before) {
+    if (file !== undefined && !(await isInternalDatabase(settingsDatabase, file.path))) {
+      const problem = `a user's database was named ${settingsDatabase} at that time`;
+      return { revoked: [], problems: [problem] };
+    }
+    const written = pagesOfSettings(after).map((content, at) => ({ number: at + 1, content }));
+    files.open(settingsDatabase).applyRemote(written);
+  }
+  // As with any revocation, a token that is issued afterwards must work.
+  if (created.length > 0) await sleep(nodeClock, msUntilIssuedFrom(second, Date.now()));
+  return { revoked: created.map(textOfName), problems };
+}
+
+function isClientsName(name: string): boolean {
+  return !isInternalName(name) && importTargetOf(name) === undefined;
+}
+
+/**
+ * Scans the rest of the restored timeline, and then the other timelines of this cluster and of those
+ * that share its past through a restore.
+ */
+async function scanLocation(
+  { archive, location, restored }: RestoreSource,
+  findings: Findings,
+  start: ScanStart,
+  settingsPages: SettingsPages,
+): Promise<void> {
+  const note = (error: Error): never[] => {
+    findings.problems.push(error.message);
+    return [];
+  };
+  const scanArchive = async (one: Archive): Promise<void> => {
+    const holder = await holderOf(one).catch(() => undefined);
+    const timelines = [...(await one.timelines()), ...(await one.unpublishedTimelines())];
+    const scan = async (timeline: Timeline, isRestored: boolean): Promise<void> => {
+      const extent = await extentOf(timeline, timelines, holder);
+      const from = isRestored ? { index: restored.index, settingsPages } : undefined;
+      await new TimelineScan({ timeline, extent }, start, findings).run(from);
+    };
+    const own = timelines.find(
+      ({ name }) => one === archive && numberOf(name) === restored.timeline,
+    );
+    if (own !== undefined) await scan(own, true).catch(note);
+    const continued = await continuedAmong(timelines, start.laterMs);
+    for (const timeline of timelines) {
+      if (timeline !== own && !continued.has(timeline.name))
+        await scan(timeline, false).catch(note);
+    }
+  };
+  await scanArchive(archive).catch(note);
+  for (const other of await findArchives(location).catch(note)) {
+    const isRelative =
+      other.cluster !== archive.cluster && areRelated(other.cluster, archive.cluster);
+    if (isRelative) await scanArchive(other).catch(note);
+  }
+}
+
+/** Returns the timelines that another has continued before `timeMs`, and which thus add nothing. */
+async function continuedAmong(
+  timelines: readonly Timeline[],
+  timeMs: number,
+): Promise<Set<string>> {
+  const continued = new Set<string>();
+  for (const timeline of timelines) {
+    const start = await timeline.start().catch(() => undefined);
+    if (start !== undefined && start.cause !== 'diverged' && start.beganMs < timeMs)
+      continued.add(start.previous.timeline);
+  }
+  return continued;
 }

@@ -27,8 +27,9 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createDirectory } from '../../storage/disk/create-directory.ts';
 import { freeSpaceOf } from '../../storage/disk/free-space.ts';
 import { isInternalDatabase } from './internal-database.ts';
-import { addLaterRevocations, settingsIn } from './later-revocations.ts';
+import { addLaterRevocations, type LaterRevocations } from './later-revocations.ts';
 import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
+import { SettingsPages } from './settings-pages.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
 
 /** The maximum number of databases that an error message lists. */
@@ -81,7 +82,7 @@ export function withRestoredFile(
   return withRestored({ ...workspace, also: settingsDatabase }, request, async (result) => {
     const { archive, files, restored } = result;
     const path = await finishedFile(result, database);
-    const [stored, name] = [settingsIn(files), nameOfText(database)];
+    const [stored, name] = [SettingsPages.of(files).read(), nameOfText(database)];
     const settings = stored.get(name) ?? new Map();
     const mayHaveQuotedStrings = mayRelyOnQuotedStrings(stored, name);
     await use({ path, settings, mayHaveQuotedStrings, archive, position: restored });
@@ -148,8 +149,7 @@ async function lastSeenMs(
 interface RestoredCluster extends Restored {
   readonly databaseCount: number;
   readonly key: string;
-  /** Why the revocations after the restored point could not be read, if so. */
-  readonly revocationsProblem: string | undefined;
+  readonly revocations: LaterRevocations;
 }
 
 /**
@@ -171,18 +171,9 @@ export async function restoreToDirectory(
     const databaseCount = files.existing.size;
     const key = (await (await archive.newestTimeline()).keyInUse()) ?? noKey;
     if (key !== noKey) await markEncrypted(path);
-    let revocationsProblem: string | undefined;
-    if ((request.beforeMs ?? request.timeline) !== undefined) {
-      const toEnd = { ...request, beforeMs: undefined, timeline: undefined };
-      // Damage at the end of the archive may be the very reason for restoring an earlier point.
-      await withRestored({ ...workspace, database: settingsDatabase }, toEnd, (newest) =>
-        addLaterRevocations(files, newest.files),
-      ).catch((error: Error) => {
-        revocationsProblem = error.message;
-      });
-    }
+    const revocations = await addLaterRevocations(files, { ...request, archive, restored });
     await fillDataDirectory(path, address, files, archive.cluster);
-    return { ...restored, databaseCount, key, revocationsProblem };
+    return { ...restored, databaseCount, key, revocations };
   });
 }
 

@@ -131,10 +131,17 @@ async function restoreAll(
         : `the earliest time with any data is ${new Date(earliestMs).toISOString()}`;
     say(terminal, `warning: the cluster had no databases at that time; ${hint}`);
   }
-  if (restored.revocationsProblem !== undefined) {
+  const { problems, revoked } = restored.revocations;
+  if (revoked.length > 0) {
     say(
       terminal,
-      `warning: tokens that were revoked after that point are valid again, so repeat those revocations (${restored.revocationsProblem})`,
+      `revoked the tokens for the names that were created after that point: ${revoked.join(', ')}`,
+    );
+  }
+  for (const problem of problems) {
+    say(
+      terminal,
+      `warning: tokens that were revoked or issued after that point may be valid, so replace the key that signs them (${problem})`,
     );
   }
   if (restored.key !== noKey) {

@@ -37,6 +37,23 @@ export interface Revocations {
   validFrom(scope: 'database' | 'holder', name: string): number | undefined;
 }
 
+/** How far the clock of a token's issuer may be from a server's, in either direction. */
+const maxIssuerSkewMs = 250;
+
+/**
+ * Returns the first `iat` that a revocation at this time leaves valid. No token is accepted unless
+ * its `iat` is lower, so a revocation ends every token that has ever worked.
+ */
+export function firstValidSecondAt(nowMs: number): number {
+  return Math.floor((nowMs + maxIssuerSkewMs) / 1000) + 1;
+}
+
+/** Returns how long it takes until every issuer's tokens have an `iat` of at least `second`. */
+export function msUntilIssuedFrom(second: number, nowMs: number): number {
+  // Bounded, because the wall clock may have been set back in the meantime.
+  return Math.min(second * 1000 + maxIssuerSkewMs - nowMs, 1000 + 2 * maxIssuerSkewMs);
+}
+
 /**
  * Returns the rights of a client that has access to certain databases. The scratch database of an
  * import belongs to those who may write its target, and to no other such client.
