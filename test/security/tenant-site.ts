@@ -21,7 +21,7 @@ alice: { tenant-a: write, "tenant-o*": write, ${password} }
 
 export const [ops, signup, alice] = ['ops:secret', 'signup:secret', 'alice:secret'];
 
-const signer = new TokenSigner();
+export const signer = new TokenSigner();
 
 /** Returns the flags of servers without TLS that have these users and take these tokens. */
 export async function siteFlags(t: Test, hasManager = true): Promise<string[]> {

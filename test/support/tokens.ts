@@ -14,16 +14,17 @@ export class TokenSigner {
     return ['--jwt-key-file', path];
   }
 
-  token(claims: object = { a: 'rw' }): string {
+  token(claims: object | string = { a: 'rw' }): string {
     const signed = unsignedToken('EdDSA', claims);
     return `${signed}.${sign(null, Buffer.from(signed), this.#pair.privateKey).toString('base64url')}`;
   }
 }
 
-/** Returns a token's header and payload, without a signature. */
-export function unsignedToken(alg: string, claims: object): string {
-  const parts = [{ alg, typ: 'JWT' }, claims];
-  return parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
+/** Returns a token's header and payload, without a signature. A string is the payload's JSON. */
+export function unsignedToken(alg: string, claims: object | string): string {
+  const payload = typeof claims === 'string' ? claims : JSON.stringify(claims);
+  const parts = [JSON.stringify({ alg, typ: 'JWT' }), payload];
+  return parts.map((part) => Buffer.from(part).toString('base64url')).join('.');
 }
 
 /** Returns a timestamp for the `exp` and `nbf` claims. */

@@ -1,5 +1,6 @@
+import { decodeJwt } from 'jose/jwt/decode';
 import type { DatabaseRight } from '../../gateway/ports/access.ts';
-import type { Grant } from '../../gateway/ports/grant.ts';
+import { firstValidSecondAt, type Grant } from '../../gateway/ports/grant.ts';
 
 /**
  * Thrown when a claim invalidates the token or is malformed. A malformed claim cannot be ignored,
@@ -26,8 +27,17 @@ const scopeWords = { read: ['ro', 'roa'], write: ['rw', 'rwa', 'ddl'] } as const
 /** Longer names are truncated in messages and logs. */
 const maxNameLength = 100;
 
-/** A token whose `iat` is further ahead of this server's clock is treated as having none. */
-const maxIssuerLeadMs = 60_000;
+/** Matches each string and each number in a JSON text. */
+const jsonLiterals = /"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g;
+
+/** Returns a token's claims. A `sub` that a double may not hold, such as a 64-bit id, keeps its digits. */
+export function claimsOf(token: string): Claims {
+  const claims: Claims = decodeJwt(token);
+  if (typeof claims.sub !== 'number' || Number.isSafeInteger(claims.sub)) return claims;
+  const json = new TextDecoder().decode(Buffer.from(token.split('.')[1] ?? '', 'base64url'));
+  const quoted = json.replace(jsonLiterals, (one) => (one.startsWith('"') ? one : `"${one}"`));
+  return { ...claims, sub: JSON.parse(quoted).sub };
+}
 
 /**
  * Validates the registered claims of RFC 7519, section 4.1. Like libSQL's server, it treats a null
@@ -40,6 +50,11 @@ export function checkClaims(claims: Claims, audiences: readonly string[], nowMs:
     throw new InvalidClaim('it has expired');
   }
   if (nowMs < (timeIn(claims, 'nbf') ?? 0)) throw new InvalidClaim('it is not valid yet');
+  if (typeof claims.iat === 'number' && claims.iat >= firstValidSecondAt(nowMs)) {
+    throw new InvalidClaim(
+      'its claim "iat" is in the future, so it would outlast a revocation: sign it with the current time, in seconds since 1970',
+    );
+  }
   if (!isGiven(claims.aud)) return;
   const intended = typeof claims.aud === 'string' ? [claims.aud] : claims.aud;
   if (!isListOfStrings(intended)) throw mistake('aud', 'a string, or a list of strings');
@@ -63,17 +78,23 @@ export function grantOf(claims: Claims, key: string): Grant {
   const legacy = byAccess(claims);
   const { all, read, write } = isGiven(claims.p) ? byScopes(claims.p) : legacy;
   const databases = all === null ? [...write, ...read].join(',') : '*';
-  const holder = typeof sub === 'string' ? sub : databases;
-  const name = `token:${holder.slice(0, maxNameLength).replace(/[\p{Cc}\p{Cs}]/gu, '?')}`;
+  const holder = holderOf(sub);
+  const shown = (holder ?? databases).slice(0, maxNameLength);
+  const name = `token:${shown.replace(/[\p{Cc}\p{Cs}]/gu, '?')}`;
   const expiresAtMs = timeIn(claims, 'exp') ?? null;
-  // A time of issue in the future, such as one in milliseconds, would outlast every revocation.
-  const isPast = typeof iat === 'number' && iat * 1000 <= Date.now() + maxIssuerLeadMs;
   return {
     ...{ name, all, read, write, expiresAtMs, key },
     ...(pages === true && { pages }),
-    ...(isPast && { issuedAt: iat }),
-    ...(typeof sub === 'string' && { holder: sub }),
+    ...(typeof iat === 'number' && { issuedAt: iat }),
+    ...(holder !== undefined && { holder }),
   };
+}
+
+/** RFC 7519 requires a string, but libraries such as PyJWT sign a user's id as the number it is. */
+function holderOf(sub: unknown): string | undefined {
+  if (!isGiven(sub)) return undefined;
+  if (typeof sub === 'string' || typeof sub === 'number') return String(sub);
+  throw mistake('sub', 'a string or a number, or no revocation could name its holder');
 }
 
 type Scope = Pick<Grant, 'all' | 'read' | 'write'>;

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { JWSSignatureVerificationFailed } from 'jose/errors';
 import { compactVerify } from 'jose/jws/compact/verify';
-import { decodeJwt } from 'jose/jwt/decode';
 import { LRUCache } from 'lru-cache';
 import { DqliteError, UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
@@ -14,7 +13,7 @@ import {
 } from '../../gateway/ports/grant.ts';
 import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import type { AccessDependencies } from './access.ts';
-import { checkClaims, grantOf, InvalidClaim } from './token-claims.ts';
+import { checkClaims, claimsOf, grantOf, InvalidClaim } from './token-claims.ts';
 import { readTokenKeys, rereadTokenKeys, type TokenKeys } from './token-keys.ts';
 
 /**
@@ -152,7 +151,7 @@ export class Tokens {
     for (const [name, key] of this.#keys) {
       try {
         await compactVerify(token, key, { algorithms });
-        const claims = decodeJwt(token);
+        const claims = claimsOf(token);
         checkClaims(claims, this.#audiences, Date.now());
         return this.#remember(token, grantOf(claims, name));
       } catch (error) {

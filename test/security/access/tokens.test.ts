@@ -171,7 +171,7 @@ t.test(
       [{ p: {} }, '403 403 403'],
       // libSQL's server serializes a token's claims like this, with null for each claim that is not
       // set.
-      [{ id: null, a: 'ro', p: null, exp: null }, '200 403 200'],
+      [{ id: null, a: 'ro', p: null, exp: null, iat: null, sub: null }, '200 403 200'],
       [{ p: { ro: null, rw: { ns: ['app'], tags: null }, ddl: null }, nbf: null }, '200 200 403'],
       [{ iat: 'yesterday', iss: 7, sub: 7, aud: null, exp: inSeconds(3600) + 0.5 }, '200 200 200'],
       [{ aud: 'https://db.example.com' }, '200 200 200'],
@@ -189,6 +189,9 @@ t.test(
         ...['photos', 'DB', '', [], ['db', 7], { db: true }].map((aud) => ({ aud })),
         ['no', 'object'],
         { nbf: inSeconds(3600) },
+        { iat: inSeconds(3600) },
+        { iat: Date.now() },
+        { sub: ['bob'] },
       ].map((claims): [object, string] => [claims, '401 401 401']),
       [`${unsignedToken('none', { a: 'rw' })}.`, '401 401 401'],
       [
