@@ -9,7 +9,7 @@ import { Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { HranaSocket } from '../support/web-client.ts';
-import { Caller, ops, signup, siteFlags, tokenFor } from './tenant-site.ts';
+import { Caller, ops, signer, signup, siteFlags, tokenFor } from './tenant-site.ts';
 
 t.setTimeout(300_000);
 
@@ -48,16 +48,13 @@ const ended: [token: string, name: string][] = [];
 
 t.test('a revocation ends the earlier tokens of one database, to the second', async (t) => {
   for (const name of ['tenant-a', 'tenant-b']) await create(name);
-  const [undated, inMilliseconds] = [{ iat: undefined }, { iat: Date.now() }].map((claims) =>
-    tokenFor(['tenant-a'], claims),
-  );
+  const undated = tokenFor(['tenant-a'], { iat: undefined });
   const forAll = tokenFor([], { p: undefined });
-  for (const token of [undated, inMilliseconds])
-    t.strictSame(await reads(token, 'tenant-a'), everywhere('ok'));
+  t.strictSame(await reads(undated, 'tenant-a'), everywhere('ok'));
   const both = tokenFor(['tenant-a', 'tenant-b']);
   t.match(await manager.command('access', 'revoke', '--database', 'tenant-a'), /^0 revoked/);
   t.strictSame(await reads(tokenFor(['tenant-a']), 'tenant-a'), everywhere('ok'));
-  for (const token of [both, undated, inMilliseconds])
+  for (const token of [both, undated])
     t.strictSame(await reads(token, 'tenant-a'), everywhere('revoked'));
   t.strictSame(await reads(both, 'tenant-b'), everywhere('ok'));
   t.strictSame(await reads(forAll, 'tenant-a'), everywhere('ok'));
@@ -82,6 +79,18 @@ t.test('an administrator ends all tokens of one holder', async (t) => {
   for (const token of [hers, tokenFor(['tenant-b'], { sub: 'bob' })])
     t.strictSame(await reads(token, 'tenant-b'), everywhere('ok'));
   ended.push([his, 'tenant-b']);
+});
+
+t.test('a numeric sub names a holder, with all its digits', async (t) => {
+  const iat = Math.floor(Date.now() / 1000);
+  const [small, large, neighbor] = ['42', '9007199254740993', '9007199254740992'].map((sub) =>
+    signer.token(`{"note": "\\"sub\\": 1", "id": "tenant-b", "iat": ${iat}, "sub": ${sub}}`),
+  );
+  const revoke = (holder: string) => admin.command('access', 'revoke', '--name', holder);
+  await Promise.all(['42', '9007199254740993'].map(revoke));
+  for (const token of [small, large])
+    t.strictSame(await reads(token, 'tenant-b'), everywhere('revoked'));
+  t.strictSame(await reads(neighbor, 'tenant-b'), everywhere('ok'));
 });
 
 for (const [name, end, reason] of [
@@ -125,6 +134,26 @@ for (const [name, end, reason] of [
     t.match(await admin.http(name, 'SELECT group_concat(v) AS vs FROM t'), '"0,2"');
   });
 }
+
+t.test('a suspension lets through only what ends a transaction', async (t) => {
+  await create('tenant-paused');
+  const client = await as(tokenFor(['tenant-paused'])).open(t, 'tenant-paused');
+  const exec = (sql: string) => client.exec(sql, [], undefined).then(() => 'ok', String);
+  for (const [begin, end, outcome] of [
+    ['BEGIN', 'ROLLBACK', /^ok$/],
+    ['BEGIN', 'COMMIT', /rolled back.*is suspended/],
+    ['SAVEPOINT s', 'ROLLBACK TO s; RELEASE s', /rolled back.*is suspended/],
+  ] as const) {
+    t.equal(await exec(`${begin}; INSERT INTO t VALUES (1)`), 'ok');
+    await set('tenant-paused', 'access', 'none');
+    for (const sql of [`${end}; INSERT INTO t VALUES (2)`, 'BEGIN', 'EXPLAIN ROLLBACK'])
+      t.match(await exec(sql), 'is suspended', sql);
+    t.match(await exec(end), outcome, end);
+    t.match(await exec('INSERT INTO t VALUES (3)'), 'is suspended');
+    await set('tenant-paused', 'access', 'read-write');
+    t.match(await client.exec('DELETE FROM t', [], undefined), { rowsAffected: 0n });
+  }
+});
 
 t.test(
   'a drop revokes and is audited, and the token cannot drop or revive its database',

@@ -24,6 +24,7 @@ import { newest } from '../ports/freshness.ts';
 import type { Output } from '../ports/output.ts';
 import type { Routing } from '../ports/relay.ts';
 import type { Interruption } from '../ports/session-status.ts';
+import { onlyEndsTransaction } from '../statements/only-ends-transaction.ts';
 import { firstValidSecond, untilIssuedFrom } from '../waiting/revocation-time.ts';
 import { type Steps, Task } from '../waiting/task.ts';
 import { waitFor, waitForTurn } from '../waiting/waits.ts';
@@ -156,7 +157,10 @@ export class Session implements MemoryHolder, Requester {
     }
     // The database stays open, because a suspension may end.
     if (refusal.code !== 'suspended') this.closeDatabase();
-    else if (open.inTransaction) this.#expire(open, refusal);
+    else {
+      if (open.inTransaction) this.#expire(open, refusal);
+      if (onlyEndsTransaction(request, open.statements.prepared)) return;
+    }
     throw refusal;
   }
 

@@ -123,6 +123,26 @@ for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
   });
 }
 
+for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
+  t.test(`${name} works again after a suspension`, { skip: tool.missing ?? false }, async (t) => {
+    const database = `app${databases++}`;
+    const other = await SqlConnection.open(daemon.port, database);
+    t.teardown(() => other.close());
+    await other.exec('CREATE TABLE log (a)');
+    const access = (value: string) =>
+      dqlited(['database', 'set', database, 'access', value, '--servers', daemon.address]);
+    const call = start(t, command, [...args, daemon.address, database]);
+    for (const end of ['rollback', 'commit']) {
+      for (const line of ['begin', `write ${takesLock}`]) t.equal(await call(line), 'ok', line);
+      await access('none');
+      t.match(await call(end), end === 'rollback' ? /^ok/ : /^error/, end);
+      await access('read-write');
+      t.equal(await call('alone INSERT INTO log VALUES (2)'), 'ok', `it recovers from ${end}`);
+      t.equal((await other.exec('DELETE FROM log')).rowsAffected, 1n);
+    }
+  });
+}
+
 const endless = `cancel WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n) INSERT INTO log SELECT i FROM n WHERE i < 0`;
 
 /** The drivers that are missing here offer no way to give up on a request. */
