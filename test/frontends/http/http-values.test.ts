@@ -116,6 +116,13 @@ t.test('a comment never swallows the lines that curl -d has joined', async (t) =
     'DELETE FROM t; -- done',
   ];
   for (const sql of scripts) t.match(await curl('-d', sql), /no line breaks.*--data-binary/, sql);
+  for (const header of [
+    'content-type: text/plain',
+    'content-type: application/sql',
+    'user-agent: a',
+  ])
+    t.match(await curl('-d', scripts[0], '-H', header), 'LINE_ENDS_LOST', header);
+  t.match(await curl('-d', '{"sql": "SELECT 1 AS a -- one"}'), '{"a": 1}');
   t.match(await curl('-d', 'DELETE FROM t\nWHERE id = 1'), /syntax error; .*--data-binary/);
   t.equal(await lastLine('SELECT group_concat(id, 0) FROM t'), '10203');
   t.match(await curl('--data-binary', scripts[0]), '"rowsAffected": 1');

@@ -21,11 +21,10 @@ export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work
     const { line } = yield* locationOf(bytes, zero);
     throw malformed(`line ${line} has a zero byte, at which SQLite would stop: send SQL as text`);
   }
-  // `curl -d @FILE` sends a form and strips the file's line breaks, so the lines that follow a
-  // comment become part of it. Nothing tells those from the comment's own words.
-  const isForm = /^application\/x-www-form-urlencoded/i.test(headers['content-type'] ?? '');
+  // `curl -d @FILE` strips the file's line breaks, so the lines that follow a comment become part of
+  // it. Nothing tells those from the comment's own words.
   if (
-    isForm &&
+    mayBeCurl(headers) &&
     !bytes.includes(lineFeed) &&
     bytes.includes('--') &&
     (yield* endsInComment(script))
@@ -34,6 +33,14 @@ export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work
       'nothing was executed: the SQL has no line breaks, so its "--" comment hides all that follows. `curl -d @FILE` removes line breaks: use `curl --data-binary @FILE`, or end the comment with a line feed';
     throw new HttpError(400, 'LINE_ENDS_LOST', message);
   }
+}
+
+/** Options can replace both curl's default type and its user agent, so either one counts. */
+function mayBeCurl({
+  'content-type': type = '',
+  'user-agent': agent = '',
+}: IncomingHttpHeaders): boolean {
+  return /^application\/x-www-form-urlencoded/i.test(type) || agent.startsWith('curl/');
 }
 
 /**
