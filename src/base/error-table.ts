@@ -172,7 +172,7 @@ const ownErrors = {
   dropAffectsRows: {
     wire: 1,
     message: 'DROP TABLE would delete or change rows of other tables',
-    doc: 'Under `foreign-keys auto`, a drop outside a transaction may be a step of a [rebuild](compatibility.md#tables-that-are-being-rebuilt), so nothing was dropped. On the same connection, first run `PRAGMA foreign_keys=OFF` to keep the rows, or `PRAGMA foreign_keys=ON` to go ahead.',
+    doc: 'Under `foreign-keys auto`, a drop outside an explicit transaction may be a step of a [rebuild](compatibility.md#tables-that-are-being-rebuilt), so nothing was dropped. On the same connection, or in the same HTTP script, first run `PRAGMA foreign_keys=OFF` to keep the rows, or `PRAGMA foreign_keys=ON` to go ahead.',
   },
   notADatabase: {
     wire: 26,

@@ -6,6 +6,12 @@
 export const keepChildRowsHint = '/*dqlited:keep-child-rows*/';
 
 /**
+ * Put in front of a COMMIT, this makes it fail if a DROP TABLE has affected the rows of a table that
+ * remains. It marks a transaction that the client has not written itself.
+ */
+export const refuseLostRowsHint = '/*dqlited:refuse-lost-rows*/';
+
+/**
  * Put in front of a statement, this keeps it out of the statement statistics. It marks the SQL that
  * dqlited sends on its own behalf, and a client's statements when they are replayed.
  */
@@ -13,7 +19,7 @@ export const internalHint = '/*dqlited:internal*/';
 
 /** Returns true if `hint` is among the hints at the start of the statement at `offset`. */
 export function hasHint(sql: Uint8Array, offset: number, hint: string): boolean {
-  const hints = [keepChildRowsHint, internalHint];
+  const hints = [keepChildRowsHint, refuseLostRowsHint, internalHint];
   for (let at = offset, left = hints.length; left > 0; left--) {
     const next = hints.find((one) => startsWith(sql, at, one));
     if (next === undefined) break;

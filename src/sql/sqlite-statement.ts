@@ -22,7 +22,12 @@ import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { withStoredStrings } from './quoted-strings.ts';
 import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
 import { type Binding, type SchemaChange, schemaChangeOf } from './rebuild/schema-log.ts';
-import { dropTable, finishDrops, runInTransaction } from './rebuild/table-rebuild.ts';
+import {
+  dropTable,
+  finishDrops,
+  refuseLostRows,
+  runInTransaction,
+} from './rebuild/table-rebuild.ts';
 import { tablesRead, tablesVisited } from './rebuild/tables-read.ts';
 import {
   refreshFullTextIndexes,
@@ -337,9 +342,8 @@ export class SqliteStatement implements Statement {
     const change = this.schemaChange;
     if (change?.action !== 'drop' || !connection.holds('PRAGMA foreign_keys')) return this.#step();
     const reports = dropTable(connection, change, this.sql, () => this.#step());
-    const { history } = connection.schemaLog;
     if (connection.autocommit) connection.dropReports.push(...reports);
-    else history.reports = [...history.reports, ...reports];
+    else connection.schemaLog.addReports(reports);
     return false;
   }
 
@@ -355,6 +359,7 @@ export class SqliteStatement implements Statement {
     const commits = !autocommit && schemaLog.commits(control);
     if (commits) {
       finishDrops(connection);
+      refuseLostRows(connection, this.sql);
       for (const check of schemaLog.history.checks) check();
     }
     const more = this.#step();

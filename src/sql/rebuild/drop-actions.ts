@@ -56,7 +56,7 @@ export function applyActions(
     }
   });
   connection.setCounts(counts);
-  connection.schemaLog.history.reports = [...connection.schemaLog.history.reports, ...reports];
+  connection.schemaLog.addReports(reports);
   return queue;
 }
 

@@ -1,4 +1,4 @@
-import { leadingTokens, type TransactionControl } from '../../base/sql-kinds.ts';
+import { foldCase, leadingTokens, type TransactionControl } from '../../base/sql-kinds.ts';
 import type { Connection, Counts, DropReport } from '../engine.ts';
 
 /** The effect of a CREATE, ALTER or DROP statement on a table. Names are in upper case. */
@@ -38,6 +38,12 @@ export interface PostponedActions {
   readonly restoredBy: readonly string[];
   /** Once the actions have been applied to all rows, COMMIT only checks for orphans. */
   readonly isApplied?: boolean;
+}
+
+/** A table whose rows the drop of `parent` has deleted or changed. */
+export interface AffectedTable {
+  readonly child: string;
+  readonly parent: string;
 }
 
 /** A table that predates the transaction, and that the transaction has inserted into. */
@@ -100,6 +106,8 @@ interface History {
   exempt: readonly string[];
   checks: readonly CommitCheck[];
   reports: readonly DropReport[];
+  /** The tables whose rows a drop has deleted or changed, unless they have been dropped too. */
+  affected: readonly AffectedTable[];
 }
 
 /** Every transaction starts with a copy. V8 copies a literal much faster than a class instance. */
@@ -117,6 +125,7 @@ const emptyHistory: Readonly<History> = {
   exempt: [],
   checks: [],
   reports: [],
+  affected: [],
 };
 
 function addReads(history: History, tables: readonly string[], written?: string): void {
@@ -156,6 +165,16 @@ export class SchemaLog {
   addReads(tables: readonly string[], isQuery: boolean, written?: string): void {
     addReads(this.history, tables, written);
     if (isQuery) for (const { history } of this.#savepoints) addReads(history, tables, written);
+  }
+
+  /** Records what drops have done. */
+  addReports(reports: readonly DropReport[]): void {
+    const { history } = this;
+    const affected = reports.flatMap(({ children = [], table: parent }) =>
+      children.map(({ table }) => ({ child: foldCase(table), parent })),
+    );
+    history.reports = [...history.reports, ...reports];
+    history.affected = [...history.affected, ...affected];
   }
 
   /** Returns true if the statement would commit the open transaction. */

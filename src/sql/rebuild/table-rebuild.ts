@@ -1,5 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
-import { hasHint, keepChildRowsHint } from '../../base/sql-hints.ts';
+import { hasHint, keepChildRowsHint, refuseLostRowsHint } from '../../base/sql-hints.ts';
 import { foldCase, isSameName } from '../../base/sql-kinds.ts';
 import { quotedName } from '../../base/sql-names.ts';
 import { textOfName } from '../../protocol/kinds.ts';
@@ -23,7 +23,8 @@ import type { PostponedActions, SchemaChange, SchemaLog } from './schema-log.ts'
  * - otherwise until COMMIT, when they apply to the rows whose parent has not come back.
  *
  * provisional-drops.ts recognizes a copy that the transaction has not created. Outside a transaction,
- * nothing shows whether the table will come back, so a drop whose actions affect rows is refused.
+ * nothing shows whether the table will come back, so a drop whose actions affect rows is refused. So
+ * is one in the transaction that the server puts around an HTTP script.
  */
 
 /** Older programs rely on these (Drizzle's and Alembic's) to disable foreign keys. Add no others. */
@@ -58,12 +59,7 @@ export function dropTable(
       const reports = reportActions(connection, table, step);
       const affected = reports.flatMap((report) => report.children ?? []).map((one) => one.table);
       if (affected.length > 0 && autocommit && !hasAskedForActions(connection)) {
-        const remedy =
-          'first run PRAGMA foreign_keys=OFF on this connection to keep them, or PRAGMA foreign_keys=ON to go ahead';
-        throw DqliteError.of(
-          'dropAffectsRows',
-          `rows of ${affected.join(', ')} depend on ${table}; ${remedy}`,
-        );
+        throw affectsRows(affected, table, 'first run PRAGMA foreign_keys=OFF on this connection');
       }
       return reports;
     }
@@ -79,6 +75,28 @@ export function dropTable(
     history.postponed = [...history.postponed, ...added];
     return [{ table }];
   });
+}
+
+/**
+ * Rolls back a transaction in which a drop has affected the rows of a table that remains, if its
+ * COMMIT asks for that. Call this after `finishDrops`.
+ */
+export function refuseLostRows(connection: CoreConnection, commit: Uint8Array): void {
+  const { affected } = connection.schemaLog.history;
+  if (affected.length === 0 || connection.foreignKeyMode !== 'auto') return;
+  if (!hasHint(commit, 0, refuseLostRowsHint)) return;
+  for (const { child, parent } of affected) {
+    const table = findTable(connection, child);
+    if (table === undefined) continue;
+    connection.holds('ROLLBACK');
+    throw affectsRows([table], parent, 'begin the script with PRAGMA foreign_keys=OFF');
+  }
+}
+
+function affectsRows(children: string[], parent: string | undefined, turnOff: string): DqliteError {
+  const remedy = `${turnOff} to keep them, or PRAGMA foreign_keys=ON to go ahead`;
+  const cause = `rows of ${children.join(', ')} depend on ${parent}`;
+  return DqliteError.of('dropAffectsRows', `${cause}; ${remedy}`);
 }
 
 /** Returns true if foreign keys are on by somebody's choice, and not just by default. */
@@ -195,6 +213,12 @@ function renameTable({ schemaLog }: CoreConnection, from: string, to?: string): 
     history.saved = history.saved.filter((one) => one !== from);
   if (to === undefined) history.fills = history.fills.filter((one) => one !== fill);
   else renameSources(schemaLog, from, to);
+  // A table that has been copied outlives its drop if the copy takes its name.
+  if (to !== undefined || !history.copied.includes(from)) {
+    history.affected = history.affected.flatMap(({ child, parent }) =>
+      renamed([child]).map((name) => ({ child: name, parent })),
+    );
+  }
   for (const list of ['created', 'read', 'saved', 'copied'] as const)
     history[list] = renamed(history[list]);
   history.postponed = history.postponed.flatMap((actions) => {

@@ -1,12 +1,15 @@
 import { type Savepoints, savepointsAfter } from '../../../base/savepoints.ts';
+import { refuseLostRowsHint } from '../../../base/sql-hints.ts';
 import { firstKeyword, pragmaOf, transactionControlOf } from '../../../base/sql-kinds.ts';
 import { isOn, pragmaTraits } from '../../../base/sql-pragmas.ts';
 import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import { mayWrite } from '../../forwarding/statement-effects.ts';
 import type { Statements } from './statements.ts';
 
+const guardedCommit = `${refuseLostRowsHint}COMMIT` as const;
+
 /** The index of one of the client's statements, or a statement that the server adds. */
-export type ScriptStep = number | 'BEGIN' | 'BEGIN IMMEDIATE' | 'COMMIT';
+export type ScriptStep = number | 'BEGIN' | 'BEGIN IMMEDIATE' | 'COMMIT' | typeof guardedCommit;
 
 /**
  * Returns the steps that run a script as one transaction. A statement that does not work inside a
@@ -21,14 +24,16 @@ export function* planScript(
   const steps: ScriptStep[] = [];
   let next = 0;
   let writes = false;
+  let drops = false;
   let savepoints: Savepoints = [];
   let foreignKeys: boolean | undefined;
   const endPart = (end: number): void => {
     const wraps = end - next > 1;
     if (wraps) steps.push(writes ? 'BEGIN IMMEDIATE' : 'BEGIN');
     while (next < end) steps.push(next++);
-    if (wraps) steps.push('COMMIT');
+    if (wraps) steps.push(drops && foreignKeys !== true ? guardedCommit : 'COMMIT');
     writes = false;
+    drops = false;
   };
   const changesForeignKeys = (isWanted: boolean): boolean => {
     const before = foreignKeys ?? startsOn();
@@ -52,6 +57,7 @@ export function* planScript(
       continue;
     }
     const keyword = firstKeyword(sql, start);
+    drops ||= keyword === 'DROP';
     const pragma = keyword === 'PRAGMA' ? pragmaOf(sql, start) : undefined;
     // The transaction that this pragma requires is its safeguard, so the client must begin it.
     if (pragma?.name === 'delete_database') return undefined;
