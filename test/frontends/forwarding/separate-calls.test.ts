@@ -1,11 +1,13 @@
 // Plan: long
 
 /** Sends the requests of `@libsql/client`, which opens a stream for each call or transaction. */
+import { once } from 'node:events';
 import t from 'tap';
 import {
   ForeignKeyRequests,
   requestLifetimeMs,
 } from '../../../src/frontends/forwarding/foreign-key-requests.ts';
+import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { HranaSocket } from '../../support/web-client.ts';
@@ -136,6 +138,71 @@ t.test('a request that only begins a transaction and ends its stream fails', asy
   await holder.send(close);
   t.match(await begun, refusal);
   client.socket.close();
+});
+
+t.test('over a WebSocket, a lone BEGIN fails even if its stream closes late', async (t) => {
+  const client = await HranaSocket.open(`ws://${address}/lone`, { autoPong: false });
+  t.teardown(() => client.socket.close());
+  await client.hello();
+  const begin = (stream_id: number) => {
+    void client.request({ type: 'open_stream', stream_id });
+    return client.request({ ...execute('BEGIN'), stream_id });
+  };
+  for (const [stream_id, closes] of [
+    [1, true],
+    [2, false],
+  ]) {
+    const begun = begin(stream_id);
+    const [payload] = await Promise.race([once(client.socket, 'ping'), begun.then(() => [])]);
+    if (closes) void client.request({ type: 'close_stream', stream_id });
+    client.socket.pong(payload);
+    t.match(await begun, closes ? { code: 'MISSING_COMMIT' } : { type: 'execute' });
+  }
+
+  let pings = 0;
+  client.socket.on('ping', () => pings++);
+  for (const sql of ['SELECT 1', 'SAVEPOINT s', 'COMMIT', 'SELECT 2']) await client.value(sql, 2);
+  t.equal(pings, 0, 'other statements need no ping');
+  t.match(await begin(3), { type: 'execute' }, 'a client that ignores pings is served');
+});
+
+t.test("a script's DROP TABLE spares the rows of the tables that outlive it", async (t) => {
+  const copy = (table: string) => `CREATE TABLE copy AS SELECT * FROM ${table}`;
+  const rebuild = (table: string) =>
+    `${copy(table)}; DROP TABLE ${table}; ALTER TABLE copy RENAME TO ${table}`;
+  const refusal = /rows of \w+ depend on p; begin the script with PRAGMA foreign_keys=OFF/;
+  const scripts: [sql: string, children: number, refusal?: RegExp][] = [
+    [`DROP TABLE IF EXISTS p; ${parent}; ${fill}`, 3, refusal],
+    [`${copy('p')}; DROP TABLE p`, 3, refusal],
+    ['DROP TABLE p; ALTER TABLE c RENAME TO d', 3, refusal],
+    [`DROP TABLE p; ${parent}; ${rebuild('c')}`, 3, refusal],
+    ['DROP TABLE p; SAVEPOINT s; DROP TABLE c; ROLLBACK TO s; RELEASE s', 3, refusal],
+    [
+      'CREATE TABLE d (p REFERENCES p ON DELETE SET NULL); INSERT INTO d VALUES (1); DROP TABLE p; DROP TABLE c',
+      3,
+      refusal,
+    ],
+    [`DROP TABLE p; DROP TABLE c; ${schema} LIMIT 1`, 1],
+    ['SAVEPOINT s; DROP TABLE p; ROLLBACK TO s; RELEASE s', 3],
+    ['DELETE FROM c; DROP TABLE p', 0],
+    [
+      `CREATE TABLE copy (id INTEGER PRIMARY KEY); INSERT INTO copy SELECT * FROM p; DROP TABLE p; ALTER TABLE copy RENAME TO p`,
+      3,
+    ],
+    [`PRAGMA foreign_keys=OFF; DROP TABLE p; ${parent}`, 3],
+    [`PRAGMA foreign_keys=ON; DROP TABLE p; ${parent}`, 0],
+    [`BEGIN; DROP TABLE p; ${parent}; COMMIT`, 0],
+  ];
+  for (const [at, [sql, children, error]] of scripts.entries()) {
+    await plain(`drop-${at}`, schema);
+    t.match((await plain(`drop-${at}`, sql)).message ?? 'ok', error ?? /^ok$/, sql);
+    t.equal(await count(`drop-${at}`), children, sql);
+  }
+  const script = ['DROP TABLE p', parent];
+  t.match((await plain('drop-0', JSON.stringify(script))).message, refusal);
+  await dqlited(['database', 'set', 'drop-0', 'foreign-keys', 'on', '--servers', address]);
+  await plain('drop-0', script.join(';'));
+  t.equal(await count('drop-0'), 0, 'the setting turns foreign keys on too');
 });
 
 t.test('a lone pragma covers one login and database, for a limited time', async (t) => {

@@ -45,6 +45,8 @@ export interface PipelineOptions {
   readonly hidesClose?: boolean;
   /** Returns true if the client closes the stream without running other SQL on it. */
   readonly closesNext: () => boolean;
+  /** Resolves once `closesNext` can tell. Absent if all the client's requests arrive together. */
+  readonly untilNextKnown?: () => Promise<void>;
 }
 
 /** The memory overhead of one result, excluding its rows. */
@@ -215,6 +217,8 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
 function beginAction(session: ClientSession, begin: Action, options: PipelineOptions): Action {
   return async () => {
     const wasOpen = session.inTransaction;
+    // Wait first, so that no write lock is held meanwhile.
+    if (!wasOpen) await options.untilNextKnown?.();
     const response = await begin();
     if (wasOpen || !session.inTransaction || !options.closesNext()) return response;
     const message =

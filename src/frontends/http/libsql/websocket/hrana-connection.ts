@@ -206,7 +206,9 @@ export class HranaConnection implements MessageUser {
     const { extendedCodes, maxResponseBytes } = this.#deps;
     const stream = this.#freeStream(request);
     const size = new ResponseSize(maxResponseBytes, memory);
-    const options = { size, memory, extendedCodes, closesNext: () => stream.closesNext };
+    const closesNext = (): boolean => stream.closesNext;
+    const untilNextKnown = () => stream.untilNextOr(() => this.#socket.catchUp());
+    const options = { size, memory, extendedCodes, closesNext, untilNextKnown };
     const target = { session: stream.session, texts: this.#texts, closed: false };
     const action = await inSlices(actionOf(request, target, options));
     return { response: stream.run(identity, action) };

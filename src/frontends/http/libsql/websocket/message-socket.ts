@@ -11,6 +11,7 @@ import { HttpError } from '../../http-error.ts';
 import type { Spool } from '../../spool.ts';
 import { startTogether } from '../../together.ts';
 import type { Upgraded } from '../../upgrade.ts';
+import { Pings } from './pings.ts';
 
 /** The WebSocket close codes. */
 export const closeCode = {
@@ -74,6 +75,7 @@ export class MessageSocket implements Upgraded {
   /** Accounts for the partial message that the WebSocket library is buffering. */
   readonly #arriving: HeldMemory;
   readonly #openedAt = performance.now();
+  readonly #pings: Pings;
   #pingedAt = this.#openedAt;
   #receivedBytes = 0;
   #pending = 0;
@@ -86,6 +88,7 @@ export class MessageSocket implements Upgraded {
   constructor(deps: MessageSocketDependencies, userOf: (socket: MessageSocket) => MessageUser) {
     this.#deps = deps;
     this.#arriving = this.newMemory();
+    this.#pings = new Pings(deps.webSocket);
     this.#user = userOf(this);
     const { socket, webSocket } = deps;
     socket.prependListener('data', ({ length }: Buffer) => this.#count(length));
@@ -127,7 +130,7 @@ export class MessageSocket implements Upgraded {
       this.close(closeCode.policy, 'the client has not sent hello');
     } else if (now - this.#pingedAt > pingMs) {
       this.#pingedAt = now;
-      this.#deps.webSocket.ping();
+      void this.#pings.roundTrip();
     }
     this.#user.tick();
   }
@@ -135,6 +138,15 @@ export class MessageSocket implements Upgraded {
   finish(): void {
     this.#isFinishing = true;
     this.#applyBackpressure();
+  }
+
+  /**
+   * Resolves when all messages that the client sends without waiting for a response have been read.
+   * Its pong cannot overtake them.
+   */
+  async catchUp(): Promise<void> {
+    await this.#pings.roundTrip();
+    await this.#reading;
   }
 
   /** Resolves when the text has been sent, or can no longer be sent. */

@@ -16,6 +16,7 @@ export class QueuedStream {
   readonly #requests = new SerialQueue();
   #queued = 0;
   #isClosing = false;
+  #onEnqueue: (() => void) | undefined;
 
   /**
    * @param checkLogin called before each request. It aborts the stream if the login is no longer
@@ -34,6 +35,15 @@ export class QueuedStream {
   /** Whether the running request is the last one before the stream closes. */
   get closesNext(): boolean {
     return this.#isClosing && this.#queued === 2;
+  }
+
+  /** Resolves once a request follows the running one, or else when `wait` does. */
+  async untilNextOr(wait: () => Promise<void>): Promise<void> {
+    if (this.#queued > 1) return;
+    await new Promise<void>((resolve) => {
+      this.#onEnqueue = resolve;
+      void wait().then(resolve);
+    });
   }
 
   /**
@@ -115,6 +125,8 @@ export class QueuedStream {
 
   #enqueue<T>(work: () => Promise<T> | T): Promise<T> {
     this.#queued++;
+    this.#onEnqueue?.();
+    this.#onEnqueue = undefined;
     return this.#requests.run(async () => {
       try {
         return await work();
