@@ -114,7 +114,10 @@ export const frontEnds: readonly FrontEnd[] = [
     stopsAtError: true,
     wrap: inTransaction,
     run: (place, scripts) =>
-      inOrder(scripts, async (script) => {
+      inOrder(scripts, async (given) => {
+        // The model knows drops in explicit transactions. separate-calls.test.ts covers the others.
+        const drops = given.some((sql) => sql.startsWith('DROP TABLE'));
+        const script = drops ? inTransaction(given) : given;
         const response = await post(place, '', script.join(';\n'));
         const wrapped = inTransaction(script);
         const begin = wrapped === script ? Infinity : wrapped.indexOf('BEGIN');
