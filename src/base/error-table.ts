@@ -194,6 +194,12 @@ const ownErrors = {
     message: 'the database exists already',
     doc: 'A LOAD request with `onlyNew` named a database that it may not replace.',
   },
+  droppedMeanwhile: {
+    wire: 19,
+    message:
+      'the database has been dropped meanwhile, so nothing was loaded: check who has its name now, and try again',
+    doc: 'A LOAD request completed after a drop of the database that its connection had opened.',
+  },
   noPageAccess: {
     wire: 1,
     message: 'dqlited run needs dqlited on every member',

@@ -3,7 +3,7 @@ import { Databases } from '../admin/databases.ts';
 import { LeaderAccess } from '../admin/leader-access.ts';
 import type { Replaces } from '../admin/load.ts';
 import type { RestoredFile } from '../admin/offline/restoration.ts';
-import { errorTable, Failure, isExpected } from '../base/errors.ts';
+import { errorTable, Failure, isExpected, UsageError } from '../base/errors.ts';
 import { problemOfSetting } from '../protocol/database-settings.ts';
 import { requoteFile } from '../sqlite-file/requote-file.ts';
 import { withSqliteFile } from '../sqlite-file/sqlite-file.ts';
@@ -52,8 +52,9 @@ export async function loadRestored(
         `nothing was restored, because the leader is too old to create ${name} with its settings: upgrade it, or transfer leadership to another server`,
       );
     }
-    // If the name has passed on meanwhile, this says so.
-    if (!(error instanceof ClientError) || error.code === 'refused') await check?.();
+    // The leader refuses a load if the name has passed on meanwhile, which the check explains better.
+    const isRefused = error instanceof ClientError && error.code === 'refused';
+    if (isRefused || error instanceof UsageError) await check?.();
     throw error;
   }
   for (const note of conversions) say(terminal, note);

@@ -3,7 +3,12 @@ import type { LeaderAccess } from '../admin/leader-access.ts';
 import { LeaderLog } from '../admin/leader-log.ts';
 import { holderOf } from '../archive/format/holder.ts';
 import { textOf } from '../archive/format/names.ts';
-import { Lifetimes, type LifetimesSource } from '../archive/restore/lifetimes.ts';
+import {
+  type BlindSpot,
+  type Boundary,
+  Lifetimes,
+  type LifetimesSource,
+} from '../archive/restore/lifetimes.ts';
 import { UsageError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import { nameOfText } from '../protocol/kinds.ts';
@@ -25,6 +30,8 @@ export class DropGuard {
   readonly #lifetimes: Lifetimes;
   readonly #later = new LaterCommits((index) => this.#follow(index));
   #hasSeenDatabase = false;
+  /** What ends the archived lifetime, or hides its end. */
+  #found: Boundary | BlindSpot | undefined;
 
   constructor(state: GuardedState) {
     this.#state = state;
@@ -72,7 +79,8 @@ export class DropGuard {
 
   async #follow(index: Index | undefined): Promise<Followed> {
     if (index === undefined) throw this.#uncertain('the leader runs C dqlite');
-    const found = await this.#lifetimes.next(index);
+    this.#found ??= await this.#lifetimes.next(index);
+    const found = this.#found;
     if (found?.kind === 'unknown') throw this.#uncertain(found.cause);
     if (found !== undefined) {
       throw new UsageError(

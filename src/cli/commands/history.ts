@@ -106,8 +106,8 @@ async function listCommits(
       const summary = summarize(finder, queries, versions, isWanted);
       const matches = summary.rows >= minRows && summary.schema.length + summary.tables.size > 0;
       // No filter hides where the name passed on, or the commits of two owners would look like one's.
-      const passesOn = commit.boundary === 'dropped' || (commit.boundary && hasDropped);
       hasDropped ||= commit.boundary === 'dropped';
+      const passesOn = hasDropped && commit.boundary !== undefined;
       if (!matches && !passesOn) return;
       isEmpty &&= !matches;
       progress.end();

@@ -96,6 +96,9 @@ function* replace(
   const condition = check?.onlyNew;
   const values = inherited(session, open, check?.template);
   yield* open.executor.replaceContent(function* () {
+    // The client has decided to replace the database that it opened, and not a later one.
+    if (open.firstLifetime.endedBy !== undefined || database.hasSpeculativeDeletion)
+      throw DqliteError.of('droppedMeanwhile');
     const isInTheWay =
       condition === loadCondition.empty
         ? countTables((page) => peekAt(database, page, database.head)) > 0

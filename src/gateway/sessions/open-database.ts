@@ -64,6 +64,8 @@ export class OpenDatabase {
   readonly follows: boolean;
   readonly replica: Replica;
   readonly fork: Fork | undefined;
+  /** The database that had the name when the session opened it. See `lifetime`. */
+  readonly firstLifetime: Lifetime;
   /** Creates a claim on the write lock that is independent of the session's SQL transaction. */
   readonly createWriteAccess: () => WriteAccess;
   external: ExternalTransaction | undefined;
@@ -206,6 +208,7 @@ export class OpenDatabase {
     this.observer = observer;
     this.format = format;
     this.#shared = shared;
+    this.firstLifetime = replica.lifetime;
     this.#lifetime = replica.lifetime;
     this.#counters = shared.countersOf(replica.lifetime);
     this.follows = follows;

@@ -118,6 +118,11 @@ export class Database implements PagedDatabase {
     return this.#chain.length;
   }
 
+  /** True if one of those transactions deletes the database. */
+  get hasSpeculativeDeletion(): boolean {
+    return this.#chain.some(({ transaction }) => transaction.deletes);
+  }
+
   /** True if a connection holds SQLite's write lock. */
   get writing(): boolean {
     return this.writer !== undefined;
