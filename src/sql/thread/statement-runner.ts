@@ -518,6 +518,8 @@ function firstStep(
 ): RunningStatement {
   try {
     let more: boolean | undefined = statement.step();
+    // PRAGMA incremental_vacuum yields a row without columns for every page, which no message can hold.
+    while (job.rows && more && statement.columnCount === 0) more = statement.step();
     if (job.sent !== undefined) {
       replayRows(statement, more, job.format, job.sent);
       more = undefined;
