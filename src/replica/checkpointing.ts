@@ -9,7 +9,7 @@ import type {
   NewLocations,
   PinnedState,
 } from '../vfs/checkpoint/checkpoint-port.ts';
-import { deletedDatabasePage, freePages } from '../vfs/page-one.ts';
+import { deletedDatabasePage, trunks } from '../vfs/page-one.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import { publishCheckpointed } from '../vfs/versions/publish-steps.ts';
@@ -334,8 +334,8 @@ export class Checkpointing {
     const { clock, store } = this.#deps;
     if (!this.#freed.areMany(database, version)) return;
     this.#freed.note(database, version);
-    for (const pages of freePages((page) => peekAt(database, page, version))) {
-      for (const page of pages) store.memory.eviction.evictOne(database.slotOf(page, version));
+    for (const { leaves } of trunks((page) => peekAt(database, page, version))) {
+      for (const page of leaves) store.memory.eviction.evictOne(database.slotOf(page, version));
       await nextTurn(clock);
     }
   }

@@ -105,7 +105,11 @@ export function unreadableSnapshot(reason: string): SnapshotData {
  * Copies one slice of pages, starting at `first`.
  * @param used an earlier slice whose buffer may be reused
  */
-export function sliceOf(image: Image, first: number, used?: Buffer): Buffer {
+export function sliceOf(
+  image: Pick<Image, 'copyPage' | 'pageCount'>,
+  first: number,
+  used?: Buffer,
+): Buffer {
   const count = Math.min(pagesPerSlice, image.pageCount - first + 1);
   const slice = used?.length === count * pageBytes ? used : Buffer.allocUnsafe(count * pageBytes);
   for (let i = 0; i < count; i++) image.copyPage(first + i, slice, i * pageBytes);

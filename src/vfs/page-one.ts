@@ -10,11 +10,13 @@ import { initialLibraryVersion, pageCommitLibraryVersion } from '../protocol/lib
 
 const writeVersionAt = 18;
 const readVersionAt = 19;
+const reservedBytesAt = 20;
 export const changeCounterAt = 24;
 const pageCountAt = 28;
 const firstTrunkAt = 32;
 const freeCountAt = 36;
 const schemaCookieAt = 40;
+const largestRootAt = 52;
 const encodingAt = 56;
 const versionValidForAt = 92;
 const libraryVersionAt = 96;
@@ -197,27 +199,57 @@ export function freePageCount(pageOne: Uint8Array): number {
   return word(pageOne, freeCountAt);
 }
 
+/** Returns the number of the freelist's first trunk page, or 0 if the list is empty. */
+export function firstTrunkOf(pageOne: Uint8Array): number {
+  return word(pageOne, firstTrunkAt);
+}
+
+/** Returns true if `auto_vacuum` is on, in which case the database has pointer map pages. */
+export function hasPointerMap(pageOne: Uint8Array): boolean {
+  return word(pageOne, largestRootAt) !== 0;
+}
+
+/** Returns the size of a page without the bytes that are reserved at its end. */
+export function usableBytesOf(pageOne: Uint8Array): number {
+  return pageBytes - (pageOne[reservedBytesAt] ?? 0);
+}
+
+/** A free page that lists other free pages, its leaves. */
+export interface TrunkPage {
+  readonly number: number;
+  /** The number of the next trunk page, or 0. */
+  readonly next: number;
+  readonly leaves: Uint32Array;
+}
+
+const trunkHeaderBytes = 8;
+
+/** Returns the length of a trunk page's header and list. The remaining bytes mean nothing. */
+export function trunkBytesInUse(trunk: Uint8Array): number {
+  return Math.min(trunkHeaderBytes + 4 * word(trunk, 4), pageBytes);
+}
+
 /**
- * Yields the freelist's leaf pages in batches. Their contents are never needed. The trunk pages
- * that list them do hold data, and are not included.
+ * Yields the freelist's trunk pages. SQLite never needs the contents of their leaves.
  * @param read returns a page of the database, or undefined if it was never written
  */
-export function* freePages(
-  read: (page: number) => Uint8Array | undefined,
-): Generator<readonly number[]> {
+export function* trunks(read: (page: number) => Uint8Array | undefined): Generator<TrunkPage> {
   const pageOne = read(1);
   if (pageOne === undefined) return;
-  let next = word(pageOne, firstTrunkAt);
+  let number = firstTrunkOf(pageOne);
   // A corrupt freelist may contain a cycle, and its length in the header may be wrong too.
   const length = Math.min(freePageCount(pageOne), claimedPageCount(pageOne));
-  for (let left = length; next !== 0 && left > 0; left--) {
-    const trunk = read(next);
+  for (let left = length; number !== 0 && left > 0; left--) {
+    const trunk = read(number);
     if (trunk === undefined) return;
-    const count = Math.min(word(trunk, 4), pageBytes / 4 - 2);
-    const listed = Array.from({ length: count }, (_, at) => word(trunk, 8 + 4 * at));
-    next = word(trunk, 0);
-    left -= count;
-    yield listed;
+    const view = new DataView(trunk.buffer, trunk.byteOffset);
+    const leaves = new Uint32Array((trunkBytesInUse(trunk) - trunkHeaderBytes) / 4);
+    for (let at = 0; at < leaves.length; at++)
+      leaves[at] = view.getUint32(trunkHeaderBytes + 4 * at);
+    const next = word(trunk, 0);
+    yield { number, next, leaves };
+    number = next;
+    left -= leaves.length;
   }
 }
 

@@ -8,7 +8,7 @@ import { findArchive } from '../../src/archive/format/find-archive.ts';
 import { DatabaseFiles } from '../../src/archive/restore/database-files.ts';
 import { restore } from '../../src/archive/restore/restore.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { unusedPages } from '../../src/vfs/free-pages.ts';
+import { Freelist } from '../../src/vfs/freelist.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 
@@ -47,8 +47,9 @@ export function hashOfFile(path: string | undefined): string | undefined {
   if (path === undefined) return undefined;
   const bytes = readFileSync(path);
   const pageOf = (number: number) => bytes.subarray((number - 1) * pageBytes, number * pageBytes);
-  const unused = unusedPages(bytes.length / pageBytes, (number, page) => page.set(pageOf(number)));
-  for (const number of unused) pageOf(number).fill(0);
+  const pageCount = bytes.length / pageBytes;
+  const freelist = Freelist.of({ pageCount, page: (n) => (n > pageCount ? undefined : pageOf(n)) });
+  for (let number = 1; number <= pageCount; number++) freelist.blank(number, pageOf(number));
   return createHash('sha256').update(bytes).digest('hex');
 }
 

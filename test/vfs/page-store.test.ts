@@ -8,8 +8,8 @@ import { TemporarySpace } from '../../src/vfs/files/temporary-space.ts';
 import {
   claimedPageCount,
   emptyDatabasePage,
-  freePages,
   presentToSqlite,
+  trunks,
 } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { BufferPool } from '../../src/vfs/pool/buffer-pool.ts';
@@ -25,7 +25,7 @@ t.test(
     pages[0].writeUInt32BE(2, 32);
     pages[0].writeUInt32BE(100_000, 36);
     pages[1].writeUInt32BE(2, 0);
-    t.equal([...freePages((number) => pages[number - 1])].length, 2);
+    t.equal([...trunks((number) => pages[number - 1])].length, 2);
   },
 );
 

@@ -1,14 +1,23 @@
 import { fsyncSync, readSync } from 'node:fs';
 import { pageBytes } from '../../protocol/commands.ts';
 import { writeAll } from '../../runtime/process/write-all.ts';
-import { blankPage, unusedPages } from '../../vfs/free-pages.ts';
+import { Freelist } from '../../vfs/freelist.ts';
+import { blankPage } from '../../vfs/page-set.ts';
 
 /** Overwrites the deleted values in the free pages of an open database file. */
 export function blankFreePages(file: number, pageCount: number): void {
-  const copyPage = (number: number, target: Uint8Array): void =>
-    void readSync(file, target, 0, pageBytes, (number - 1) * pageBytes);
-  for (const number of unusedPages(pageCount, copyPage))
-    writeAll(file, [blankPage], (number - 1) * pageBytes);
+  const page = (number: number): Buffer => {
+    const copy = Buffer.alloc(pageBytes);
+    readSync(file, copy, 0, pageBytes, (number - 1) * pageBytes);
+    return copy;
+  };
+  const freelist = Freelist.of({ pageCount, page });
+  for (const { leaves, number } of freelist.trunks()) {
+    const trunk = page(number);
+    freelist.blank(number, trunk);
+    writeAll(file, [trunk], (number - 1) * pageBytes);
+    for (const leaf of leaves) writeAll(file, [blankPage], (leaf - 1) * pageBytes);
+  }
 }
 
 /**

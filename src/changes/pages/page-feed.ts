@@ -1,10 +1,8 @@
-import { pageBytes } from '../../protocol/commands.ts';
 import { type PagesLine, pageFeedHeartbeatMs, type VersionLine } from '../../protocol/page-feed.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
-import { type PageSet, unusedPages } from '../../vfs/free-pages.ts';
 import { emptyDatabasePage } from '../../vfs/page-one.ts';
 import type { Database } from '../../vfs/versions/database.ts';
-import type { Image } from '../../vfs/versions/image.ts';
+import { VisiblePages } from '../../vfs/versions/visible-pages.ts';
 import type { Revision, Revisions } from './revisions.ts';
 
 export interface PageFeedDependencies {
@@ -34,8 +32,9 @@ export class PageFeed {
   readonly #deps: PageFeedDependencies;
   /** The version that the client has. Undefined if it needs every page. */
   #sent: { readonly database: Database | undefined; readonly version: number } | undefined;
+  /** The pages of that version, if this feed has sent it. */
+  #sentPages: VisiblePages | undefined;
   #sentIndex = 0;
-  #isFirst = true;
   #schemaCookie: number | undefined;
   #mayChangeSchema = true;
   #currentAt = 0;
@@ -130,41 +129,25 @@ export class PageFeed {
     if (hasChanged && database === undefined) {
       await send({ numbers: [1], pages: emptyDatabasePage().toString('base64') });
     } else if (hasChanged && database !== undefined) {
-      const image = database.pinCommitted();
-      await this.#sendPages(image, since).finally(() => image.release());
+      const pages = new VisiblePages(database, database.committed);
+      const earlier = since === undefined ? undefined : (this.#sentPages ?? since);
+      this.#sentPages = pages;
+      database.pin(pages.version);
+      await this.#sendPages(pages, earlier).finally(() => database.unpin(pages.version));
     }
-    this.#isFirst = false;
     await send(line);
   }
 
-  async #sendPages(image: Image, since: number | undefined): Promise<void> {
-    const { pageCount } = image;
-    // Free pages may hold values that were deleted before this client could read them.
-    const unused =
-      this.#isFirst || since === undefined
-        ? unusedPages(pageCount, (number, page) => image.copyPage(number, page, 0))
-        : undefined;
-    const outOf = since === undefined ? pageCount : undefined;
-    let numbers: number[] = [];
-    for (const number of image.changedSince(since ?? -1)) {
-      if (numbers.push(number) < pagesPerLine) continue;
-      await this.#deps.send({ numbers, pages: await encoded(image, numbers, unused), outOf });
-      numbers = [];
+  async #sendPages(pages: VisiblePages, earlier: VisiblePages | number | undefined): Promise<void> {
+    const outOf = earlier === undefined ? pages.pageCount : undefined;
+    const numbers: number[] = [];
+    const sendLine = async (): Promise<void> => {
+      const bytes = await pages.copyPages(numbers);
+      await this.#deps.send({ numbers: numbers.splice(0), pages: bytes.toString('base64'), outOf });
+    };
+    for (const number of pages.changedSince(earlier ?? -1)) {
+      if (numbers.push(number) === pagesPerLine) await sendLine();
     }
-    if (numbers.length === 0) return;
-    await this.#deps.send({ numbers, pages: await encoded(image, numbers, unused), outOf });
+    if (numbers.length > 0) await sendLine();
   }
-}
-
-async function encoded(
-  image: Image,
-  numbers: readonly number[],
-  unused: PageSet | undefined,
-): Promise<string> {
-  const bytes = Buffer.allocUnsafe(numbers.length * pageBytes);
-  await image.copyPages(numbers, bytes, 0);
-  for (const [at, number] of numbers.entries()) {
-    if (unused?.has(number)) bytes.fill(0, at * pageBytes, (at + 1) * pageBytes);
-  }
-  return bytes.toString('base64');
 }

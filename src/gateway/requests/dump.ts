@@ -6,8 +6,7 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import { responseTable } from '../../protocol/responses.ts';
 import { padded, wordBytes } from '../../protocol/words.ts';
 import { sliceOf } from '../../replica/snapshot-writer.ts';
-import { unusedPages } from '../../vfs/free-pages.ts';
-import type { Image } from '../../vfs/versions/image.ts';
+import { VisiblePages } from '../../vfs/versions/visible-pages.ts';
 import { checkDatabase } from '../ports/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -64,41 +63,34 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
   // found.
   const isMissing = replica?.replicated === false && digest !== undefined;
   if (replica === undefined || isMissing) throw DqliteError.of('databaseNotFound');
-  const image = replica.database.pinCommitted();
+  const { database } = replica;
+  const pages = new VisiblePages(database, database.committed);
+  database.pin(pages.version);
   session.streamed = filename;
   try {
-    writeHead(session, filename, image, digest !== undefined);
-    yield* sendPages(session, withoutDeletedValues(image), digest);
+    writeHead(session, filename, pages, digest !== undefined);
+    yield* sendPages(session, pages, digest);
   } catch (error) {
     // An error cannot be sent in the middle of a message, so close the connection instead.
     if (error instanceof DqliteError) session.end();
     else throw error;
   } finally {
     session.streamed = undefined;
-    image.release();
+    database.unpin(pages.version);
   }
   writeTail(session, filename);
 }
 
-function withoutDeletedValues(image: Image): Image {
-  const unused = unusedPages(image.pageCount, (number, page) => image.copyPage(number, page, 0));
-  const copyPage: Image['copyPage'] = (number, target, offset) => {
-    if (unused.has(number)) target.fill(0, offset, offset + pageBytes);
-    else image.copyPage(number, target, offset);
-  };
-  return { ...image, copyPage };
-}
-
-function* sendPages(session: Session, image: Image, digest: PagesDigest | undefined): Steps {
+function* sendPages(session: Session, pages: VisiblePages, digest: PagesDigest | undefined): Steps {
   const { clock, times } = session.shared;
   let usedMs = 0;
   let servedMs = times.phases.running;
   let busyUntil = 0;
   // Reuse the buffer, since allocating one per slice would trigger frequent garbage collections.
   let sent: Buffer | undefined;
-  for (let first = 1; first <= image.pageCount; ) {
+  for (let first = 1; first <= pages.pageCount; ) {
     const beganAt = clock.now();
-    const slice = sliceOf(image, first, sent);
+    const slice = sliceOf(pages, first, sent);
     digest?.add(slice);
     sent = session.responses.send(slice) ? slice : undefined;
     first += slice.length / pageBytes;
@@ -113,9 +105,9 @@ function* sendPages(session: Session, image: Image, digest: PagesDigest | undefi
   }
 }
 
-function writeHead(session: Session, name: string, image: Image, isChecked: boolean): void {
+function writeHead(session: Session, name: string, pages: VisiblePages, isChecked: boolean): void {
   const { schemas, type } = isChecked ? responseTable.checkedFiles : responseTable.files;
-  const imageBytes = image.pageCount * pageBytes;
+  const imageBytes = pages.pageCount * pageBytes;
   const filesBytes = wordBytes + sizeOfEntry(name) + imageBytes + sizeOfEntry(walName(name));
   const bodyBytes = filesBytes + (isChecked ? wordBytes : 0);
   if (bodyBytes > maxBodyBytes) throw DqliteError.of('executeFailed');

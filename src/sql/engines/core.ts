@@ -32,6 +32,7 @@ import type { EngineLimits } from './limits.ts';
 import type { LoadedSchemas } from './loaded-schemas.ts';
 import { PlaceholderModule } from './placeholder-module.ts';
 import { beforeRandomFunctions } from './random-functions.ts';
+import { hookRawPages } from './raw-pages-hook.ts';
 import { packerFor, type RowPacker } from './row-packer.ts';
 import { StopChecks } from './stop-checks.ts';
 import { TextArea } from './text-area.ts';
@@ -298,7 +299,7 @@ export class SqliteCore {
   }
 
   /** Wraps SQLite's SQL functions and compiler. Call this once, before any statement of a client. */
-  patch({ attachIndex, locations, stride }: PrivateLayout): void {
+  patch({ attachIndex, locations, rawColumnIndex, stride }: PrivateLayout): void {
     const { build } = this;
     this.packer = packerFor(build, stride);
     beforeRandomFunctions(build, locations, () => this.beforeDraw());
@@ -307,6 +308,7 @@ export class SqliteCore {
     hookAttach(build, attachIndex, (pointer, isMemory) => {
       this.connectionAt(pointer).attachments.lastIsMemory = isMemory;
     });
+    if (rawColumnIndex !== undefined) hookRawPages(this, rawColumnIndex);
     hookCompiler(build, this.compileBudget, (pointer) =>
       this.checks.refusesAction(this.#connections.get(pointer)),
     );

@@ -44,6 +44,8 @@ export interface PrivateLayout {
   readonly locations: readonly FunctionLocation[];
   /** See `findAttach`. */
   readonly attachIndex: number;
+  /** The index of the `xColumn` of `sqlite_dbpage`. Undefined if the build lacks that table. */
+  readonly rawColumnIndex: number | undefined;
 }
 
 /** Returns the error for a build of SQLite whose functions cannot be wrapped. */

@@ -7,9 +7,9 @@ import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import { PageFault } from '../../vfs/backing/page-source.ts';
 import { changeCounterAt } from '../../vfs/page-one.ts';
-import { changedPages } from '../../vfs/versions/changed-pages.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { Version } from '../../vfs/versions/version.ts';
+import { VisiblePages } from '../../vfs/versions/visible-pages.ts';
 
 export interface PageSnapshotDependencies {
   readonly machine: Pick<SqlStateMachine, 'appliedIndex'>;
@@ -39,7 +39,7 @@ export class PageSnapshot {
   readonly #deps: PageSnapshotDependencies;
   readonly #database: Database;
   /** The version that the client's cache reflects. It is remembered between transactions. */
-  #version: Version | undefined;
+  #pages: VisiblePages | undefined;
   /**
    * The database's `schemaEpoch`, and the first version that is known to belong to it. Schema cookies
    * are comparable only within an epoch, because they start over when a database is dropped.
@@ -50,6 +50,10 @@ export class PageSnapshot {
   constructor(deps: PageSnapshotDependencies) {
     this.#deps = deps;
     this.#database = deps.replica.database;
+  }
+
+  get #version(): Version | undefined {
+    return this.#pages?.version;
   }
 
   get isPinned(): boolean {
@@ -72,17 +76,17 @@ export class PageSnapshot {
 
   /** Moves to the newest committed version, and returns how it differs from the previous one. */
   advance(): Invalidation {
-    const { committed, head, store } = this.#database;
+    const { committed, head } = this.#database;
     const { schemaEpoch } = head;
-    const since = this.#version?.number;
+    const earlier = this.#pages;
     this.pin(committed);
     if (this.#schema?.epoch !== schemaEpoch) {
       this.#schema = { epoch: schemaEpoch, from: head.number };
       return everything;
     }
-    if (since === undefined || since < this.#schema.from) return everything;
+    if (earlier === undefined || earlier.version.number < this.#schema.from) return everything;
     const changed: number[] = [];
-    for (const page of since === committed.number ? [] : changedPages(store, committed, since)) {
+    for (const page of this.require().changedSince(earlier)) {
       if (changed.push(page) > maxListedPages)
         return { invalid: invalidated.allPages, changed: [] };
     }
@@ -104,9 +108,11 @@ export class PageSnapshot {
   }
 
   pin(version: Version): void {
+    const pages =
+      version === this.#version ? this.#pages : new VisiblePages(this.#database, version);
     this.#database.pin(version);
     this.release();
-    this.#version = version;
+    this.#pages = pages;
     this.#isPinned = true;
   }
 
@@ -118,19 +124,19 @@ export class PageSnapshot {
   /** Releases the snapshot, and makes the client drop its cache at its next transaction. */
   forget(): void {
     this.release();
-    this.#version = undefined;
+    this.#pages = undefined;
   }
 
   /**
-   * Returns the pinned version. A snapshot that has expired is pinned again if the database has not
+   * Returns the pinned pages. A snapshot that has expired is pinned again if the database has not
    * changed, since the client cannot tell the difference.
    * @throws DqliteError `transactionExpired`
    */
-  require(): Version {
+  require(): VisiblePages {
     const version = this.#version;
     if (!this.#isPinned && version === this.#database.committed) this.pin(version);
-    if (!this.#isPinned || version === undefined) throw DqliteError.of('transactionExpired');
-    return version;
+    if (!this.#isPinned || this.#pages === undefined) throw DqliteError.of('transactionExpired');
+    return this.#pages;
   }
 
   /** Returns the contents of these pages. Other sessions run while pages are loaded from disk. */
@@ -140,7 +146,7 @@ export class PageSnapshot {
     for (const [at, number] of numbers.entries()) {
       let page: Uint8Array | undefined;
       try {
-        page = database.page(number, this.require(), false);
+        page = this.require().page(number, false);
       } catch (error) {
         if (!(error instanceof PageFault)) throw error;
         const fetched = database.store.memory.fetch(error.slot, numbers.length - at);
@@ -148,7 +154,7 @@ export class PageSnapshot {
           (task) => waitForPromise(fetched, task, 'the disk'),
           'notLeader',
         );
-        page = database.page(number, this.require());
+        page = this.require().page(number);
       }
       if (page !== undefined) content.set(page, at * pageBytes);
     }

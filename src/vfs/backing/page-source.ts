@@ -151,3 +151,13 @@ export class PageSources {
 function sharedWords(count: number): Int32Array {
   return new Int32Array(new SharedArrayBuffer(count * Int32Array.BYTES_PER_ELEMENT));
 }
+
+/** Returns the result of `read`, or undefined if it needs a page of which every copy is lost. */
+export function unlessLost<Result>(read: () => Result): Result | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof LostPageError) return undefined;
+    throw error;
+  }
+}

@@ -2,11 +2,13 @@ import { assert, assertSession } from '../../base/assert.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
 import type { Annotation } from '../../protocol/annotation.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { LostPageError, PageFault } from '../backing/page-source.ts';
-import { changeCounterAt, presentToSqlite } from '../page-one.ts';
+import { LostPageError, PageFault, unlessLost } from '../backing/page-source.ts';
+import { changeCounterAt, hasPointerMap, presentToSqlite } from '../page-one.ts';
+import { isMappedAsFree } from '../pointer-map.ts';
 import { readablePageOne } from '../versions/readable-page-one.ts';
 import { TouchedPages } from '../versions/touched-pages.ts';
 import type { Version } from '../versions/version.ts';
+import { VisiblePages } from '../versions/visible-pages.ts';
 import { WriteTransaction } from '../versions/write-transaction.ts';
 import type { PagedDatabase, SpeculativeTransaction, WriteRefusal } from './paged-database.ts';
 import { lockLevel, resultCode } from './sqlite-codes.ts';
@@ -90,6 +92,14 @@ export class MainFile {
   faultedSlot = 0;
   /** Polled periodically while a statement reads. Returning true interrupts the statement. */
   shouldStop: (() => boolean) | undefined;
+  /**
+   * Set this before `sqlite_dbpage` reads, when SQLite's cache holds no free page. The end of a write
+   * transaction clears it.
+   */
+  readsFreePages = false;
+  /** True if the database had `auto_vacuum` when SQLite last read its header. */
+  #hasPointerMap = false;
+  #visible: VisiblePages<PagedDatabase> | undefined;
   #appearsEmpty = false;
   #touched: TouchedPages | undefined;
   /** True if SQLite's page cache must be invalidated before the next transaction. */
@@ -268,7 +278,7 @@ export class MainFile {
     const own = this.#transaction?.page(number);
     const isBlank = this.#appearsEmpty || (isOpening && !readablePageOne(this.database, version));
     const mayWait = !this.interruptsOnPageFault;
-    const content = isBlank ? undefined : (own ?? this.database.page(number, version, mayWait));
+    const content = isBlank ? undefined : (own ?? this.#page(number, version, mayWait));
     if (content === undefined) {
       memory.fill(0, pointer, pointer + length);
       return resultCode.shortRead;
@@ -279,8 +289,25 @@ export class MainFile {
     if (number === 1) {
       const counter = own === undefined ? version.counter : undefined;
       presentToSqlite(memory, pointer, from, length, counter);
+      this.#hasPointerMap = hasPointerMap(content);
     }
     return resultCode.ok;
+  }
+
+  /**
+   * SQLite reads a page that an earlier transaction has freed in two cases: for `sqlite_dbpage`, and
+   * under `auto_vacuum`, which makes trunk pages of leaves without clearing them. Their contents would
+   * end up in the unused bytes of live pages. All other reads are spared the look at the freelist.
+   */
+  #page(number: number, version: Version, mayWait: boolean): Uint8Array | undefined {
+    const { database } = this;
+    const mayBeFree =
+      number > 1 &&
+      (this.readsFreePages ||
+        (this.#hasPointerMap && isMappedAsFree(database, version, number, mayWait)));
+    if (!mayBeFree) return database.page(number, version, mayWait);
+    if (this.#visible?.version !== version) this.#visible = new VisiblePages(database, version);
+    return this.#visible.page(number, mayWait);
   }
 
   /**
@@ -314,7 +341,9 @@ export class MainFile {
 
   /** Returns a page as it was before the open write transaction, if that can be read. */
   originalPage(number: number): Uint8Array | undefined {
-    return this.#lost() ? undefined : this.#transaction?.originalPage(number);
+    const base = this.#lost() ? undefined : this.#transaction?.base;
+    if (base === undefined || number < 1 || number > base.pageCount) return undefined;
+    return unlessLost(() => this.#page(number, base, true));
   }
 
   /** True if the open transaction was dropped when leadership was lost. */
@@ -438,6 +467,7 @@ export class MainFile {
     const transaction = this.#transaction;
     assert(transaction !== undefined, 'RESERVED holds a write transaction');
     this.#transaction = undefined;
+    this.readsFreePages = false;
     if (!this.#isConcurrent) this.database.writer = undefined;
     if (transaction.doomed) this.#failed = true;
     const wrotePages = transaction.changedPages > 0;

@@ -1,4 +1,4 @@
-import { LostPageError } from '../backing/page-source.ts';
+import { unlessLost } from '../backing/page-source.ts';
 import type { PagedDatabase } from '../files/paged-database.ts';
 import type { Version } from './version.ts';
 
@@ -8,10 +8,5 @@ import type { Version } from './version.ts';
  * of a lost page.
  */
 export function readablePageOne(database: PagedDatabase, version: Version): Uint8Array | undefined {
-  try {
-    return database.page(1, version);
-  } catch (error) {
-    if (error instanceof LostPageError) return undefined;
-    throw error;
-  }
+  return unlessLost(() => database.page(1, version));
 }

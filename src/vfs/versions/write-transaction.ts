@@ -2,25 +2,29 @@ import { assert } from '../../base/assert.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
 import type { Annotation } from '../../protocol/annotation.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { LostPageError } from '../backing/page-source.ts';
+import { unlessLost } from '../backing/page-source.ts';
 import type {
   PagedDatabase,
   SpeculativeTransaction,
   WriteRefusal,
 } from '../files/paged-database.ts';
-import { blankPage, PageSet } from '../free-pages.ts';
 import {
   claimedPageCount,
-  freePages,
   freezeCounters,
   isUntouched,
   stampWalFormat,
+  trunks,
 } from '../page-one.ts';
+import { blankPage, PageSet } from '../page-set.ts';
 import { type PageCapacity, refusalOfChange, refusalOfGrowth } from '../page-store.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from './version.ts';
 
-/** A transaction that frees more pages than this does not overwrite them. See free-pages.ts. */
+/**
+ * With `secure_delete`, SQLite fills each page that it frees with zeros. Replicating those zeros would
+ * make a DROP TABLE need as much disk and memory as the table itself, so a transaction that frees more
+ * pages than this does not overwrite them. `VisiblePages` hides their contents.
+ */
 export const maxOverwrittenPages = 8;
 
 /**
@@ -89,17 +93,6 @@ export class WriteTransaction {
     return this.#blanked?.has(number) ? blankPage : undefined;
   }
 
-  /** Returns a page as it was before this transaction, or undefined if it is missing or lost. */
-  originalPage(number: number): Uint8Array | undefined {
-    if (number < 1 || number > this.base.pageCount) return undefined;
-    try {
-      return this.#database.page(number, this.base);
-    } catch (error) {
-      if (error instanceof LostPageError) return undefined;
-      throw error;
-    }
-  }
-
   /**
    * Copies a page from `source` at `pointer`. Returns false, and sets `refusal`, if that would
    * exceed a limit.
@@ -125,8 +118,10 @@ export class WriteTransaction {
     const blanked = this.#blanked;
     if (blanked === undefined) return true;
     if (blanked.size > maxOverwrittenPages) {
+      const read = (number: number): Uint8Array | undefined =>
+        this.page(number) ?? unlessLost(() => this.#database.page(number, this.base));
       // A trunk page is never among the leaves, so it still reads as zeros during this walk.
-      for (const leaves of freePages((number) => this.page(number) ?? this.originalPage(number))) {
+      for (const { leaves } of trunks(read)) {
         for (const number of leaves) blanked.delete(number);
         if (blanked.size === 0) break;
       }
