@@ -1,5 +1,8 @@
 import { pageBytes } from '../protocol/commands.ts';
-import { checkpointFrames, type WalFile } from './wal-file.ts';
+import type { WalFile } from './wal-file.ts';
+
+/** The usual size of the log, as in SQLite. */
+const checkpointFrames = 1000;
 
 /** How long a checkpoint of the usual size delays updates for readers. A larger log waits longer. */
 const patienceMs = 50;

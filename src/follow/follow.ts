@@ -48,6 +48,8 @@ export async function follow(options: FollowOptions): Promise<void> {
   } finally {
     file.abandon();
   }
+  // Until a checkpoint, the file and its log have the values that were deleted last.
+  await file.wal?.checkpoint(0);
 }
 
 class Follower {
@@ -111,7 +113,8 @@ class Follower {
 
   async #apply(source: Source): Promise<void> {
     const request = () => {
-      const after = this.#version?.revision ?? this.#file.revision;
+      const { hadDeletedValues, revision } = this.#file;
+      const after = this.#version?.revision ?? (hadDeletedValues ? undefined : revision);
       return { path: after === undefined ? 'pages' : `pages?after=${after}` };
     };
     for await (const text of linesOf(source, { request, silenceMs })) {

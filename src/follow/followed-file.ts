@@ -5,7 +5,9 @@ import { Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import type { VersionLine } from '../protocol/page-feed.ts';
 import { writeAll } from '../runtime/process/write-all.ts';
+import { Freelist } from '../vfs/freelist.ts';
 import { schemaCookieOf } from '../vfs/page-one.ts';
+import { blankPage } from '../vfs/page-set.ts';
 import { locks, readAt } from './file-access.ts';
 import { isStamped, pageHash, revisionIn, stamped } from './stamp.ts';
 import { WalFile } from './wal-file.ts';
@@ -17,6 +19,8 @@ import { WalFile } from './wal-file.ts';
 export class FollowedFile {
   /** The version that the file holds. Undefined if the file is missing or has been changed. */
   revision: string | undefined;
+  /** True if free pages held data when the file was opened. Only a copy of all pages zeroes them. */
+  hadDeletedValues = false;
   /** Undefined until the file exists. */
   wal: WalFile | undefined;
   readonly #path: string;
@@ -102,8 +106,11 @@ export class FollowedFile {
 
   #verify(wal: WalFile): void {
     const { pageCount } = wal;
+    const freelist = Freelist.of({ pageCount, page: (number) => wal.read(number) });
     for (let number = 2; number <= pageCount; number++) {
-      this.#sum = (this.#sum + pageHash(number, wal.read(number))) >>> 0;
+      const page = wal.read(number);
+      this.#sum = (this.#sum + pageHash(number, page)) >>> 0;
+      this.hadDeletedValues ||= freelist.isLeaf(number) && !page.equals(blankPage);
     }
     this.wal = wal;
     this.#pageOne = wal.read(1);

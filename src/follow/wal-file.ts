@@ -12,9 +12,6 @@ const lockBytes = [0x4000_0000, 512] as const;
 /** Readers hold the locks that a writer needs at its start only for a moment. */
 const startMs = 10_000;
 
-/** The usual size of the log, as in SQLite. */
-export const checkpointFrames = 1000;
-
 /** The only writer of an SQLite file in WAL mode, which other processes read with SQLite. */
 export class WalFile {
   /** The committed size of the database. */
@@ -101,7 +98,7 @@ export class WalFile {
       index.lock('databaseReaders', 'none');
     }
     if (!(await within(patienceMs, () => index.lock('logReaders', 'exclusive')))) return false;
-    this.#log.restart(2 * checkpointFrames);
+    this.#log.restart();
     this.#restartIndex();
     return true;
   }

@@ -56,7 +56,7 @@ export class WalLog {
   recover(): number | undefined {
     const header = readAt(this.#descriptor, 0, headerBytes);
     if (!header.equals(headerWith(header.subarray(12, 24)))) {
-      this.restart(0);
+      this.restart();
       return undefined;
     }
     this.#begin(header);
@@ -74,13 +74,14 @@ export class WalLog {
     }
   }
 
-  /** Empties the log, whose pages must be durable in the database, and keeps room for `frames`. */
-  restart(frames: number): void {
+  /** Empties the log, whose pages must be durable in the database. */
+  restart(): void {
     const header = headerWith(randomFillSync(Buffer.alloc(12), 4));
     writeAll(this.#descriptor, [Buffer.concat([header], minLogBytes)], 0);
     // A power cut must not leave the old header before some of its frames, which would be replayed.
     fdatasyncSync(this.#descriptor);
-    if (this.numbers.length > frames) this.#truncate(frames);
+    // The old frames may hold values that have since been deleted.
+    this.#truncate(0);
     this.#begin(header);
   }
 
