@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { invalidated } from '../../src/protocol/page-access.ts';
+import { invalidated, maxPagesPerRequest } from '../../src/protocol/page-access.ts';
 import { requests } from '../../src/protocol/requests.ts';
 import { Writer } from '../../src/protocol/words.ts';
 import { VisiblePages } from '../../src/vfs/versions/visible-pages.ts';
@@ -30,7 +30,7 @@ async function dumpOf(harness: Harness): Promise<Buffer> {
   const client = harness.connect();
   let response = await ask(client, { kind: 'dump', filename: 'test.db' });
   // A dump pauses between its slices.
-  for (; response === undefined; response = await client.next()) await harness.advance(10);
+  for (; response === undefined; response = await client.next()) await harness.advance(1000);
   return Buffer.from(response.files[0].content);
 }
 
@@ -39,7 +39,7 @@ async function rawPagesOf(client: Client, table = 'sqlite_dbpage'): Promise<Buff
   return Buffer.from(await client.query(sql), 'hex');
 }
 
-/** Caches pages as `dqlited run` does, and reads only those that the server says have changed. */
+/** Caches pages as `dqlited run` does, and replaces only those that the server says have changed. */
 function cachingReader(client: Client): () => Promise<Buffer> {
   const cache = new Map<number, Uint8Array>();
   return async () => {
@@ -47,10 +47,14 @@ function cachingReader(client: Client): () => Promise<Buffer> {
     if (invalid !== invalidated.listedPages) cache.clear();
     for (const number of changed) cache.delete(number);
     const pages: Uint8Array[] = [];
-    for (let first = 1; first <= pageCount; first++) {
-      if (!cache.has(first))
-        cache.set(first, (await ask(client, { kind: 'readPages', first, count: 1 })).content);
-      pages.push(cache.get(first));
+    for (let first = 1; first <= pageCount; first += maxPagesPerRequest) {
+      const count = Math.min(maxPagesPerRequest, pageCount - first + 1);
+      const { content } = await ask(client, { kind: 'readPages', first, count });
+      for (let at = 0; at < count; at++) {
+        if (!cache.has(first + at))
+          cache.set(first + at, content.subarray(at * 4096, (at + 1) * 4096));
+        pages.push(cache.get(first + at));
+      }
     }
     await ask(client, { kind: 'unlockPages', keepsSnapshot: 0 });
     return Buffer.concat(pages);
