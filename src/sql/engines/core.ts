@@ -308,7 +308,8 @@ export class SqliteCore {
     hookAttach(build, attachIndex, (pointer, isMemory) => {
       this.connectionAt(pointer).attachments.lastIsMemory = isMemory;
     });
-    if (rawColumnIndex !== undefined) hookRawPages(this, rawColumnIndex);
+    if (rawColumnIndex !== undefined)
+      hookRawPages(build, rawColumnIndex, (pointer) => this.connectionAt(pointer));
     hookCompiler(build, this.compileBudget, (pointer) =>
       this.checks.refusesAction(this.#connections.get(pointer)),
     );

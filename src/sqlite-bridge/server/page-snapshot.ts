@@ -52,26 +52,22 @@ export class PageSnapshot {
     this.#database = deps.replica.database;
   }
 
-  get #version(): Version | undefined {
-    return this.#pages?.version;
-  }
-
   get isPinned(): boolean {
     return this.#isPinned;
   }
 
   /** True if nobody has written since this version, not even speculatively. */
   get isNewest(): boolean {
-    return this.#version === this.#database.head;
+    return this.#pages?.version === this.#database.head;
   }
 
   get pageCount(): number {
-    return this.#version?.pageCount ?? 0;
+    return this.#pages?.pageCount ?? 0;
   }
 
   /** The name of this version. Only the newest committed version has one. */
   get name(): VersionName {
-    return this.#version === this.#database.committed ? this.#committedName() : noName;
+    return this.#pages?.version === this.#database.committed ? this.#committedName() : noName;
   }
 
   /** Moves to the newest committed version, and returns how it differs from the previous one. */
@@ -109,7 +105,7 @@ export class PageSnapshot {
 
   pin(version: Version): void {
     const pages =
-      version === this.#version ? this.#pages : new VisiblePages(this.#database, version);
+      version === this.#pages?.version ? this.#pages : new VisiblePages(this.#database, version);
     this.#database.pin(version);
     this.release();
     this.#pages = pages;
@@ -117,7 +113,7 @@ export class PageSnapshot {
   }
 
   release(): void {
-    if (this.#isPinned && this.#version !== undefined) this.#database.unpin(this.#version);
+    if (this.#isPinned && this.#pages !== undefined) this.#database.unpin(this.#pages.version);
     this.#isPinned = false;
   }
 
@@ -133,7 +129,7 @@ export class PageSnapshot {
    * @throws DqliteError `transactionExpired`
    */
   require(): VisiblePages {
-    const version = this.#version;
+    const version = this.#pages?.version;
     if (!this.#isPinned && version === this.#database.committed) this.pin(version);
     if (!this.#isPinned || this.#pages === undefined) throw DqliteError.of('transactionExpired');
     return this.#pages;
