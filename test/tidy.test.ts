@@ -64,7 +64,7 @@ const imports = {
     'protocol raft storage gateway/ports security/certificates settings runtime/process security/tls cluster/peers cluster/consensus',
   'changes/feed': 'protocol storage vfs replica changes/diff formats runtime/slices observe wire',
   'admin/offline':
-    'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore runtime/process cluster/consensus',
+    'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore gateway/ports runtime/native runtime/process cluster/consensus',
   'sql-threads':
     'runtime/native storage vfs sql sql-extensions statistics/normalize undo/recording runtime/process',
   'frontends/relay': 'protocol gateway/ports gateway/sessions runtime/sockets wire',

@@ -1,7 +1,7 @@
 import type { WebSocket } from 'ws';
 
 /** How long a client may take to answer a ping. */
-export const pongTimeoutMs = 2000;
+const pongTimeoutMs = 2000;
 
 /** Sends a WebSocket's pings, and matches the client's pongs to them. */
 export class Pings {

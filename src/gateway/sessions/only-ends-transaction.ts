@@ -1,7 +1,7 @@
 import { transactionControlOf } from '../../base/sql-kinds.ts';
 import { endOfStatement, isBlankFrom } from '../../base/sql-statements.ts';
 import type { Request } from '../../protocol/requests.ts';
-import type { PreparedStatements } from './prepared-statements.ts';
+import type { PreparedStatements } from '../statements/prepared-statements.ts';
 
 /** Drivers send no more than ROLLBACK TO and RELEASE in one request. */
 const maxSqlBytes = 1024;
