@@ -157,6 +157,22 @@ program
   .addOption(new Option('--isolated').hideHelp())
   .action(measureShop);
 
+program
+  .command('regress')
+  .description('lists the workloads that take more CPU time or memory than in the last release')
+  .option('--before <commit>', 'compare with this commit, or with this built checkout')
+  .option('--only <names...>', 'the workloads to compare')
+  .option('--rounds <n>', 'the number of rounds; long operations get half as many', positive, 5)
+  .option('--seconds <n>', 'the length of a round of short operations', positive, 0.2)
+  .option('--scale <factor>', 'multiplies the sizes of files and of long operations', positive, 1)
+  .option('--timeout-seconds <n>', 'how long a workload may take', positive, 180)
+  .action(async (options) => {
+    // Loading this installs the drivers that it uses.
+    const { findRegressions } = await import('./regress/run.ts');
+    // The clients of a workload that failed may still be retrying.
+    process.exit(await findRegressions(options));
+  });
+
 // Exit quietly if stdout is closed early, as happens when the output is piped to `head`.
 process.stdout.on('error', () => process.exit(0));
 try {

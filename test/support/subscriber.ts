@@ -15,7 +15,12 @@ export class Subscriber {
    * Subscribes, and resolves once the response headers arrive. Uses POST if there is a body. The
    * connection is closed when the test ends.
    */
-  static async open(t: Test, url: string, body?: unknown, options: RequestOptions = {}) {
+  static async open(
+    t: Pick<Test, 'teardown'>,
+    url: string,
+    body?: unknown,
+    options: RequestOptions = {},
+  ) {
     const sent = request(url, { method: body ? 'POST' : 'GET', agent: false, ...options });
     t.teardown(() => sent.destroy());
     sent.end(typeof body === 'object' ? JSON.stringify(body) : body);

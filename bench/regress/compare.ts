@@ -1,0 +1,139 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Build } from './builds.ts';
+import type { Inputs } from './inputs.ts';
+import type { Job, Workload } from './jobs.ts';
+import { type Cost, Site } from './site.ts';
+import type { Rounds } from './verdict.ts';
+
+export interface Comparing {
+  readonly before: Build;
+  readonly checkout: Build;
+  readonly inputs: Inputs;
+  readonly rounds: number;
+  /** How long the earlier build takes for a round, unless one operation takes longer. */
+  readonly seconds: number;
+  readonly timeoutSeconds: number;
+}
+
+/** Each build's cost in every round. */
+export type Costs = Readonly<Record<keyof Rounds, readonly Cost[]>>;
+
+interface Side {
+  readonly name: keyof Rounds;
+  readonly site: Site;
+  readonly job: Job;
+}
+
+/** The lengths of the unmeasured rounds, relative to a measured one. */
+const warmUps = [3, 1];
+
+/** Returns why a workload cannot be compared, or undefined if it can. */
+export function reasonToSkip(
+  { since, flags }: Workload,
+  { before, checkout }: Comparing,
+): string | undefined {
+  if (since !== undefined && before.version.localeCompare(since, 'en', { numeric: true }) < 0) {
+    return `new in ${since}`;
+  }
+  const engine = 'sqlite-full/sqlite-full.wasm';
+  const without = [before, checkout].find((build) => !existsSync(join(build.checkout, engine)));
+  if (!flags?.includes('sqlite-full') || without === undefined) return undefined;
+  return `needs \`npm run sqlite\` in ${without.checkout}`;
+}
+
+/** Runs a workload on new servers of the checkout, of the earlier build, and of its control. */
+export async function compare(workload: Workload, comparing: Comparing): Promise<Costs> {
+  const { before, checkout, inputs, timeoutSeconds } = comparing;
+  const builds = [
+    ['before', before],
+    ['checkout', checkout],
+    ['control', before],
+  ] as const;
+  const sites = builds.map(([name, build]) => ({ name, site: new Site(build, workload, inputs) }));
+  const opening = sites.map(({ name, site }) =>
+    blaming(name, async (): Promise<Side> => {
+      await site.start();
+      return { name, site, job: await workload.open(site) };
+    }),
+  );
+  // Wait for all, so that no server is still starting when the sites close.
+  const sides = Promise.allSettled(opening).then(() => Promise.all(opening));
+  try {
+    return await guarded(
+      sides.then((all) => inRounds(all, comparing)),
+      timeoutSeconds,
+    );
+  } finally {
+    await Promise.all(sites.map(({ site }) => site.close()));
+  }
+}
+
+async function inRounds(sides: readonly Side[], { rounds, seconds }: Comparing): Promise<Costs> {
+  // While it warms up, the first side decides how many operations all sides run.
+  let count = 1;
+  for (const length of warmUps) {
+    for (const side of sides) {
+      if (side === sides[0]) count = (await turn(side, lasting(length * seconds))).count;
+      else await turn(side, (done) => done < count);
+    }
+    if (count === 1) break;
+  }
+  const costs: Record<keyof Rounds, Cost[]> = { before: [], checkout: [], control: [] };
+  // Operations that fill a round by themselves take most of the time, so they get fewer rounds.
+  for (let round = 0; round < (count === 1 ? rounds / 2 : rounds); round++) {
+    for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
+      costs[side.name].push((await turn(side, (done) => done < count)).cost);
+    }
+  }
+  return costs;
+}
+
+/** Returns a condition that holds for `seconds` from its first use. */
+function lasting(seconds: number): () => boolean {
+  let deadline: number | undefined;
+  return () => {
+    deadline ??= performance.now() + 1000 * seconds;
+    return performance.now() < deadline;
+  };
+}
+
+/** Starts operations while `continues` holds. Returns their number, and the cost of all. */
+function turn(
+  { name, site, job }: Side,
+  continues: (done: number) => boolean,
+): Promise<{ count: number; cost: Cost }> {
+  let count = 0;
+  const goesOn = (): boolean => (job.prepare ? count === 0 : continues(count) || count === 0);
+  const repeat = async (operate: () => Promise<unknown>): Promise<void> => {
+    while (goesOn()) {
+      count++;
+      await operate();
+    }
+  };
+  return blaming(name, async () => {
+    await job.prepare?.();
+    const cost = await site.measure(() => Promise.all(job.clients.map(repeat)));
+    return { count, cost };
+  });
+}
+
+/** Adds the name of the build to an error. */
+async function blaming<T>(name: string, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (cause) {
+    throw new Error(`${name}: ${cause instanceof Error ? cause.message : cause}`, { cause });
+  }
+}
+
+/** Rejects if `work` hangs, or if an event handler throws meanwhile. */
+function guarded<T>(work: Promise<T>, timeoutSeconds: number): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timeout = new Error(`not finished after ${timeoutSeconds} s`);
+    const timer = setTimeout(reject, 1000 * timeoutSeconds, timeout);
+    // The handler stays until the next workload, since clients may throw when their servers are killed.
+    process.removeAllListeners('uncaughtException').on('uncaughtException', reject);
+    work.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
