@@ -223,6 +223,10 @@ export function sessionLimits(config: Config): SessionLimits {
       defaultSessionLimits.statementCacheBytes,
       (clientPacingBytes(config) ?? Number.POSITIVE_INFINITY) / 4,
     ),
+    maxReplayBytes: Math.min(
+      defaultSessionLimits.maxReplayBytes,
+      memoryBudget(config)?.replayBytes ?? Number.POSITIVE_INFINITY,
+    ),
     maxSessions: config.maxConnections,
     busyTimeoutMs: config.busyTimeout,
     idleTransactionTimeoutMs: config.idleTransactionTimeout,

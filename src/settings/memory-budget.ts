@@ -55,6 +55,8 @@ export interface MemoryBudget {
   readonly garbageBytes: number;
   /** The limit on SQLite's heap on the main thread. That heap never shrinks. */
   readonly engineBytes: number;
+  /** See `SessionLimits.maxReplayBytes`. */
+  readonly replayBytes: number;
   /**
    * Whether to keep the JavaScript heaps small, at the cost of more frequent garbage collection.
    */
@@ -95,6 +97,7 @@ export function divideMemory(limitBytes: number, memory: number | undefined): Me
     archiveBytes: share(16),
     garbageBytes: share(20),
     engineBytes: share(3),
+    replayBytes: share(10),
     hasSmallHeaps: bytes < 768 * mib,
     clients: {
       maxClientMemory: share(8),

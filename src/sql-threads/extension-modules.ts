@@ -12,7 +12,7 @@ import {
   type UserCode,
 } from '../sql-extensions/user/definitions.ts';
 import { messageOf } from '../sql-extensions/user/user-code.ts';
-import { type DataFiles, recordingReads, repeatingReads } from './data-files.ts';
+import { type DataFile, type DataFiles, recordingReads, repeatingReads } from './data-files.ts';
 import { locatedFailure } from './failure-location.ts';
 import { type ModuleSources, recordSources, restoreSources } from './module-sources.ts';
 
@@ -64,7 +64,7 @@ export async function loadExtensions(
   // Every `require` of a thread has the same cache.
   const { cache } = createRequire(process.execPath);
   const ours = new Set(Object.keys(cache));
-  const dataFiles: Record<string, Uint8Array> = {};
+  const dataFiles: Record<string, DataFile> = {};
   for (const file of files) {
     const { digest, path } = identify(file);
     running[0] = modules.length + 1;
@@ -156,9 +156,9 @@ function followLink(
   return {
     modules: moved(loaded.modules, gone, directory),
     dataFiles: Object.fromEntries(
-      Object.entries(loaded.dataFiles).map(([file, bytes]) => [
+      Object.entries(loaded.dataFiles).map(([file, recorded]) => [
         moved(file, gone, directory),
-        bytes,
+        recorded,
       ]),
     ),
     sources: moved(loaded.sources, pathToFileURL(gone).href, pathToFileURL(directory).href),

@@ -209,3 +209,23 @@ for (const [name, run] of Object.entries(obstacles)) {
     t.match(await a.exec('COMMIT'), ok);
   });
 }
+
+t.test('all transactions share one limit on the statements that they record', async (t) => {
+  const { a, b, harness } = await open({ limits: { maxReplayBytes: 1_000_000 } });
+  const [large, small] = [await harness.open(), await harness.open()];
+  const { replayMemory } = harness.gateway.shared;
+  const read = async (client: Client, bytes: number) => {
+    await client.exec('BEGIN');
+    await client.query('SELECT v, length(?) FROM t WHERE id = 1', Buffer.alloc(bytes));
+  };
+  await read(a, 990_000);
+  await read(large, 100_000);
+  await read(small, 12_000);
+  t.ok(replayMemory.heldBytes < 1_020_000, `${replayMemory.heldBytes} bytes`);
+  await b.exec(changeSecond);
+  t.equal(await large.exec(insert), locked, 'the one that did not fit has lost its validation');
+  t.equal(await large.query(second), '0', 'but still reads its snapshot');
+  for (const client of [small, a]) t.match(await client.exec(`${insert}; COMMIT`), ok);
+  await large.exec('ROLLBACK');
+  t.equal(replayMemory.heldBytes, 0);
+});

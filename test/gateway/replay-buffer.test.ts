@@ -2,7 +2,7 @@ import t from 'tap';
 import { ReplayBuffer } from '../../src/gateway/execution/replay-buffer.ts';
 
 t.test('copies of parameters keep their bytes, also after the transaction has ended', (t) => {
-  const log = new ReplayBuffer();
+  const log = new ReplayBuffer({ limitBytes: Number.POSITIVE_INFINITY, heldBytes: 0 });
   const sizes = Array.from({ length: 200 }, (_, i) => (i * 37) % 1200);
   const copies = sizes.map((size, i) => {
     const request = new Uint8Array(size).fill(i + 1);

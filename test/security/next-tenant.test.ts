@@ -23,7 +23,8 @@ async function leaks(caller: Caller): Promise<string[]> {
   const found = [];
   for (const report of reports) {
     const response = await caller.http(`api/${report}`);
-    if (!response.startsWith('200') || response.includes('former')) found.push(response.includes('former') ? report : response);
+    if (!response.startsWith('200') || response.includes('former'))
+      found.push(response.includes('former') ? report : response);
   }
   return found;
 }

@@ -47,6 +47,6 @@ t.test('the limit of a cgroup shrinks the caches, but no limit on clients', asyn
   const store = createPageStore(contained, '.', t.error);
   t.equal(store.memory.maxFrames * 4096, 80 * mebibyte);
   t.same(store.capacity, createPageStore(plain, '.', t.error).capacity);
-  const statementCacheBytes = 10 * mebibyte;
-  t.same(sessionLimits(contained), { ...sessionLimits(plain), statementCacheBytes });
+  const shrunk = { statementCacheBytes: 10 * mebibyte, maxReplayBytes: 32 * mebibyte };
+  t.same(sessionLimits(contained), { ...sessionLimits(plain), ...shrunk });
 });

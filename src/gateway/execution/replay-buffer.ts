@@ -15,7 +15,16 @@ const overheadBytes = 500;
  */
 const blockBytes = { first: 2048, max: 64 * 1024 } as const;
 
+/** A buffer may grow to this size however short memory is, so that small transactions are unaffected. */
+const minBytes = 16 * 1024;
+
 const nothing = Buffer.alloc(0);
+
+/** The memory that the replay buffers of all sessions share. */
+export interface ReplayMemory {
+  readonly limitBytes: number;
+  heldBytes: number;
+}
 
 /**
  * Records the statements of an open explicit transaction, so that they can be replayed on an SQL
@@ -24,10 +33,12 @@ const nothing = Buffer.alloc(0);
 export class ReplayBuffer {
   /** True if the transaction may have changed more than rows, such as the schema or its statistics. */
   hasChangedSchema = false;
+  readonly #memory: ReplayMemory;
   #texts: RepeatedText[] = [];
   /** The last statement that `dropChecks` would keep. */
   #lastKept: RepeatedText | undefined;
   #bytes = 0;
+  #isFull = false;
   #hasWritten = false;
   /**
    * The block from which `copyOf` currently allocates its copies. The bytes from offset `#used`
@@ -36,10 +47,13 @@ export class ReplayBuffer {
   #block = nothing;
   #used = 0;
 
+  constructor(memory: ReplayMemory) {
+    this.#memory = memory;
+  }
+
   /**
    * The statements recorded so far. Reads that precede the first write depend only on the snapshot
-   * and need no replay, so they are recorded only in a concurrent transaction, which uses them for
-   * validation.
+   * and need no replay, so they are recorded only for validation.
    */
   get texts(): readonly RepeatedText[] {
     return this.#texts;
@@ -51,7 +65,7 @@ export class ReplayBuffer {
   }
 
   get isFull(): boolean {
-    return this.#bytes > maxBytes;
+    return this.#isFull;
   }
 
   /**
@@ -59,8 +73,18 @@ export class ReplayBuffer {
    * the earlier a transaction moves, the less it has to replay.
    */
   expect(count: number, valueBytes: number): void {
-    const bytes = this.#bytes + count * overheadBytes + valueBytes;
-    if (this.#hasWritten && bytes > maxBytes) this.#bytes = Math.max(this.#bytes, maxBytes + 1);
+    this.#isFull ||= this.#hasWritten && !this.#hasRoomFor(count * overheadBytes + valueBytes);
+  }
+
+  #hasRoomFor(moreBytes: number): boolean {
+    const { heldBytes, limitBytes } = this.#memory;
+    const bytes = this.#bytes + moreBytes;
+    return bytes <= minBytes || (bytes <= maxBytes && heldBytes + moreBytes <= limitBytes);
+  }
+
+  #resize(bytes: number): void {
+    this.#memory.heldBytes += bytes - this.#bytes;
+    this.#bytes = bytes;
   }
 
   /**
@@ -87,7 +111,8 @@ export class ReplayBuffer {
     this.#hasWritten ||= writes;
     this.#texts.push(text);
     if (!text.isCheck) this.#lastKept = text;
-    this.#bytes += bytesOf(text);
+    this.#resize(this.#bytes + bytesOf(text));
+    this.#isFull ||= !this.#hasRoomFor(0);
   }
 
   /**
@@ -107,7 +132,8 @@ export class ReplayBuffer {
   dropChecks(): void {
     if (!this.#texts.some(({ isCheck }) => isCheck)) return;
     this.#texts = this.#texts.filter(({ isCheck }) => !isCheck);
-    this.#bytes = this.#texts.reduce((sum, text) => sum + bytesOf(text), 0);
+    this.#resize(this.#texts.reduce((sum, text) => sum + bytesOf(text), 0));
+    this.#isFull = !this.#hasRoomFor(0);
   }
 
   /** Empties the buffer when the transaction ends. */
@@ -117,7 +143,8 @@ export class ReplayBuffer {
     this.#lastKept = undefined;
     this.#hasWritten = false;
     this.hasChangedSchema = false;
-    this.#bytes = 0;
+    this.#resize(0);
+    this.#isFull = false;
     this.#block = nothing;
     this.#used = 0;
   }

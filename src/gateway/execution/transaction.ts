@@ -12,7 +12,7 @@ import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
 import type { StatementResult } from './attempt.ts';
 import type { ReservedIds } from './concurrent/reserved-ids.ts';
-import { ReplayBuffer } from './replay-buffer.ts';
+import { ReplayBuffer, type ReplayMemory } from './replay-buffer.ts';
 
 /*
  * The state machine of a session's explicit transaction.
@@ -105,7 +105,7 @@ const begun: Savepoints = [undefined];
 /** Owns the state of a session's transaction, and the resources that go with it. */
 export class Transaction {
   /** The statements to replay if the transaction moves to a thread or has to be validated. */
-  readonly replay = new ReplayBuffer();
+  readonly replay: ReplayBuffer;
   readonly #connection: Connection;
   readonly #writeAccess: WriteAccess;
   readonly #ids: ReservedIds;
@@ -125,9 +125,11 @@ export class Transaction {
     connection: Connection,
     writeAccess: WriteAccess,
     ids: ReservedIds,
+    replayMemory: ReplayMemory,
     servesGo: boolean,
     isUsable: () => boolean,
   ) {
+    this.replay = new ReplayBuffer(replayMemory);
     this.#servesGo = servesGo;
     this.#connection = connection;
     this.#writeAccess = writeAccess;

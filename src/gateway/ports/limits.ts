@@ -80,6 +80,8 @@ export interface SessionLimits {
    * connections. 0 disables the caches.
    */
   readonly statementCacheBytes: number;
+  /** The memory in which all open transactions record their statements for a replay. */
+  readonly maxReplayBytes: number;
   /**
    * The maximum number of shared read connections per database. With 0, each session reads on its
    * own SQL connection.
@@ -125,6 +127,7 @@ export const defaultSessionLimits: SessionLimits = {
   maxStalledQueryMs: 60_000,
   maxStatementsPerSession: 10_000,
   statementCacheBytes: 32 * 1024 * 1024,
+  maxReplayBytes: 1024 ** 3,
   maxReadConnectionsPerDatabase: 4,
   maxReadConnections: 64,
   maxReturningBytes: 16 * 1024 * 1024,

@@ -164,6 +164,7 @@ export class OpenDatabase {
       connection,
       writeAccess,
       ids,
+      shared.replayMemory,
       this.servesGo,
       () => !isLost(),
     );

@@ -7,6 +7,7 @@ import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, DropReport } from '../../sql/engine.ts';
 import { StatementCaches } from '../../sql/statement-cache.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
+import type { ReplayMemory } from '../execution/replay-buffer.ts';
 import type { AuditEvent, Identity, Login } from '../ports/access.ts';
 import type { CloneState, ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
@@ -140,6 +141,7 @@ export class Shared {
   readonly memoryQueue: MemoryQueue;
   readonly budget: MainThreadBudget;
   readonly statementCaches: StatementCaches;
+  readonly replayMemory: ReplayMemory;
   readonly readConnectionBudget: ReadConnectionBudget;
   readonly times = new RequestTimes();
   readonly #databases = new WeakMap<Replica, SharedDatabase>();
@@ -184,6 +186,7 @@ export class Shared {
       limitMs: limits.leaderWaitMs,
     });
     this.budget = new MainThreadBudget(limits.budgetMs);
+    this.replayMemory = { limitBytes: limits.maxReplayBytes, heldBytes: 0 };
     this.statementCaches = new StatementCaches(limits.statementCacheBytes);
     this.readConnectionBudget = new ReadConnectionBudget(
       { perDatabase: limits.maxReadConnectionsPerDatabase, total: limits.maxReadConnections },

@@ -1,12 +1,13 @@
 // Plan: long
 
 /** JavaScript extensions that misbehave, or whose files change, on the built program. */
-import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, rename, rm, symlink, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { until } from '../../support/until.ts';
+import { takePeakBytes } from '../durability/memory-limit.ts';
 import { long, sessionOn } from './sessions.ts';
 
 t.setTimeout(300_000);
@@ -199,4 +200,23 @@ t.test('no thread reads a changed data file', async (t) => {
   const a = await sessionOn(t, daemon);
   t.equal(await a.ask('SELECT whole()'), 'first');
   t.match(await a.ask('SELECT streamed()').catch(String), /^first$|words\.txt has changed/);
+});
+
+t.test('a file that a module only opens is not kept in memory', async (t) => {
+  const sizeBytes = 512 * 1024 ** 2;
+  const table = await fileWith('table.bin', 'first');
+  await truncate(table, sizeBytes);
+  const module = await fileWith(
+    'lookup.mjs',
+    `import { openSync, readSync } from 'node:fs';
+    const file = openSync(${JSON.stringify(table)}, 'r');
+    export default (sqlite) => sqlite.function('lookup', () => {
+      const bytes = Buffer.alloc(5);
+      readSync(file, bytes, 0, 5, 0);
+      return String(bytes);
+    });`,
+  );
+  const daemon = await daemonFor(t, ['--extension', module]);
+  t.equal(await (await sessionOn(t, daemon)).ask('SELECT lookup()'), 'first');
+  t.ok(takePeakBytes(daemon) < sizeBytes);
 });
