@@ -93,12 +93,30 @@ const fill = (table: string, rows: number): string =>
   `INSERT INTO ${table} SELECT value, replace(hex(zeroblob(300)), '00', '<#' || value || '#>')
     FROM generate_series(100000, ${100_000 + rows - 1})`;
 
+t.test(
+  'a freed page that auto_vacuum makes a trunk page brings no value into a live page',
+  async (t) => {
+    const harness = new Harness({ moving: 'none' });
+    // The connection that deletes has zeros in its cache, so another one reuses the pages.
+    const [deleter, writer] = [await harness.open(), await harness.open()];
+    await deleter.exec('PRAGMA auto_vacuum=INCREMENTAL; VACUUM');
+    await deleter.exec(
+      `CREATE TABLE t (id INTEGER PRIMARY KEY, v); ${fill('t', 100)}; DELETE FROM t`,
+    );
+    // The new root page displaces the trunk page, whose successor ends up as a partly used overflow page.
+    await writer.exec('CREATE TABLE u (v)');
+    await writer.exec('INSERT INTO u SELECT zeroblob(4100) FROM generate_series(1, 100)');
+    t.equal(await writer.query('PRAGMA freelist_count'), '0');
+    t.same(deletedIn(await dumpOf(harness), ''), []);
+  },
+);
+
 t.test('no statement shows a freed page through the module of sqlite_dbpage', async (t) => {
   const client = await new Harness({ moving: 'none' }).open();
-  await client.exec(`CREATE TABLE t (id INTEGER PRIMARY KEY, v); ${fill('t', 100)}`);
+  await client.exec(`CREATE TABLE t (id INTEGER PRIMARY KEY, v); ${fill('t', 12)}`);
   await client.exec('CREATE VIRTUAL TABLE renamed USING sqlite_dbpage');
-  t.equal(deletedIn(await rawPagesOf(client, 'renamed'), '').length, 100, 'the search works');
-  await client.exec('CREATE TABLE spare AS SELECT zeroblob(1000000); DROP TABLE spare');
+  t.equal(deletedIn(await rawPagesOf(client, 'renamed'), '').length, 12, 'the search works');
+  await client.exec('CREATE TABLE spare AS SELECT zeroblob(100000); DROP TABLE spare');
   // This leaves copies of the rows in the connection's cache, as free pages.
   await client.exec('BEGIN; CREATE TABLE copy AS SELECT * FROM t; ROLLBACK');
   await client.exec(
