@@ -27,6 +27,9 @@ const scopeWords = { read: ['ro', 'roa'], write: ['rw', 'rwa', 'ddl'] } as const
 /** Longer names are truncated in messages and logs. */
 const maxNameLength = 100;
 
+/** A fresh token from an issuer whose clock is at most this far ahead is held back, not refused. */
+const maxIssuerLeadMs = 5000;
+
 /** Matches each string and each number in a JSON text. */
 const jsonLiterals = /"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g;
 
@@ -37,6 +40,13 @@ export function claimsOf(token: string): Claims {
   const json = new TextDecoder().decode(Buffer.from(token.split('.')[1] ?? '', 'base64url'));
   const quoted = json.replace(jsonLiterals, (one) => (one.startsWith('"') ? one : `"${one}"`));
   return { ...claims, sub: JSON.parse(quoted).sub };
+}
+
+/** Returns how long it takes until a token that was just issued is no longer in the future. */
+export function issuerLeadMs({ iat }: Claims, nowMs: number): number {
+  if (typeof iat !== 'number' || iat < firstValidSecondAt(nowMs)) return 0;
+  const leadMs = iat * 1000 - nowMs;
+  return leadMs <= maxIssuerLeadMs ? leadMs : 0;
 }
 
 /**

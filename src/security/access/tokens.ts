@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { JWSSignatureVerificationFailed } from 'jose/errors';
 import { compactVerify } from 'jose/jws/compact/verify';
 import { LRUCache } from 'lru-cache';
@@ -13,7 +14,7 @@ import {
 } from '../../gateway/ports/grant.ts';
 import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import type { AccessDependencies } from './access.ts';
-import { checkClaims, claimsOf, grantOf, InvalidClaim } from './token-claims.ts';
+import { checkClaims, claimsOf, grantOf, InvalidClaim, issuerLeadMs } from './token-claims.ts';
 import { readTokenKeys, rereadTokenKeys, type TokenKeys } from './token-keys.ts';
 
 /**
@@ -152,6 +153,8 @@ export class Tokens {
       try {
         await compactVerify(token, key, { algorithms });
         const claims = claimsOf(token);
+        const leadMs = issuerLeadMs(claims, Date.now());
+        if (leadMs > 0) await sleep(leadMs);
         checkClaims(claims, this.#audiences, Date.now());
         return this.#remember(token, grantOf(claims, name));
       } catch (error) {

@@ -173,6 +173,7 @@ t.test(
       // set.
       [{ id: null, a: 'ro', p: null, exp: null, iat: null, sub: null }, '200 403 200'],
       [{ p: { ro: null, rw: { ns: ['app'], tags: null }, ddl: null }, nbf: null }, '200 200 403'],
+      [{ iat: inSeconds(3) }, '200 200 200'],
       [{ iat: 'yesterday', iss: 7, sub: 7, aud: null, exp: inSeconds(3600) + 0.5 }, '200 200 200'],
       [{ aud: 'https://db.example.com' }, '200 200 200'],
       [{ aud: ['photos', 'db'], a: 'ro' }, '200 403 200'],
