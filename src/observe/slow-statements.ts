@@ -5,7 +5,7 @@ import type { SlowStatement } from '../gateway/ports/slow-statement.ts';
 /** The statistics of one SQL statement that has been slow at least once. */
 export type SlowText = {
   readonly database: string;
-  /** The start of the SQL, without parameter values. */
+  /** The start of the normalized SQL, which has no values. */
   readonly sql: string;
   readonly count: number;
   /** The total duration of its slow executions. */

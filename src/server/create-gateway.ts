@@ -77,8 +77,10 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     identifyGrant: access.identifyGrant,
     servesTokens: access.servesTokens,
     onSlowStatement: (statement, lifetime, normalizedSql) => {
-      slowStatements.add(statement, lifetime);
-      logger.warn({ ...statement, sql: normalizedSql }, 'slow statement');
+      // The literals would outlast the deletion of their rows.
+      const withoutValues = { ...statement, sql: normalizedSql };
+      slowStatements.add(withoutValues, lifetime);
+      logger.warn(withoutValues, 'slow statement');
     },
     onDropped: (database, { children, table }) => {
       if (children === undefined) {
