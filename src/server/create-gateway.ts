@@ -76,11 +76,9 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     logIn: access.logIn,
     identifyGrant: access.identifyGrant,
     servesTokens: access.servesTokens,
-    onSlowStatement: (statement, lifetime, normalizedSql) => {
-      // The literals would outlast the deletion of their rows.
-      const withoutValues = { ...statement, sql: normalizedSql };
-      slowStatements.add(withoutValues, lifetime);
-      logger.warn(withoutValues, 'slow statement');
+    onSlowStatement: (statement, lifetime) => {
+      slowStatements.add(statement, lifetime);
+      logger.warn(statement, 'slow statement');
     },
     onDropped: (database, { children, table }) => {
       if (children === undefined) {

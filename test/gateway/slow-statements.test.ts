@@ -16,7 +16,8 @@ t.test('a slow query is reported with the number of its rows', async (t) => {
   t.equal((await client.query(sql)).split(' ').length, 2000);
   const [slow, ...more] = harness.slowStatements;
   t.strictSame(more, []);
-  t.match(slow, { database: 'test.db', request: 'querySql', waitingMs: 0, rows: 2000, sql });
+  t.match(slow, { database: 'test.db', request: 'querySql', waitingMs: 0, rows: 2000 });
+  t.match(slow?.sql, /^WITH RECURSIVE n.* LIMIT \?\) SELECT i FROM n$/);
   t.ok((slow?.durationMs ?? 0) >= 100);
 });
 
@@ -88,8 +89,8 @@ t.test('a slow write that fails is reported without a number of rows', async (t)
   harness.consensus.loseLeadership();
   await harness.settle();
   t.match(harness.slowStatements, [
-    { request: 'exec', durationMs: 500, rows: undefined, sql: 'INSERT INTO t VALUES (1)' },
-    { request: 'execSql', durationMs: 500, rows: undefined, sql: 'INSERT INTO t VALUES (2)' },
+    { request: 'exec', durationMs: 500, rows: undefined, sql: 'INSERT INTO t VALUES (?)' },
+    { request: 'execSql', durationMs: 500, rows: undefined, sql: 'INSERT INTO t VALUES (?)' },
   ]);
 });
 
@@ -97,10 +98,10 @@ t.test('a long SQL text is cut between two characters', async (t) => {
   const harness = new Harness({ limits: { ...limits, maxLoggedSqlBytes: 13 } });
   const client = await harness.open();
   hurry(harness, 200);
-  t.equal(await client.query("SELECT 'aaaé', 1"), 'aaaé|1');
-  t.equal(harness.slowStatements.at(-1)?.sql, "SELECT 'aaaé…");
-  t.equal(await client.query("SELECT 'aaaaé', 1"), 'aaaaé|1');
-  t.equal(harness.slowStatements.at(-1)?.sql, "SELECT 'aaaa…");
+  t.equal(await client.query('SELECT 1 aéb, 2'), '1|2');
+  t.equal(harness.slowStatements.at(-1)?.sql, 'SELECT ? aéb…');
+  t.equal(await client.query('SELECT 1 aaaé, 2'), '1|2');
+  t.equal(harness.slowStatements.at(-1)?.sql, 'SELECT ? aaa…');
 });
 
 t.test('the gateway lists requests that are not answered yet, the oldest first', async (t) => {

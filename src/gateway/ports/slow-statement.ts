@@ -19,8 +19,8 @@ export interface SlowStatement {
   /** The number of rows sent or changed. Undefined if the request failed. */
   readonly rows: number | undefined;
   /**
-   * The beginning of the SQL text, without parameter values. Undefined if the request refers to a
-   * prepared statement that no longer exists.
+   * The beginning of the request's slowest statement, normalized, because its literals would outlast
+   * the deletion of their rows. Undefined if the statistics are off.
    */
   readonly sql: string | undefined;
 }

@@ -162,6 +162,7 @@ export class RequestMonitor {
   ): void {
     const { limits, onSlowStatement } = this.#shared;
     const usable = isOpen ? open : undefined;
+    const normalized = open.observer?.slowestSql;
     const statement = {
       database: textOfName(open.name),
       request: request.kind,
@@ -169,14 +170,9 @@ export class RequestMonitor {
       waitingMs: Math.round(phases.waiting),
       committingMs: Math.round(phases.replicating),
       rows: failed ? undefined : rowsOf(request, usable),
-      sql: textOf(request, usable, limits.maxLoggedSqlBytes),
+      sql: normalized && shortened(Buffer.from(normalized), limits.maxLoggedSqlBytes),
     };
-    const normalized = open.observer?.slowestSql;
-    onSlowStatement(
-      statement,
-      open.lifetime,
-      normalized && shortened(Buffer.from(normalized), limits.maxLoggedSqlBytes),
-    );
+    onSlowStatement(statement, open.lifetime);
   }
 }
 
@@ -208,10 +204,10 @@ function rowsOf({ kind }: SqlRequest, open: OpenDatabase | undefined): number | 
 
 function textOf(
   request: SqlRequest,
-  open: OpenDatabase | undefined,
+  open: OpenDatabase,
   maxBytes: number,
 ): string | undefined {
   const sql =
-    'sql' in request ? request.sql : open?.statements.prepared.find(request.statement)?.sql;
+    'sql' in request ? request.sql : open.statements.prepared.find(request.statement)?.sql;
   return sql && shortened(sql, maxBytes);
 }

@@ -52,15 +52,8 @@ export interface SharedDependencies {
     lifetime: () => Lifetime,
     connection: Connection,
   ) => StatementObserver | undefined;
-  /**
-   * Called for a statement that took longer than `limits.slowStatementMs`.
-   * @param normalizedSql the request's slowest statement without its values, if that is known
-   */
-  readonly onSlowStatement: (
-    statement: SlowStatement,
-    lifetime: Lifetime,
-    normalizedSql?: string,
-  ) => void;
+  /** Called for a statement that took longer than `limits.slowStatementMs`. */
+  readonly onSlowStatement: (statement: SlowStatement, lifetime: Lifetime) => void;
   /** Called when a DROP TABLE commits that has skipped its foreign key actions, or affected rows. */
   readonly onDropped?: (database: string, report: DropReport) => void;
   /**
