@@ -10,7 +10,7 @@ import { type Comparing, type Costs, compare, reasonToSkip } from './compare.ts'
 import { Inputs } from './inputs.ts';
 import type { Workload } from './jobs.ts';
 import type { Cost } from './site.ts';
-import { verdictOf } from './verdict.ts';
+import { conclusionOf, type Verdict, verdictOf } from './verdict.ts';
 import { workloads } from './workloads.ts';
 
 interface Options extends Pick<Comparing, 'rounds' | 'seconds' | 'timeoutSeconds'> {
@@ -18,6 +18,8 @@ interface Options extends Pick<Comparing, 'rounds' | 'seconds' | 'timeoutSeconds
   readonly only?: readonly string[];
   readonly scale: number;
 }
+
+type Verdicts = Readonly<Record<keyof Cost, Verdict>>;
 
 const titles: Readonly<Record<keyof Cost, string>> = {
   cpuMs: 'CPU ms',
@@ -58,15 +60,17 @@ async function judge(name: string, workload: Workload, comparing: Comparing): Pr
     return [];
   }
   try {
-    const first = judged(name, await compare(workload, comparing));
-    if (!first.some(({ isWorse }) => isWorse)) return [];
-    // Each process gets its own machine code and heap, so some of these many figures are off by chance.
-    const second = judged('  again', await compare(workload, comparing));
-    return second.flatMap(({ isWorse, ratio, title }, i) => {
-      const earlier = first[i];
-      if (!isWorse || !earlier?.isWorse) return [];
-      return `worse: ${name}, ${title}: ${earlier.ratio.toFixed(2)} and ${ratio.toFixed(2)} times`;
-    });
+    const runs: Verdicts[] = [];
+    const runsOf = (figure: keyof Cost): Verdict[] => runs.map((run) => run[figure]);
+    while (figures.some((figure) => conclusionOf(runsOf(figure)) === 'run again')) {
+      runs.push(judged(runs.length === 0 ? name : '  again', await compare(workload, comparing)));
+    }
+    return figures
+      .filter((figure) => conclusionOf(runsOf(figure)) === 'worse')
+      .map((figure) => {
+        const ratios = runsOf(figure).map(({ ratio }) => ratio.toFixed(2));
+        return `worse: ${name}, ${titles[figure]}: ${ratios.join(' and ')} times as much`;
+      });
   } catch (error) {
     const message = error instanceof Error ? error.message.trim() : String(error);
     printRow(name, [`failed: ${message}`]);
@@ -75,18 +79,19 @@ async function judge(name: string, workload: Workload, comparing: Comparing): Pr
 }
 
 /** Prints a row, and returns the verdict on each figure. */
-function judged(name: string, costs: Costs) {
-  const verdicts = figures.map((figure) => {
+function judged(name: string, costs: Costs): Verdicts {
+  const cells: string[] = [];
+  const entries = figures.map((figure) => {
     const of = (side: keyof Costs): number[] => costs[side].map((cost) => cost[figure]);
     const rounds = { checkout: of('checkout'), before: of('before'), control: of('control') };
-    return { ...verdictOf(rounds), title: titles[figure], own: spreadOf(rounds.checkout).median };
-  });
-  const cells = verdicts.map(({ control, isWorse, own, ratio }) => {
-    const ratios = `${ratio.toFixed(2)} (${control.toFixed(2)})${isWorse ? ' !' : ''}`;
-    return own === 0 ? '' : `${number(own).padEnd(6)}${ratios}`;
+    const verdict = verdictOf(rounds);
+    const own = spreadOf(rounds.checkout).median;
+    const ratios = `${verdict.ratio.toFixed(2)} (${verdict.control.toFixed(2)})`;
+    cells.push(own === 0 ? '' : `${number(own).padEnd(6)}${ratios}${verdict.isWorse ? ' !' : ''}`);
+    return [figure, verdict];
   });
   printRow(name, cells);
-  return verdicts;
+  return Object.fromEntries(entries);
 }
 
 function printRow(name: string, cells: readonly string[]): void {

@@ -17,6 +17,7 @@ export interface Verdict {
 }
 
 const tolerance = 1.1;
+const maxRuns = 3;
 
 /**
  * The checkout is worse if it takes a tenth more than each copy of the earlier build, and is further
@@ -27,6 +28,16 @@ export function verdictOf({ checkout, before, control }: Rounds): Verdict {
   const noise = medianRatio(control, before);
   const least = Math.min(ratio, medianRatio(checkout, control));
   return { ratio, control: noise, isWorse: least > Math.max(tolerance, noise, 1 / noise) };
+}
+
+/**
+ * Concludes from a figure's runs so far. Each process gets its own machine code and heap, so a single
+ * run can be off by chance, and so can its control.
+ */
+export function conclusionOf(runs: readonly Verdict[]): 'worse' | 'not worse' | 'run again' {
+  if (runs.filter(({ isWorse }) => isWorse).length >= 2) return 'worse';
+  const isSuspect = runs.every(({ ratio }) => ratio > tolerance);
+  return isSuspect && runs.length < maxRuns ? 'run again' : 'not worse';
 }
 
 function medianRatio(above: readonly number[], below: readonly number[]): number {

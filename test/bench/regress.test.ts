@@ -1,5 +1,5 @@
 import t from 'tap';
-import { verdictOf } from '../../bench/regress/verdict.ts';
+import { conclusionOf, verdictOf } from '../../bench/regress/verdict.ts';
 
 /** The machine's speed varies between rounds, and affects all builds alike. */
 const before = [100, 200, 400];
@@ -48,5 +48,24 @@ t.test('a figure that was zero is worse only if it is not zero now', (t) => {
     isWorse: false,
   });
   t.equal(verdictOf({ ...none, checkout: before }).isWorse, true);
+  t.end();
+});
+
+t.test('a figure is listed if it is worse in two of at most three runs', (t) => {
+  const worse = { ratio: 1.4, control: 1, isWorse: true };
+  const noisy = { ratio: 1.4, control: 1.4, isWorse: false };
+  const equal = { ratio: 1, control: 1, isWorse: false };
+  const cases = [
+    [[], 'run again'],
+    [[equal], 'not worse'],
+    [[worse], 'run again'],
+    [[noisy], 'run again'],
+    [[worse, worse], 'worse'],
+    [[worse, equal], 'not worse'],
+    [[worse, noisy], 'run again'],
+    [[worse, noisy, worse], 'worse'],
+    [[worse, noisy, noisy], 'not worse'],
+  ] as const;
+  for (const [runs, conclusion] of cases) t.equal(conclusionOf(runs), conclusion);
   t.end();
 });
