@@ -42,7 +42,8 @@ export async function loadRestored(
     template: exists ? undefined : archived,
     onOpen: check,
   } as const;
-  const conversions = file.mayHaveQuotedStrings ? await requoteFile(file.path) : [];
+  const keepsRule = target.template?.['double-quoted-strings'] === 'on';
+  const conversions = file.mayHaveQuotedStrings && !keepsRule ? await requoteFile(file.path) : [];
   try {
     // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.
     await importFile(terminal, name, file.path, target, { ...options, skipCheck: true });

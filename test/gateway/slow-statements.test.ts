@@ -70,7 +70,7 @@ t.test('the time that a write waits for its commit is reported', async (t) => {
       waitingMs: 0,
       committingMs: 400,
       rows: 2,
-      sql: 'INSERT INTO t VALUES (?), (?)',
+      sql: 'INSERT INTO t VALUES (?)',
     },
   ]);
 });

@@ -217,6 +217,7 @@ async function reverse(
 ): Promise<void> {
   const { database, options, queries, steps, terminal } = undo;
   const { schema: live, ...abilities } = await sessionOf(undo).inspect(queries);
+  if (live.length === 0) await checkExists(new Databases(leaderOf(undo)), database);
   const advice = new UndoAdvice({
     ...undo,
     effect,
@@ -225,7 +226,6 @@ async function reverse(
   });
   try {
     const reversal = planReversal(effect, history, live, queries, undo.engine);
-    if (live.length === 0) await checkExists(new Databases(leaderOf(undo)), database);
     steps.end();
     say(terminal, summaryOf(undo, effect, stepsOf(reversal)));
     const run = new UndoRun({

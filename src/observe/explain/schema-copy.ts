@@ -109,20 +109,25 @@ export class SchemaCopy {
         return { type, name, sql };
       });
     const before = new Set(read().map(({ sql }) => sql));
-    const table = quotedName(randomUUID());
-    this.#run(`CREATE TABLE ${table} (a)`);
-    // SQLite does this for the whole schema whenever it renames a column.
-    const rename = `ALTER TABLE ${table} RENAME a TO b`;
+    // SQLite does this for the whole schema whenever it renames a column. A failed attempt can leave
+    // its changes in the cached schema, which is therefore reloaded.
+    const rename = (): string | undefined => {
+      const table = quotedName(randomUUID());
+      this.#run(`CREATE TABLE ${table} (a)`);
+      const failure = this.attempt(`ALTER TABLE ${table} RENAME a TO b`);
+      this.#run('PRAGMA writable_schema=RESET');
+      this.#run(`DROP TABLE ${table}`);
+      return failure;
+    };
     const causeOf = (failure: string): string => failure.replace(/^error in .*?: /s, '');
-    let failure = this.attempt(rename);
+    let failure = rename();
     while (failure !== undefined && this.stubs.addFor(causeOf(failure), [...before]))
-      failure = this.attempt(rename);
+      failure = rename();
     if (failure !== undefined) {
       // This makes SQLite skip the objects that it cannot compile.
       this.#run('PRAGMA writable_schema=ON');
-      this.attempt(rename);
+      rename();
     }
-    this.#run(`DROP TABLE ${table}`);
     return read().filter(({ sql }) => !before.has(sql));
   }
 

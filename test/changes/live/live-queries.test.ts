@@ -198,10 +198,11 @@ t.test('a database may be called "live", and need not exist yet', async (t) => {
   await tables.until('{"rows":[]}');
   t.equal((await ask(`${base}/live`, { body: 'CREATE TABLE a (x)' })).status, 200);
   await tables.until('{"rows":[{"name":"a"}]}');
+  const rows = await live(t, 'live', 'SELECT * FROM a');
+  await rows.until('{"rows":[]}');
   t.equal((await ask(`${base}/v1/namespaces/live`, { method: 'DELETE' })).status, 200);
-  await tables.until('{"rows":[]}');
-  await run('live', 'CREATE TABLE b (x)');
-  await tables.until('{"rows":[{"name":"b"}]}');
+  t.equal(await tables.ending(), 'NOT_FOUND', 'a query ends with its database');
+  t.equal(await rows.ending(), 'NOT_FOUND');
 });
 
 t.test('a query runs again only for its own pages, and once for all its clients', async (t) => {

@@ -99,6 +99,8 @@ export async function subscribe(
     await produce(stream);
     stream.end(undefined);
   } catch (error) {
+    // A query of a dropped database fails for lack of its tables, which hides the cause.
+    stream.checkLifetime();
     if (!stream.signal.aborted) stream.end(subscriptionFailureOf(error));
   } finally {
     clearInterval(timer);
@@ -156,7 +158,7 @@ class HttpSubscription implements Stream, Subscription {
    */
   open(): void {
     this.#checkRights();
-    this.#checkLifetime();
+    this.checkLifetime();
     this.signal.throwIfAborted();
     const refusal = this.#subscriptions.add(this);
     if (refusal === 'stopping') throw stopping();
@@ -185,7 +187,7 @@ class HttpSubscription implements Stream, Subscription {
 
   #beforeSending(lines: number): void {
     this.#checkRights();
-    this.#checkLifetime();
+    this.checkLifetime();
     this.#endIfHead();
     this.signal.throwIfAborted();
     this.#hasSent = true;
@@ -209,7 +211,7 @@ class HttpSubscription implements Stream, Subscription {
    */
   check(): void {
     this.#checkRights();
-    this.#checkLifetime();
+    this.checkLifetime();
     const { clock, limits } = this.#subscriptions.shared;
     const stalledMs = clock.now() - (this.#writer.stalledSince ?? Number.POSITIVE_INFINITY);
     if (limits.maxStalledQueryMs > 0 && stalledMs > limits.maxStalledQueryMs) this.end(undefined);
@@ -231,7 +233,7 @@ class HttpSubscription implements Stream, Subscription {
    * Ends a live query with its database. A feed reports the drop itself, and a followed file follows
    * the name. Before the first line, this server may still be catching up with an earlier drop.
    */
-  #checkLifetime(): void {
+  checkLifetime(): void {
     const endedBy = this.#lifetime?.endedBy;
     if (this.#lifetime !== undefined && endedBy === undefined) return;
     if (endedBy === 'drop' && this.kind === 'live' && this.#hasSent)
