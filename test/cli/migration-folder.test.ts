@@ -48,6 +48,9 @@ t.test("drizzle-kit's journal decides the files and their order", async (t) => {
   await t.rejects(read({ ...files, ...journalOf() }), /no .sql files to apply; ignoring .*0_a/);
   for (const text of ['<<<<<<< HEAD', 'null', '{"entries":[{}]}'])
     await t.rejects(read({ ...files, 'meta/_journal.json': text }), /is damaged/, text);
+  await t.rejects(read({ ...files, 'meta/_journal.json': '[\r\n<' }), { message: /^.*$/ });
+  const withBom = { 'meta/_journal.json': '\ufeff{"entries":\r\n[{"tag":"1_b"}]}' };
+  t.strictSame(await pendingOf({ ...files, ...withBom }), ['1_b.sql']);
 });
 
 t.test('a layout runs its forward files, and lists the other SQL files', async (t) => {
@@ -59,6 +62,12 @@ t.test('a layout runs its forward files, and lists the other SQL files', async (
       ['ignoring down files: 2_b/down.sql', 'ignoring files in subfolders: old/x/1.sql'],
     ],
     [{ '9_a.sql': '-- migrate:up', '10_b.sql': dbmate }, ['9_a.sql', '10_b.sql'], []],
+    [
+      { '1_a.sql': dbmate, '2_b.sql': '', '10_c.sql': dbmate },
+      ['1_a.sql', '2_b.sql', '10_c.sql'],
+      [],
+    ],
+    [named('1_a.sql', '1_a.test.ts', '2_b/up.sql', '2_b_test.py'), ['1_a.sql', '2_b/up.sql'], []],
     [named('1.up.sql', '1.DOWN.sql'), ['1.up.sql'], ['ignoring down files: 1.DOWN.sql']],
     [
       { '9_a.sql': dbmate, '10_b.sql': dbmate, 'schema.sql': '' },
@@ -104,6 +113,9 @@ t.test('a file that reverses another is refused, and its advice excludes it', as
     ['2.do.add.sql', '2.undo.remove.sql'],
     ['V2__add.sql', 'U2__remove.sql'],
     ['2.sql', 'rollback.sql'],
+    ['2_create_orders.sql', '2_drop_orders_down.sql'],
+    ['20240101_orders.sql', '20240101_orders_down.sql'],
+    ['2024-01-01_orders.sql', '2024-01-01_rollback.sql'],
     ['2_a/migration.sql', '2_a_down/migration.sql'],
   ]) {
     const message = await plan(named(forward, reverse)).then(String, (error) => error.message);
@@ -121,6 +133,8 @@ t.test('a name that merely has such a word runs', async (t) => {
     '2_revert_prices.sql',
     '3_rollback.sql',
     '4_undo_log.sql',
+    '20240101_drill_down.sql',
+    '20240101_sign_up.sql',
     'after_sales.sql',
   ];
   t.strictSame(await pendingOf(named(...names)), names);
@@ -136,6 +150,7 @@ t.test('a file that its tool would not simply run once is refused', async (t) =>
     [named('1.sqlite3.up.sql', '1.mysql.up.sql'), /^1.mysql.up.sql is meant for another/],
     [named('1/migration.sql', '1/up.sql'), /^1.up.sql has a migration.sql/],
     [named('1.sql', '2.py', '3.py'), /^2.py is a migration in code.*1 of 2 refused/],
+    [named('1.sql', '2_ab_test.py'), /^2_ab_test.py is a migration in code/],
     [{ '1_a.sql': '-- +goose Up', '2_b.go': '' }, /^2_b.go is a migration in code/],
     [{ 'V1__a.sql': `\nSELECT '\${owner}'` }, /line 2: ..owner. is a placeholder/],
   ];
@@ -177,6 +192,11 @@ t.test('other down sections, and sections with a meaning of their own, are refus
   const refusals: [string, RegExp][] = [
     ['-- rollback\nDROP TABLE t', /line 1: .* down section/],
     ['-- migrate:up\nSELECT 1;\n  -- migrate:down\nSELECT 2', /line 3: .* down section/],
+    [
+      '-- Migrate:Up\nSELECT 1;\n-- Migrate:Down',
+      /line 3: .* exactly "-- migrate:up" .* letter case/,
+    ],
+    ['-- +Goose Up\nSELECT 1;\n-- +Goose Down', /line 3: .* exactly "-- \+goose Up"/],
     ['SELECT 1;\n-- +migrate Up\nSELECT 2;', /line 1: sql-migrate would not run this/],
     ['-- +goose Up\n-- +goose ENVSUB ON', /line 2: .* not supported/],
     ['-- atlas:txtar\n-- checks.sql --\nSELECT 1;', /line 1: .* not supported/],

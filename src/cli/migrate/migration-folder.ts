@@ -1,13 +1,14 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
+import { textOfFile } from '../../base/text-file.ts';
 import {
   type Migration,
   type MigrationFile,
   migrationOf,
   readMigrationFile,
 } from './migration-files.ts';
-import { compareNames, flywayName, isCode, refusalsByName } from './migration-names.ts';
+import { compareNames, flywayName, isCode, isTest, refusalsByName } from './migration-names.ts';
 
 /** An SQL file that is not a migration. */
 export interface IgnoredFile {
@@ -45,11 +46,15 @@ export async function readMigrationFolder(directory: string): Promise<MigrationF
   const paths = await pathsIn(directory, '').catch(unreadable);
   const sqlPaths = paths.filter((path) => /\.sql$/i.test(path));
   const placed = sqlPaths.filter((path) => migrationPlace.test(path) || flywayName.test(path));
+  const programs = paths.filter((path) => isCode(path) && !isTest(path, paths));
   const files: MigrationFile[] = [];
-  for (const path of [...placed, ...paths.filter(isCode)].sort(compareNames))
+  for (const path of [...placed, ...programs].sort(compareNames))
     files.push(await readMigrationFile(directory, path).catch(unreadable));
   const { migrations, reasonFor } = paths.includes(journalName)
-    ? byJournal(files, await readFile(join(directory, journalName), 'utf8').catch(unreadable))
+    ? byJournal(
+        files,
+        await readFile(join(directory, journalName)).then(textOfFile).catch(unreadable),
+      )
     : byNames(files);
   const selected = new Set(migrations.map(({ name }) => name));
   const hashes = new Map(files.map(({ hash, name }) => [name, hash]));
@@ -107,7 +112,7 @@ function tagsOf(journal: string): string[] {
     if (Array.isArray(entries) && entries.every((entry) => typeof entry?.tag === 'string'))
       return entries.map(({ tag }) => tag);
   } catch (error) {
-    problem = (error as SyntaxError).message;
+    problem = (error as SyntaxError).message.replace(/\s+/g, ' ');
   }
   throw new UsageError(
     `${journalName} is damaged (${problem}): repair it, or remove it to apply all files by name`,
@@ -117,16 +122,15 @@ function tagsOf(journal: string): string[] {
 function byNames(files: readonly MigrationFile[]): Selection {
   const isNumbered = (name: string): boolean => /^\d/.test(name);
   const forward = files.filter(({ name }) => !downName.test(name));
-  const first = forward.find((file) => file.tool !== undefined && isNumbered(file.name));
-  const tool = first?.tool;
+  const tool = forward.find((file) => file.tool !== undefined && isNumbered(file.name))?.tool;
   const needsNumber = tool === 'dbmate' || tool === 'goose';
   const selected = forward.filter(({ name }) =>
     isCode(name)
       ? tool === undefined || (tool === 'goose' && name.endsWith('.go'))
       : !needsNumber || isNumbered(name),
   );
-  // dbmate compares names as text. It requires down markers, so a folder without them is not its own.
-  if (tool === 'dbmate' && first?.text.includes('migrate:down'))
+  // dbmate compares names as text. It requires both markers in every file, so no other folder is its own.
+  if (selected.every((file) => file.tool === 'dbmate' && file.text.includes('migrate:down')))
     selected.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
   const refusals = refusalsByName(selected.map(({ name }) => name));
   return {

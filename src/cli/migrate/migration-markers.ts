@@ -11,6 +11,14 @@ const markers = {
 } as const;
 
 export type MarkerTool = keyof typeof markers;
+const tools = Object.keys(markers) as MarkerTool[];
+
+/** Each tool's up and down markers, as its manual spells them. */
+const spellings: Record<MarkerTool, string> = {
+  dbmate: '"-- migrate:up" and "-- migrate:down"',
+  goose: '"-- +goose Up" and "-- +goose Down"',
+  'sql-migrate': '"-- +migrate Up" and "-- +migrate Down"',
+};
 
 /** The directives that change nothing when a file runs as one transaction. */
 const neutralDirectives = ['statementbegin', 'no transaction', 'envsub off'];
@@ -41,9 +49,7 @@ interface Comment {
 /** Returns the tool whose up marker a file has. */
 export function markerToolOf(text: string): MarkerTool | undefined {
   const comments = commentsOf(text).filter(({ start }) => start === 0 || text[start - 1] === '\n');
-  return (Object.keys(markers) as MarkerTool[]).find((tool) =>
-    comments.some((comment) => directiveOf(tool, comment.text) === 'up'),
-  );
+  return tools.find((tool) => comments.some((comment) => directiveOf(tool, comment.text) === 'up'));
 }
 
 /**
@@ -92,6 +98,9 @@ function problemOf({ distanceToSql, followsSql, standsAlone, text }: Comment): s
   if (!standsAlone) return undefined;
   if (unsupportedDirective.test(text))
     return 'is not supported: keep only the SQL that is to run once, or move the file out of the folder';
+  const tool = tools.find((one) => directiveOf(one, text.toLowerCase()) === 'down');
+  if (tool !== undefined)
+    return `begins a down section that ${tool} would not recognize: begin the sections with exactly ${spellings[tool]}, in that letter case and unindented`;
   const words = (text.toLowerCase().match(/[a-z]+/g) ?? []).join(' ');
   const headsSql = followsSql ? distanceToSql !== undefined : distanceToSql === 0;
   if (downWords.test(words) || downDirective.test(text) || (headsSql && rollbackWords.test(words)))

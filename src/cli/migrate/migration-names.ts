@@ -6,6 +6,7 @@ const reverseWords = ['down', 'undo', 'rollback', 'revert', 'reverse', 'downgrad
 const forwardWords = ['up', 'do', 'apply', 'deploy', 'forward', 'migrate', 'upgrade'];
 /** Names that say by themselves that the file is a reverse: `1.undo.a.sql`, and Flyway's `U1__a.sql`. */
 const reverseName = new RegExp(`(^|\\.)(${reverseWords.join('|')})\\.|^U\\d[\\d._]*__`, 'i');
+const date = /^20\d\d[._-]?[01]\d[._-]?[0-3]\d$/;
 
 /** The name of a migration of Flyway, which also looks in subfolders. */
 export const flywayName = /(^|\/)V\d[\d._]*__[^/]*$/;
@@ -41,7 +42,16 @@ export function compareNames(a: string, b: string): number {
 
 /** Whether a file is named like a migration that is a program. */
 export function isCode(name: string): boolean {
-  return /^V?\d[^/]*$/.test(name) && codeExtension.test(name) && !name.endsWith('_test.go');
+  return /^V?\d[^/]*$/.test(name) && codeExtension.test(name);
+}
+
+/** Whether a file tests a migration beside it, as `1_a.test.ts` does. Go takes any `_test.go` for a test. */
+export function isTest(name: string, names: readonly string[]): boolean {
+  const [, stem] = /^(.+)[._-](test|spec)\.\w+$/.exec(name) ?? [];
+  if (stem === undefined) return false;
+  const isTested = (other: string): boolean =>
+    other !== name && (other.startsWith(`${stem}.`) || other.startsWith(`${stem}/`));
+  return name.endsWith('_test.go') || names.some(isTested);
 }
 
 /** Returns the name that excludes a file which reverses another. */
@@ -64,6 +74,9 @@ export function refusalsByName(names: readonly string[]): Map<string, string> {
     const paired = counterparts.map((one) => byWords.get(one.join())).find(Boolean);
     const version = versionOf(name);
     if (paired !== undefined || version === undefined || !hasOuterReverseWord(name)) return paired;
+    // Unrelated migrations share a date, so it pairs only a name that says nothing else.
+    if (date.test(version) && words.filter((word) => !/^\d/.test(word)).length > 1)
+      return undefined;
     return names.find((other) => versionOf(other) === version && !hasOuterReverseWord(other));
   };
 
