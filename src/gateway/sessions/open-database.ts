@@ -22,7 +22,7 @@ import { RunningTime } from '../statements/running-time.ts';
 import type { StatementObserver } from '../statements/statement-observer.ts';
 import { Commits } from '../writes/commits.ts';
 import { WriteAccess } from '../writes/write-access.ts';
-import type { DatabaseCounters } from './database-counters.ts';
+import { DatabaseCounters } from './database-counters.ts';
 import type { OpenOptions } from './open-options.ts';
 import { SessionStatements } from './session-statements.ts';
 import type { Shared } from './shared.ts';
@@ -211,13 +211,13 @@ export class OpenDatabase {
     this.#shared = shared;
     this.firstLifetime = replica.lifetime;
     this.#lifetime = replica.lifetime;
-    this.#counters = shared.countersOf(replica.lifetime);
     this.follows = follows;
     this.#machine = machine;
     this.#driversQuoteStrings = shared.driversQuoteStrings;
     this.#term = machine.leadingTerm;
     this.replica = replica;
     this.fork = fork;
+    this.#counters = this.#currentCounters();
     this.#common = common;
     this.#writeAccess = writeAccess;
     this.#repeated = repeated;
@@ -294,7 +294,7 @@ export class OpenDatabase {
     const movesOn = this.isOutdated && !this.inTransaction;
     if (movesOn) {
       this.#lifetime = this.replica.lifetime;
-      this.#counters = this.#shared.countersOf(this.#lifetime);
+      this.#counters = this.#currentCounters();
     }
     if (movesOn || (isPooled && !this.transaction.isOpen))
       this.connection.foreignKeyMode = settings.foreignKeys;
@@ -376,6 +376,12 @@ export class OpenDatabase {
   abandon(): void {
     this.#common.readers.abandon();
     this.#release();
+  }
+
+  /** A fork shares its origin's lifetime, but its requests are no use of that database. */
+  #currentCounters(): DatabaseCounters {
+    const shared = this.#shared;
+    return this.fork ? new DatabaseCounters(shared.clock.now()) : shared.countersOf(this.#lifetime);
   }
 
   #release(): void {
