@@ -16,8 +16,8 @@ import { SqlRunner } from './sql-runner.ts';
 /** Ends the caller's previous session, and starts one on the same database. */
 export type NewSession = () => SqlRunner;
 
-/** How many databases a command works on at once. */
-const concurrency = 16;
+/** How many databases a command usually works on at once. */
+const defaultConcurrency = 16;
 /** How long a command waits for a leader, however long its statements may take. */
 const leaderTimeoutMs = 60_000;
 
@@ -54,6 +54,7 @@ export async function forEachDatabase(
   { dial, servers, timeout }: ServersOptions,
   work: (name: string, newSession: NewSession) => Promise<void>,
   onFailure: (name: string, error: Error) => void,
+  concurrency = defaultConcurrency,
 ): Promise<void> {
   const pool = new LeaderPool(new ServerList(servers, dial), concurrency, { textsWithNul: true });
   const timeoutMs = Math.min(timeout, leaderTimeoutMs);

@@ -234,7 +234,15 @@ t.test('a file that would lose or orphan child rows unnoticed fails', async (t) 
   const mistakes: [string, RegExp][] = [
     [
       'PRAGMA foreign_keys=OFF; SELECT 1; PRAGMA foreign_keys=ON; DELETE FROM users',
-      /rows of posts refer to missing rows of users.* foreign-keys to off/,
+      /rows of posts refer to missing rows of users. The PRAGMA in line 1 .* foreign-keys to off/,
+    ],
+    [
+      'CREATE TEMP TABLE dead AS SELECT 1;\nDELETE FROM users WHERE id IN dead;\nDROP TABLE dead',
+      /The DROP TABLE in line 3 .* no ON DELETE .* rows of posts explicitly .* leave out the DROP/,
+    ],
+    [
+      'DROP TABLE users',
+      /users, which is gone.* rename its replacement in one file.* first remove the tables/,
     ],
     [
       `ALTER TABLE users RENAME TO old; CREATE TABLE users (id INTEGER PRIMARY KEY, name);
@@ -250,7 +258,12 @@ t.test('a file that would lose or orphan child rows unnoticed fails', async (t) 
   t.match(await migrate('orphans', { '2.sql': `PRAGMA foreign_keys=OFF; ${rebuild}` }), {
     code: 0,
   });
-  t.match(await migrate('orphans', { '3.sql': 'DELETE FROM users WHERE id = 1' }), { code: 0 });
+  t.match(
+    await migrate('orphans', {
+      '3.sql': 'CREATE TEMP TABLE dead AS SELECT 1; DELETE FROM users WHERE id IN dead',
+    }),
+    { code: 0 },
+  );
   t.strictSame(await values('orphans', 'SELECT * FROM posts'), [2, 9], 'a plain DELETE cascades');
   const rename = 'PRAGMA foreign_keys=OFF; ALTER TABLE posts RENAME TO articles;';
   const another = 'CREATE TABLE likes (user REFERENCES users); INSERT INTO likes VALUES (7), (8)';

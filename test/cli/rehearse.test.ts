@@ -72,6 +72,11 @@ t.test('a rehearsal reports what would be lost, and logs nothing', async (t) => 
     'ALTER TABLE users DROP fax; ALTER TABLE posts DROP title; ALTER TABLE posts ADD title',
   );
   const index = await lastIndex();
+  const writes = async () => {
+    for await (const { name, writes } of cluster.list()) if (name === 'loss') return writes;
+    return 0;
+  };
+  const writesBefore = await writes();
   const { code, err, out } = await command(...args, '--rehearse');
   t.strictSame([code, err], [0, 'loss would be migrated; nothing was changed\n']);
   t.equal(
@@ -96,6 +101,8 @@ size          0.05 MB -> 1.04 MB
     rows: { before: { posts: 3, search: 2 }, after: { posts: 1, big: 1 } },
   });
   t.equal(await lastIndex(), index);
+  t.ok(writesBefore > 0);
+  t.equal(await writes(), writesBefore, "a fork's requests are not the database's");
   t.strictSame(await values('loss', 'SELECT title FROM posts'), ['p', 'q', 'r']);
 
   const real = await command(...args);
@@ -130,6 +137,42 @@ t.test('what is renamed, dropped by name or created again is not lost', async (t
       files[0],
     );
   }
+});
+
+t.test('what a failed file would create again is missing only until then', async (t) => {
+  const later = 'SELECT nope; CREATE UNIQUE INDEX IF NOT EXISTS main."By_Name" ON users (id)';
+  const args = await prepare('later', shop, rebuild, later);
+  t.match(await command(...args, '--rehearse'), {
+    out: /trigger Indexed, in 2.sql\nindex by_name, in 2.sql, until 3.sql\n/,
+  });
+  t.match(await command(...args), {
+    err: /Indexed .* in a new file\n.* by_name .*: 3.sql will create it again\n/,
+  });
+});
+
+t.test('a virtual table that becomes unreadable has not lost its rows', async (t) => {
+  const args = await prepare(
+    'unreadable',
+    `CREATE TABLE a (id INTEGER PRIMARY KEY, v); INSERT INTO a VALUES (1, 'x');
+    CREATE VIRTUAL TABLE s USING fts5 (v, content = a, content_rowid = id)`,
+    'ALTER TABLE a DROP v',
+  );
+  t.match(await command(...args, '--rehearse'), {
+    out: /\naccess to s, which becomes unreadable +1 row\n/,
+  });
+});
+
+t.test("a database's wait includes no other rehearsal", async (t) => {
+  const names = ['timed-1', 'timed-2', 'timed-3'];
+  for (const name of names) await cluster.create(name);
+  let rehearsed: string[] = [];
+  atGate(() => {
+    const sessions = JSON.parse(String(commandNow('sessions', '--all', '--json')));
+    rehearsed = names.filter((name) => sessions.some(({ database }) => database === name));
+  });
+  const path = folder('timed', `CREATE TABLE t (x); ${gate}`);
+  t.match(await command('migrate', '--each', 'timed-*', path, '--rehearse'), { code: 0 });
+  t.strictSame(rehearsed, ['timed-1']);
 });
 
 t.test('a rehearsal fails exactly where the real run does', async (t) => {

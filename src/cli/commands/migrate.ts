@@ -31,6 +31,8 @@ interface MigrateOptions extends ServersOptions {
 }
 
 const fileTimeoutMs = 3_600_000;
+/** Rehearsals that overlap queue for the leader, and each would report that wait as its own. */
+const rehearsalsAtOnce = 1;
 
 const outcomeTexts: Record<Rehearsal['outcome'], string> = {
   migrates: 'would be migrated',
@@ -171,11 +173,13 @@ class MigrateRun {
         if (await migrator.migrate(due.get(name) as Plan, onStep)) migrated++;
         else this.#say(`${name}: skipped, because it has been dropped`);
       } finally {
-        for (const { file, kind, name: object } of migrator.vanished)
+        for (const { file, kind, name: object, until } of migrator.vanished) {
+          const remedy = until ? `${until} will create it again` : 'create it again in a new file';
           warnings.push([
             name,
-            `${file} dropped the ${kind} ${object} along with its table: create it again in a new file`,
+            `${file} dropped the ${kind} ${object} along with its table: ${remedy}`,
           ]);
+        }
       }
     };
     await this.#forEach('migrating', [...due.keys()], work, (name, message) =>
@@ -194,6 +198,7 @@ class MigrateRun {
       async (name, newSession) =>
         void found.set(name, await rehearse(name, newSession, this.#shared)),
       (database, error) => found.set(database, { database, outcome: 'unknown', error }),
+      rehearsalsAtOnce,
     );
     const all = names.map(
       (database): Rehearsal => found.get(database) ?? { database, outcome: 'current' },
@@ -231,6 +236,7 @@ class MigrateRun {
     names: readonly string[],
     work: (name: string, newSession: NewSession) => Promise<void>,
     onFailure?: (name: string, message: string) => void,
+    concurrency?: number,
   ): Promise<void> {
     let done = 0;
     const show = (): void =>
@@ -251,6 +257,7 @@ class MigrateRun {
         this.#failures.set(name, line);
         onFailure?.(name, line);
       },
+      concurrency,
     ).finally(() => this.#progress.end());
   }
 

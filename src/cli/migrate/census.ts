@@ -16,11 +16,15 @@ interface Count {
 
 interface TableCount extends Count {
   readonly columns: ReadonlyMap<string, Count>;
+  readonly isUnreadable?: boolean;
 }
 
-/** Data that is gone: a whole `table` or `column`, or some `rows` or `values` of one that remains. */
+/**
+ * Data that is gone: a whole `table` or `column`, some `rows` or `values` of one that remains, or the
+ * `access` to a virtual table that can no longer be read.
+ */
 export interface LostData {
-  readonly kind: 'table' | 'rows' | 'column' | 'values';
+  readonly kind: 'table' | 'rows' | 'column' | 'values' | 'access';
   /** The name before the migration, which for a column is `table.column`. */
   readonly name: string;
   readonly count: number;
@@ -70,7 +74,12 @@ async function countVirtual(query: Query, name: string): Promise<TableCount> {
   const rows = await query(`SELECT count(*) FROM ${quotedName(name)}`).catch((error: unknown) => {
     if (!(error instanceof SqlError)) throw error;
   });
-  return { name, count: Number(rows?.[0]?.[0] ?? 0), columns: new Map() };
+  return {
+    name,
+    count: Number(rows?.[0]?.[0] ?? 0),
+    columns: new Map(),
+    isUnreadable: rows === undefined,
+  };
 }
 
 /** Compares two censuses. What `edits` have renamed is not lost. */
@@ -79,6 +88,7 @@ export function lostData(before: Census, after: Census, edits: readonly SchemaEd
     const { columnRenames, names } = historyOf(key, edits);
     const successor = latestOf(names, after.tables);
     if (successor === undefined) return [{ kind: 'table', name: table.name, count: table.count }];
+    if (successor.isUnreadable) return [{ kind: 'access', name: table.name, count: table.count }];
     const lostRows = Math.max(0, table.count - successor.count);
     const columns = [...table.columns].map(([key, { count, name: column }]): LostData => {
       const names = [key];

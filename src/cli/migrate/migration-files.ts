@@ -19,11 +19,17 @@ export interface Migration {
   /** The pragmas that take effect only before the transaction. */
   readonly setup: readonly Statement[];
   readonly statements: readonly Statement[];
-  /** `off` if the file turns foreign keys off anywhere, and `on` if it only turns them on. */
-  readonly foreignKeys: 'on' | 'off' | undefined;
+  /**
+   * The first statement that turns foreign keys off for the whole file. Any DROP TABLE does, because
+   * nothing in one file shows whether a later one brings the table back.
+   */
+  readonly keysOffBy:
+    | { readonly statement: 'DROP TABLE' | 'PRAGMA'; readonly line: number }
+    | undefined;
+  /** Whether the file has `PRAGMA foreign_keys=ON`, which `keysOffBy` overrules. */
+  readonly turnsKeysOn: boolean;
   /** Whether the file runs `PRAGMA foreign_key_check`, whose rows nobody would see. */
   readonly checksKeys: boolean;
-  readonly dropsTable: boolean;
   /**
    * Why the file must not run, and what to do. Such a file has no statements. It is an error only
    * once it is pending, because a database may have it already, from a baseline or an earlier release.
@@ -77,7 +83,8 @@ function parse({ hash, name, text, tool }: MigrationFile): Migration {
   const reader = new ScriptReader();
   const setup: Statement[] = [];
   const statements: Statement[] = [];
-  let foreignKeys: Migration['foreignKeys'];
+  let keysOffBy: Migration['keysOffBy'];
+  let turnsKeysOn = false;
   let checksKeys = false;
   let begunAt: number | undefined;
   /** Whether the file has left a transaction that it expects its tool to begin, and so to commit. */
@@ -95,6 +102,8 @@ function parse({ hash, name, text, tool }: MigrationFile): Migration {
         line,
         `${placeholder[0]} is a placeholder of Flyway: write its value, or '$' || '{' to keep the text`,
       );
+    if (leadingTokens(item.sql, 2).join() === 'DROP,TABLE')
+      keysOffBy ??= { statement: 'DROP TABLE', line };
     const action = item.effects.control?.action;
     const pragma = pragmaOf(item.sql);
     const traits = pragma && pragmaTraits(pragma.name);
@@ -104,13 +113,13 @@ function parse({ hash, name, text, tool }: MigrationFile): Migration {
       expectsTransaction ||= begunAt === undefined;
       begunAt = undefined;
     } else if (pragma?.name === 'foreign_key_check') checksKeys = true;
-    else if (pragma?.name === 'foreign_keys' && pragma.argument !== undefined)
-      foreignKeys = foreignKeys !== 'off' && isOn(pragma.argument) ? 'on' : 'off';
-    else if (traits?.setBefore !== undefined || traits?.ignored) setup.push(item);
+    else if (pragma?.name === 'foreign_keys' && pragma.argument !== undefined) {
+      if (isOn(pragma.argument)) turnsKeysOn = true;
+      else keysOffBy ??= { statement: 'PRAGMA', line };
+    } else if (traits?.setBefore !== undefined || traits?.ignored) setup.push(item);
     else statements.push(item);
   }
   if (begunAt !== undefined && !expectsTransaction)
     refuse(begunAt, 'this BEGIN has no COMMIT: is the file complete?');
-  const dropsTable = statements.some(({ sql }) => leadingTokens(sql, 2).join() === 'DROP,TABLE');
-  return { name, hash, setup, statements, foreignKeys, checksKeys, dropsTable };
+  return { name, hash, setup, statements, keysOffBy, turnsKeysOn, checksKeys };
 }

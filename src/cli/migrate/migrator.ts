@@ -80,7 +80,10 @@ export class Migrator {
 
   /** The triggers and indexes that the applied files have removed unasked. */
   get vanished(): VanishedObject[] {
-    return vanishedIn(this.applied.flatMap((file) => this.#ran.get(file) ?? []));
+    return vanishedIn(
+      this.applied.flatMap((file) => this.#ran.get(file) ?? []),
+      this.#pending,
+    );
   }
 
   /** Calls `use` with a function that runs queries in a new session. */
@@ -208,10 +211,10 @@ export class Migrator {
   /** Prepares the session for a file. Returns the check for new orphans, if the file needs one. */
   async #setUp(file: Migration): Promise<(() => Promise<void>) | undefined> {
     await this.#run(file.setup);
-    // Nothing in one file shows whether a later one brings a dropped table back.
-    const foreignKeys = file.dropsTable ? 'off' : file.foreignKeys;
-    if (foreignKeys !== undefined) await this.#query(`PRAGMA foreign_keys=${foreignKeys}`);
-    if (foreignKeys !== 'off' && !file.checksKeys) return undefined;
+    const { keysOffBy } = file;
+    if (keysOffBy !== undefined) await this.#query('PRAGMA foreign_keys=off');
+    else if (file.turnsKeysOn) await this.#query('PRAGMA foreign_keys=on');
+    if (keysOffBy === undefined && !file.checksKeys) return undefined;
     const allowsOrphans =
       (await settingsOf(this.#runner, this.#signal))?.['foreign-keys'] === 'off';
     if (allowsOrphans && !file.checksKeys) return undefined;
@@ -222,7 +225,10 @@ export class Migrator {
       ...(file.checksKeys ? ['remove PRAGMA foreign_key_check'] : []),
     ];
     const wayOut = `${remedies.join(' and ')} to allow this`;
-    return before && (async () => checkOrphans(before, await this.#query(countOrphans), wayOut));
+    return (
+      before &&
+      (async () => checkOrphans(before, await this.#query(countOrphans), keysOffBy, wayOut))
+    );
   }
 
   async #apply(file: Migration, check: (() => Promise<void>) | undefined): Promise<void> {

@@ -1,4 +1,5 @@
 import { Failure } from '../../base/errors.ts';
+import type { Migration } from './migration-files.ts';
 
 /** Counts the rows whose parent is missing: child table, parent table, whether that exists, rows. */
 export const countOrphans = `SELECT "table", parent,
@@ -8,23 +9,38 @@ export const countOrphans = `SELECT "table", parent,
 /** The result of `countOrphans`. */
 export type Orphans = readonly (readonly string[])[];
 
+/** One file does not show whether its table was meant to come back. */
+const goneTableAdvice =
+  'To rebuild a table, drop the original and rename its replacement in one file, and in that order, since references follow a renamed table. To remove one, first remove the tables or columns that refer to it';
+
 /**
  * Compares the totals, because a rename moves old orphans from one table to another.
  * @param wayOut how to apply the file nonetheless
  * @throws Failure if there are more orphans than before
  */
-export function checkOrphans(before: Orphans, after: Orphans, wayOut: string): void {
+export function checkOrphans(
+  before: Orphans,
+  after: Orphans,
+  keysOffBy: Migration['keysOffBy'],
+  wayOut: string,
+): void {
   if (total(after) <= total(before)) return;
   const shrunk = before.filter((row) => countIn(after, row) === 0);
   const grown = after.filter((row) => total([row]) > countIn(before, row));
   const wasRenamed = (row: Orphans[number]): boolean => shrunk.some((old) => old[3] === row[3]);
   const [child, parent, hasParent] = grown.find((row) => !wasRenamed(row)) ?? grown[0] ?? [];
-  const problem = Number(hasParent)
-    ? `missing rows of ${parent}. Nothing cascades while foreign keys are off, so change rows in a file of their own`
-    : `the table ${parent}, which is gone. References follow a renamed table, so rebuild a table under a new name and rename that into place`;
-  throw new Failure(
-    `FOREIGN KEY constraint failed: afterwards, rows of ${child} refer to ${problem}, or ${wayOut}`,
-  );
+  const isGone = !Number(hasParent);
+  const sentences = [
+    `FOREIGN KEY constraint failed: afterwards, rows of ${child} refer to ${isGone ? `the table ${parent}, which is gone` : `missing rows of ${parent}`}`,
+    keysOffBy &&
+      `The ${keysOffBy.statement} in line ${keysOffBy.line} turns foreign keys off for the whole file, so no ON DELETE or ON UPDATE action runs`,
+    isGone ? goneTableAdvice : `Change the rows of ${child} explicitly in this file`,
+    !isGone &&
+      keysOffBy?.statement === 'DROP TABLE' &&
+      'If the dropped table is temporary, just leave out the DROP',
+    `Otherwise, ${wayOut}`,
+  ];
+  throw new Failure(sentences.filter(Boolean).join('. '));
 }
 
 function total(orphans: Orphans): number {

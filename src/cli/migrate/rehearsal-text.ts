@@ -62,7 +62,9 @@ function costText(rehearsals: readonly Rehearsal[], isEach: boolean): string {
 }
 
 function subjectOf(loss: Loss): string {
-  if ('file' in loss) return `${loss.kind} ${loss.name}, in ${loss.file}`;
+  if ('file' in loss)
+    return `${loss.kind} ${loss.name}, in ${loss.file}${loss.until ? `, until ${loss.until}` : ''}`;
+  if (loss.kind === 'access') return `access to ${loss.name}, which becomes unreadable`;
   const isWhole = loss.kind === 'table' || loss.kind === 'column';
   return `${loss.kind} ${isWhole ? '' : 'of '}${loss.name}`;
 }
@@ -70,7 +72,9 @@ function subjectOf(loss: Loss): string {
 function amountOf(losses: readonly Loss[]): string {
   const total = losses.reduce((sum, loss) => sum + ('count' in loss ? loss.count : 0), 0);
   const kind = losses[0]?.kind;
-  return total === 0 ? '' : counted(total, kind === 'table' || kind === 'rows' ? 'row' : 'value');
+  return total === 0
+    ? ''
+    : counted(total, kind === 'column' || kind === 'values' ? 'value' : 'row');
 }
 
 function namesOf(group: readonly { readonly database: string }[]): string {

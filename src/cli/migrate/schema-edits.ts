@@ -20,10 +20,23 @@ export function schemaEditsOf({ statements }: Migration): SchemaEdit[] {
   return statements.flatMap(({ sql }): SchemaEdit[] => {
     const [verb, type = '', ...tokens] = leadingTokens(sql, maxTokens).map(foldedName);
     if (verb !== 'drop' && verb !== 'alter') return [];
-    if (tokens[0] === 'if' && tokens[1] === 'exists') tokens.splice(0, 2);
-    if (tokens[1] === '.') tokens.splice(0, 2);
-    const [name = '', action, ...rest] = tokens;
+    const [name = '', action, ...rest] = fromName(tokens);
     if (action !== 'rename') return [{ verb, type, name }];
     return [{ verb, type, name, rename: { column: rest.at(-3), to: rest.at(-1) ?? '' } }];
   });
+}
+
+/** Whether a file has a statement that creates this object. */
+export function creates({ statements }: Migration, type: string, name: string): boolean {
+  return statements.some(({ sql }) => {
+    const [verb, ...tokens] = leadingTokens(sql, maxTokens).map(foldedName);
+    if (tokens[0] === 'unique') tokens.shift();
+    return verb === 'create' && tokens.shift() === type && fromName(tokens)[0] === foldedName(name);
+  });
+}
+
+/** Skips the `IF [NOT] EXISTS` and the schema that may precede an object's name. */
+function fromName(tokens: readonly string[]): string[] {
+  const rest = tokens.slice(tokens[0] === 'if' ? tokens.indexOf('exists') + 1 : 0);
+  return rest.slice(rest[1] === '.' ? 2 : 0);
 }

@@ -1,6 +1,6 @@
 import { foldedName } from '../../base/sql-names.ts';
 import type { Migration } from './migration-files.ts';
-import { schemaEditsOf } from './schema-edits.ts';
+import { creates, schemaEditsOf } from './schema-edits.ts';
 
 /** Lists the objects that a statement has created: their type, name and table. */
 export const listObjects = 'SELECT type, name, tbl_name FROM main.sqlite_master WHERE sql NOT NULL';
@@ -17,13 +17,18 @@ export interface VanishedObject {
   readonly kind: 'trigger' | 'index';
   readonly name: string;
   readonly file: string;
+  /** The file that creates it again, but is still pending after a failure. */
+  readonly until?: string;
 }
 
 /**
  * Finds the triggers and indexes that consecutive files have removed without a DROP of their own,
  * and have not created again. Those of a table that is gone for good are left out.
  */
-export function vanishedIn(changes: readonly SchemaChange[]): VanishedObject[] {
+export function vanishedIn(
+  changes: readonly SchemaChange[],
+  pending: readonly Migration[],
+): VanishedObject[] {
   const missing = new Map<string, VanishedObject>();
   /** A table may be renamed aside in one file, and dropped in the next. */
   const tablesOf = new Map<string, string[]>();
@@ -40,7 +45,10 @@ export function vanishedIn(changes: readonly SchemaChange[]): VanishedObject[] {
   const tables = new Set(changes.at(-1)?.after.map(([, , table = '']) => foldedName(table)));
   return [...missing]
     .filter(([key]) => tablesOf.get(key)?.some((table) => tables.has(table)))
-    .map(([, object]) => object);
+    .map(([, object]) => {
+      const until = pending.find((file) => creates(file, object.kind, object.name))?.name;
+      return until === undefined ? object : { ...object, until };
+    });
 }
 
 function keyOf(type: string, name: string): string {
