@@ -78,7 +78,7 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     servesTokens: access.servesTokens,
     onSlowStatement: (statement, lifetime) => {
       slowStatements.add(statement, lifetime);
-      logger.warn(statement, 'slow statement');
+      logger.warn({ ...statement }, 'slow statement');
     },
     onDropped: (database, { children, table }) => {
       if (children === undefined) {

@@ -41,7 +41,7 @@ t.test('the next tenant of a name learns nothing about the former one', async (t
   await former.http(name, slowWrite);
   await former.open(t, name);
   const url = `http://${address}/${name}/live`;
-  const live = await Subscriber.open(t, url, "SELECT 'former-query'", loggedIn(ops));
+  const live = await Subscriber.open(t, url, 'SELECT 1 AS former_column', loggedIn(ops));
   await live.until(/rows/);
   t.strictSame(await leaks(former), ['slow-statements', 'statements', 'sessions']);
 

@@ -112,7 +112,8 @@ async function restore(t: Test, from: string, args: string[], serverFlags: strin
   });
   t.teardown(() => server.kill());
   const revoked = /created after that point: (.*)/.exec(err)?.[1].split(', ') ?? [];
-  return { server, revoked, warnings: err.match(/replace the key.*/g) ?? [] };
+  const reused = /the earlier ones again: ([^;]*)/.exec(err)?.[1];
+  return { server, revoked, reused, warnings: err.match(/replace the key.*/g) ?? [] };
 }
 
 /** Returns a copy of the archive with corrupt and missing objects. */
@@ -125,8 +126,9 @@ async function damaged(t: Test, corrupt: string[], missing: string[] = []): Prom
 }
 
 t.test('later revocations last, and the names that were created later are revoked', async (t) => {
-  const { revoked, warnings } = await restore(t, archive, at);
+  const { reused, revoked, warnings } = await restore(t, archive, at);
   t.strictSame([revoked, warnings], [['new', 'newest', 'reused', 'target'], []]);
+  t.equal(reused, 'reused, target', 'these hold their earlier databases');
   t.strictSame(await validTokens(), ['untouched', 'replacement']);
   t.match(
     await new Caller(address, tokenFor(['reused'])).http('reused', 'SELECT * FROM t'),

@@ -38,6 +38,8 @@ interface RestoreSource {
 export interface LaterRevocations {
   /** The names that were created after the restored point, in order. */
   readonly revoked: readonly string[];
+  /** Those of them under which the restore has brought back an earlier database. */
+  readonly reused: readonly string[];
   /** Why revocations or names may be missing. */
   readonly problems: readonly string[];
 }
@@ -62,20 +64,21 @@ export async function addLaterRevocations(
 
   const { problems, settings } = findings;
   const created = [...findings.created].filter(isClientsName).sort();
+  const reused = created.filter((name) => existing.has(name)).map(textOfName);
   const second = firstValidSecondAt(Date.now());
   const rows = new Map(created.map((name) => [name, String(second)]));
   const after = withRevocationsOf(settings, new Map([[revocationOwners.database, rows]]));
   if (after !== before) {
     if (file !== undefined && !(await isInternalDatabase(settingsDatabase, file.path))) {
       const problem = `a user's database was named ${settingsDatabase} at that time`;
-      return { revoked: [], problems: [problem] };
+      return { revoked: [], reused, problems: [problem] };
     }
     const written = pagesOfSettings(after).map((content, at) => ({ number: at + 1, content }));
     files.open(settingsDatabase).applyRemote(written);
   }
   // As with any revocation, a token that is issued afterwards must work.
   if (created.length > 0) await sleep(nodeClock, msUntilIssuedFrom(second, Date.now()));
-  return { revoked: created.map(textOfName), problems };
+  return { revoked: created.map(textOfName), reused, problems };
 }
 
 function isClientsName(name: string): boolean {

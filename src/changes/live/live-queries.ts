@@ -61,10 +61,11 @@ export class LiveQueries {
     const { queries, watch } = this.#databases.get(name) ?? this.#add(name);
     const key = keyOf(select);
     const known = queries.get(key);
-    if (known !== undefined) return known;
+    if (known?.isOfDroppedDatabase === false) return known;
     const query = new LiveQuery(select, watch, this.#deps);
     queries.set(key, query);
     query.ended.addEventListener('abort', () => {
+      if (queries.get(key) !== query) return;
       queries.delete(key);
       if (queries.size === 0) this.#remove(name);
     });

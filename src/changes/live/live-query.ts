@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { DqliteError, errorTable } from '../../base/errors.ts';
+import type { Lifetime } from '../../base/lifetime.ts';
 import { isRefusal } from '../../frontends/forwarding/outcomes.ts';
 import type { RowsReader } from '../../frontends/forwarding/wire-session.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
@@ -75,6 +76,9 @@ const accessErrorCodes: readonly number[] = [
   errorTable.mayOnlyRead.wire,
 ];
 
+/** Ends the queries of a database that has been dropped. */
+export class DatabaseDropped extends Error {}
+
 /** When to rerun a query: after waiting for `restMs`, and not before `changed` resolves. */
 interface NextRun {
   readonly changed?: Promise<void>;
@@ -116,6 +120,8 @@ export class LiveQuery {
   /** Aborts the run in progress. */
   #stopRun: AbortController | undefined;
   #latest: { readonly digest: string; readonly run: number; readonly at: number } | undefined;
+  /** The database that gave the latest result. */
+  #lifetime: Lifetime | undefined;
   #isHeavy = false;
   /**
    * Triggers a rerun. Set only while none of the pages read by the latest run is known to have
@@ -140,6 +146,11 @@ export class LiveQuery {
   get isCurrent(): boolean {
     const at = Math.max(this.#deps.contact.confirmedAt, this.#latest?.at ?? -staleAfterMs);
     return performance.now() - at < staleAfterMs;
+  }
+
+  /** True if the query is about to end, because it must not run on the next database of that name. */
+  get isOfDroppedDatabase(): boolean {
+    return this.#lifetime?.endedBy === 'drop';
   }
 
   /**
@@ -243,6 +254,7 @@ export class LiveQuery {
     try {
       return await this.#run(stop.signal, onHeavy);
     } catch (error) {
+      this.#checkLifetime();
       // If the query could not reach a leader, fail the queued queries too. Otherwise each of them
       // would in turn wait for a leader and time out.
       if (isRefusal(error)) this.#deps.queue.failWaiting(error);
@@ -257,6 +269,7 @@ export class LiveQuery {
   /** Runs the query once and notifies the subscribers. */
   async #run(stop: AbortSignal, onHeavy: () => void): Promise<NextRun> {
     const { checkSize, counts, memory, pacer, runner } = this.#deps;
+    this.#checkLifetime();
     const run = ++this.#runs;
     counts.runs++;
     const startedAt = performance.now();
@@ -272,6 +285,8 @@ export class LiveQuery {
       });
       const pages = await runner.runLocally(this.#select, line, stop);
       if (pages === undefined && !(await this.#runOnLeader(line, stop))) return { restMs: 0 };
+      this.#checkLifetime();
+      this.#lifetime = this.#watch.lifetime;
       const result = await line.end();
       share.resize(result.line.length);
       patch = await this.#cache.patchTo(result);
@@ -286,6 +301,10 @@ export class LiveQuery {
       share.release();
       patch?.share.release();
     }
+  }
+
+  #checkLifetime(): void {
+    if (this.isOfDroppedDatabase) throw new DatabaseDropped('the database was dropped');
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
+import type { Lifetime } from '../../base/lifetime.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { differBeyondSize } from '../../vfs/page-one.ts';
@@ -72,6 +73,12 @@ export class PageWatcher {
     this.#clock = clock;
     const database = this.#database();
     if (database !== undefined) this.#notePageOne(database, database.committed);
+  }
+
+  /** Undefined if the database does not exist. */
+  get lifetime(): Lifetime | undefined {
+    const replica = this.#machine.replicas.get(this.#name);
+    return replica?.replicated === true ? replica.lifetime : undefined;
   }
 
   /** Captures the database's current state. Call this before running a query. */

@@ -131,11 +131,17 @@ async function restoreAll(
         : `the earliest time with any data is ${new Date(earliestMs).toISOString()}`;
     say(terminal, `warning: the cluster had no databases at that time; ${hint}`);
   }
-  const { problems, revoked } = restored.revocations;
+  const { problems, reused, revoked } = restored.revocations;
   if (revoked.length > 0) {
     say(
       terminal,
       `revoked the tokens for the names that were created after that point: ${revoked.join(', ')}`,
+    );
+  }
+  if (reused.length > 0) {
+    say(
+      terminal,
+      `warning: these names seem to have passed to new databases after that point, and now hold the earlier ones again: ${reused.join(', ')}; if a name had a new owner, drop or rename its database before you issue that owner a token`,
     );
   }
   for (const problem of problems) {

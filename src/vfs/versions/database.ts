@@ -518,8 +518,9 @@ export class Database implements PagedDatabase {
    */
   #retire(thing: number, death: number): void {
     const { memory, nodes } = this.store;
-    if (!this.#owns(thing) || this.#pinned.keep(thing, { birth: this.#birthOf(thing), death }))
-      return;
+    if (!this.#owns(thing)) return;
+    const birth = this.#birthOf(thing);
+    if (this.#pinned.keep(thing, { birth, death })) return;
     if (thing < 0) nodes.free(-thing);
     else {
       memory.free(thing);

@@ -1,6 +1,7 @@
 import { DqliteError, errorTable } from '../../../base/errors.ts';
 import type { Lifetime } from '../../../base/lifetime.ts';
 import { LiveMemoryFull } from '../../../changes/live/live-memory.ts';
+import { DatabaseDropped } from '../../../changes/live/live-query.ts';
 import type {
   Subscription,
   SubscriptionKind,
@@ -14,7 +15,6 @@ import {
 } from '../../../gateway/ports/access.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { certificateEndEvent } from '../../../security/tls/certificate-end.ts';
-import { shown } from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';
 import { memoryUsedUp } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
@@ -99,8 +99,6 @@ export async function subscribe(
     await produce(stream);
     stream.end(undefined);
   } catch (error) {
-    // A query of a dropped database fails for lack of its tables, which hides the cause.
-    stream.checkLifetime();
     if (!stream.signal.aborted) stream.end(subscriptionFailureOf(error));
   } finally {
     clearInterval(timer);
@@ -126,10 +124,8 @@ class HttpSubscription implements Stream, Subscription {
   readonly #ending = new AbortController();
   /** The database name, in the encoding that `Rights` uses. */
   readonly #name: string;
-  /** Undefined until the database exists. */
+  /** The first database that had the name during this subscription. */
   #lifetime: Lifetime | undefined;
-  #hasOutlivedOne = false;
-  #hasSent = false;
 
   constructor(exchange: Exchange, subscriptions: Subscriptions, subject: Subject) {
     this.kind = subject.kind;
@@ -145,7 +141,7 @@ class HttpSubscription implements Stream, Subscription {
   }
 
   get isOutdated(): boolean {
-    return this.#hasOutlivedOne || this.#lifetime?.endedBy !== undefined;
+    return this.#lifetime?.endedBy !== undefined;
   }
 
   get waitsForClient(): boolean {
@@ -158,7 +154,7 @@ class HttpSubscription implements Stream, Subscription {
    */
   open(): void {
     this.#checkRights();
-    this.checkLifetime();
+    this.#noteLifetime();
     this.signal.throwIfAborted();
     const refusal = this.#subscriptions.add(this);
     if (refusal === 'stopping') throw stopping();
@@ -187,10 +183,9 @@ class HttpSubscription implements Stream, Subscription {
 
   #beforeSending(lines: number): void {
     this.#checkRights();
-    this.checkLifetime();
+    this.#noteLifetime();
     this.#endIfHead();
     this.signal.throwIfAborted();
-    this.#hasSent = true;
     this.#subscriptions.counts[this.kind].lines += lines;
   }
 
@@ -211,7 +206,7 @@ class HttpSubscription implements Stream, Subscription {
    */
   check(): void {
     this.#checkRights();
-    this.checkLifetime();
+    this.#noteLifetime();
     const { clock, limits } = this.#subscriptions.shared;
     const stalledMs = clock.now() - (this.#writer.stalledSince ?? Number.POSITIVE_INFINITY);
     if (limits.maxStalledQueryMs > 0 && stalledMs > limits.maxStalledQueryMs) this.end(undefined);
@@ -229,16 +224,8 @@ class HttpSubscription implements Stream, Subscription {
     this.#ending.abort(error);
   }
 
-  /**
-   * Ends a live query with its database. A feed reports the drop itself, and a followed file follows
-   * the name. Before the first line, this server may still be catching up with an earlier drop.
-   */
-  checkLifetime(): void {
-    const endedBy = this.#lifetime?.endedBy;
-    if (this.#lifetime !== undefined && endedBy === undefined) return;
-    if (endedBy === 'drop' && this.kind === 'live' && this.#hasSent)
-      this.end(new HttpError(404, 'NOT_FOUND', `the database ${shown(this.database)} was dropped`));
-    this.#hasOutlivedOne ||= endedBy !== undefined;
+  #noteLifetime(): void {
+    if (this.#lifetime !== undefined) return;
     const replica = this.#subscriptions.shared.machine.replicas.get(this.#name);
     this.#lifetime = replica?.replicated === true ? replica.lifetime : undefined;
   }
@@ -262,6 +249,7 @@ class HttpSubscription implements Stream, Subscription {
 
 /** Reports every kind of memory exhaustion as BUSY, which subscribers retry. */
 function subscriptionFailureOf(error: unknown): HttpError {
+  if (error instanceof DatabaseDropped) return new HttpError(404, 'NOT_FOUND', error.message);
   const lacksMemory =
     error instanceof LiveMemoryFull ||
     (error instanceof DqliteError && memoryMessages.includes(error.message));
