@@ -230,6 +230,35 @@ for (const setting of ['auto', 'on', 'off']) {
   });
 }
 
+t.test('a file that drops a table cannot hand child rows to other parents unnoticed', async (t) => {
+  const schema = family.replace('ON DELETE CASCADE', 'ON DELETE CASCADE ON UPDATE CASCADE');
+  await migrate('reuse', { '1.sql': `${schema} CREATE TABLE other (x)` });
+  const owners = () =>
+    values('reuse', 'SELECT name FROM posts JOIN users ON id = user ORDER BY posts.rowid');
+  const reseed =
+    "DROP TABLE other;\nDELETE FROM users; INSERT INTO users (name) VALUES ('x'), ('y');";
+  const renumber = `CREATE TEMP TABLE ids AS SELECT id old, 3 - id new FROM users;
+    UPDATE users SET id = -id; UPDATE users SET id = (SELECT new FROM ids WHERE old = -id);`;
+  for (const [sql, error] of [
+    [reseed, /rows of posts would refer to other rows of users.* line 1 .*ON DELETE .* line 2/],
+    [`${renumber} DROP TABLE ids`, /rows of posts .*ON UPDATE/],
+  ]) {
+    for (const flags of [['--rehearse'], []]) {
+      const { code, err, out } = await migrate('reuse', { '2.sql': sql }, ...flags);
+      t.match([code, out + err], [1, error]);
+    }
+    t.strictSame(await owners(), ['a', 'b']);
+  }
+  t.match(await migrate('reuse', { '2.sql': renumber }), { code: 0 }, 'the remedy works');
+  t.strictSame(await owners(), ['a', 'b']);
+  const harmless = `UPDATE users SET name = upper(name); INSERT INTO users VALUES (7, 'c');
+    DELETE FROM users WHERE id = 7; ${rebuild}`;
+  t.match(await migrate('reuse', { '3.sql': harmless }), { code: 0 });
+  t.strictSame(await owners(), ['A', 'B']);
+  t.match(await migrate('reuse', { '4.sql': `${reseed} PRAGMA foreign_keys=OFF` }), { code: 0 });
+  t.strictSame(await owners(), ['y', 'x']);
+});
+
 t.test('a file that would lose or orphan child rows unnoticed fails', async (t) => {
   const mistakes: [string, RegExp][] = [
     [

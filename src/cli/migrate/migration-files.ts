@@ -20,7 +20,7 @@ export interface Migration {
   readonly setup: readonly Statement[];
   readonly statements: readonly Statement[];
   /**
-   * The first statement that turns foreign keys off for the whole file. Any DROP TABLE does, because
+   * The pragma that turns foreign keys off for the whole file, or else its first DROP TABLE, because
    * nothing in one file shows whether a later one brings the table back.
    */
   readonly keysOffBy:
@@ -115,7 +115,7 @@ function parse({ hash, name, text, tool }: MigrationFile): Migration {
     } else if (pragma?.name === 'foreign_key_check') checksKeys = true;
     else if (pragma?.name === 'foreign_keys' && pragma.argument !== undefined) {
       if (isOn(pragma.argument)) turnsKeysOn = true;
-      else keysOffBy ??= { statement: 'PRAGMA', line };
+      else if (keysOffBy?.statement !== 'PRAGMA') keysOffBy = { statement: 'PRAGMA', line };
     } else if (traits?.setBefore !== undefined || traits?.ignored) setup.push(item);
     else statements.push(item);
   }

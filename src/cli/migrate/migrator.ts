@@ -15,6 +15,7 @@ import type { MigrationFolder } from './migration-folder.ts';
 import { type Plan, planOf } from './migration-plan.ts';
 import { checkOrphans, countOrphans } from './orphans.ts';
 import { schemaEditsOf } from './schema-edits.ts';
+import { SkippedActions } from './skipped-actions.ts';
 import {
   listObjects,
   type SchemaChange,
@@ -31,6 +32,12 @@ export interface MigratorOptions {
   readonly timeoutMs: number;
   /** Whether a database that does not exist is created. */
   readonly creates: boolean;
+}
+
+/** The checks that stand in for foreign keys while those are off. */
+interface KeyChecks {
+  orphans(): Promise<void>;
+  readonly skipped: SkippedActions | undefined;
 }
 
 const createRecord = `CREATE TABLE IF NOT EXISTS dqlited_migrations (
@@ -208,8 +215,8 @@ export class Migrator {
     return planOf({ hashes, hasTables: Number(tables) > 0 }, folder, baseline);
   }
 
-  /** Prepares the session for a file. Returns the check for new orphans, if the file needs one. */
-  async #setUp(file: Migration): Promise<(() => Promise<void>) | undefined> {
+  /** Prepares the session for a file. Returns the checks of its foreign keys, if it needs any. */
+  async #setUp(file: Migration): Promise<KeyChecks | undefined> {
     await this.#run(file.setup);
     const { keysOffBy } = file;
     if (keysOffBy !== undefined) await this.#query('PRAGMA foreign_keys=off');
@@ -225,18 +232,22 @@ export class Migrator {
       ...(file.checksKeys ? ['remove PRAGMA foreign_key_check'] : []),
     ];
     const wayOut = `${remedies.join(' and ')} to allow this`;
-    return (
-      before &&
-      (async () => checkOrphans(before, await this.#query(countOrphans), keysOffBy, wayOut))
-    );
+    if (before === undefined) return undefined;
+    const isUnasked = keysOffBy?.statement === 'DROP TABLE' && !allowsOrphans;
+    return {
+      orphans: async () => checkOrphans(before, await this.#query(countOrphans), keysOffBy, wayOut),
+      skipped: isUnasked ? new SkippedActions(file, (sql) => this.#query(sql)) : undefined,
+    };
   }
 
-  async #apply(file: Migration, check: (() => Promise<void>) | undefined): Promise<void> {
+  async #apply(file: Migration, check: KeyChecks | undefined): Promise<void> {
     // Only DROP and ALTER remove objects, but any later file may bring them back.
     const isWatched = [...this.#ran.values()].some(Boolean) || schemaEditsOf(file).length > 0;
     const before = isWatched ? await this.#query(listObjects) : undefined;
-    await this.#run(file.statements);
-    await check?.();
+    const run = (statements: readonly Statement[]): Promise<void> => this.#run(statements);
+    await (check?.skipped?.run(run) ?? run(file.statements));
+    await check?.orphans();
+    await check?.skipped?.check();
     this.#ran.set(file, before && { file, before, after: await this.#query(listObjects) });
     await this.#commit([file]);
   }
