@@ -30,7 +30,7 @@ export class DropGuard {
   readonly #lifetimes: Lifetimes;
   readonly #later = new LaterCommits((index) => this.#follow(index));
   #hasSeenDatabase = false;
-  /** What ends the archived lifetime, or hides its end. */
+  /** The drop that ends the archived lifetime, or the gap that may hide one. */
   #found: Boundary | BlindSpot | undefined;
 
   constructor(state: GuardedState) {

@@ -35,7 +35,7 @@ const leavesPerChange = 16;
 
 /** The free pages of one version of a database. It never changes. */
 export class Freelist {
-  /** It also stands for a corrupt freelist, which may list pages that are in use. */
+  /** A corrupt freelist is treated as empty too, because it may list pages that are in use. */
   static readonly empty: Freelist = new Freelist(undefined, []);
   readonly #chain: Chain | undefined;
   readonly #chunks: Chunks;

@@ -38,7 +38,7 @@ interface RestoreSource {
 export interface LaterRevocations {
   /** The names that were created after the restored point, in order. */
   readonly revoked: readonly string[];
-  /** Those of them under which the restore has brought back an earlier database. */
+  /** The revoked names under which the restore has brought back an earlier database. */
   readonly reused: readonly string[];
   /** Why revocations or names may be missing. */
   readonly problems: readonly string[];

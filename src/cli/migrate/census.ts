@@ -118,7 +118,7 @@ function historyOf(
   return { names, columnRenames };
 }
 
-/** What was renamed aside and dropped lives on in the replacement that has its earlier name. */
+/** If an object was renamed and then dropped, the replacement under its earlier name counts as it. */
 function latestOf<T>(names: readonly string[], existing: ReadonlyMap<string, T>): T | undefined {
   return names.map((name) => existing.get(name)).findLast((one) => one !== undefined);
 }

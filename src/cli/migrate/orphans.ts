@@ -9,7 +9,7 @@ export const countOrphans = `SELECT "table", parent,
 /** The result of `countOrphans`. */
 export type Orphans = readonly (readonly string[])[];
 
-/** One file does not show whether its table was meant to come back. */
+/** Covers both cases, because a file does not show whether its table was meant to come back. */
 const goneTableAdvice =
   'To rebuild a table, drop the original and rename its replacement in one file, and in that order, since references follow a renamed table. To remove one, first remove the tables or columns that refer to it';
 

@@ -44,7 +44,7 @@ export class World {
     return this.must({ path: `/${name}`, body }, node);
   }
 
-  /** Records a finding and goes on, so that one run shows every kind of leak. */
+  /** Records a finding and continues, so that one run shows every kind of leak. */
   find(kind: string, place: string, detail: string): void {
     this.findings[kind] ??= {};
     this.findings[kind][place] ??= `after step ${this.steps.length}: ${detail}`;
