@@ -232,7 +232,9 @@ for (const setting of ['auto', 'on', 'off']) {
 
 t.test('a file that drops a table cannot hand child rows to other parents unnoticed', async (t) => {
   const schema = family.replace('ON DELETE CASCADE', 'ON DELETE CASCADE ON UPDATE CASCADE');
-  await migrate('reuse', { '1.sql': `${schema} CREATE TABLE other (x)` });
+  await migrate('reuse', {
+    '1.sql': `${schema} CREATE UNIQUE INDEX names ON users (name); CREATE TABLE other (x)`,
+  });
   const owners = () =>
     values('reuse', 'SELECT name FROM posts JOIN users ON id = user ORDER BY posts.rowid');
   const reseed =
@@ -240,8 +242,12 @@ t.test('a file that drops a table cannot hand child rows to other parents unnoti
   const renumber = `CREATE TEMP TABLE ids AS SELECT id old, 3 - id new FROM users;
     UPDATE users SET id = -id; UPDATE users SET id = (SELECT new FROM ids WHERE old = -id);`;
   for (const [sql, error] of [
-    [reseed, /rows of posts would refer to other rows of users.* line 1 .*ON DELETE .* line 2/],
-    [`${renumber} DROP TABLE ids`, /rows of posts .*ON UPDATE/],
+    [reseed, /line 2 .* rows of users to which rows of posts refer, but the DROP TABLE in line 1/],
+    [
+      "DROP TABLE other; REPLACE INTO main.users VALUES (9, 'a'); INSERT INTO users VALUES (1, 'x')",
+      /rows of posts refer/,
+    ],
+    [`${renumber} CREATE INDEX i ON posts (user); DROP TABLE ids`, /line 2 .* rows of posts refer/],
   ]) {
     for (const flags of [['--rehearse'], []]) {
       const { code, err, out } = await migrate('reuse', { '2.sql': sql }, ...flags);
@@ -252,7 +258,8 @@ t.test('a file that drops a table cannot hand child rows to other parents unnoti
   t.match(await migrate('reuse', { '2.sql': renumber }), { code: 0 }, 'the remedy works');
   t.strictSame(await owners(), ['a', 'b']);
   const harmless = `UPDATE users SET name = upper(name); INSERT INTO users VALUES (7, 'c');
-    DELETE FROM users WHERE id = 7; ${rebuild}`;
+    SAVEPOINT s; DELETE FROM users WHERE id = 7; ROLLBACK TO s; INSERT INTO posts VALUES (7);
+    DELETE FROM posts WHERE user = 7; DELETE FROM users WHERE id = 7; ${rebuild}`;
   t.match(await migrate('reuse', { '3.sql': harmless }), { code: 0 });
   t.strictSame(await owners(), ['A', 'B']);
   t.match(await migrate('reuse', { '4.sql': `${reseed} PRAGMA foreign_keys=OFF` }), { code: 0 });

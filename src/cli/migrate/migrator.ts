@@ -13,7 +13,7 @@ import { readSize } from './census.ts';
 import type { Migration } from './migration-files.ts';
 import type { MigrationFolder } from './migration-folder.ts';
 import { type Plan, planOf } from './migration-plan.ts';
-import { checkOrphans, countOrphans } from './orphans.ts';
+import { checkOrphans, countOrphans, ignoreMismatch } from './orphans.ts';
 import { schemaEditsOf } from './schema-edits.ts';
 import { SkippedActions } from './skipped-actions.ts';
 import {
@@ -247,7 +247,7 @@ export class Migrator {
     const run = (statements: readonly Statement[]): Promise<void> => this.#run(statements);
     await (check?.skipped?.run(run) ?? run(file.statements));
     await check?.orphans();
-    await check?.skipped?.check();
+    check?.skipped?.check();
     this.#ran.set(file, before && { file, before, after: await this.#query(listObjects) });
     await this.#commit([file]);
   }
@@ -306,8 +306,4 @@ function canBeBatched({ effects, sql }: Statement): boolean {
 
 function ignoreRefusal(error: unknown): undefined {
   if (!(error instanceof SqlError)) throw error;
-}
-
-function ignoreMismatch(error: unknown): undefined {
-  if (!(error instanceof SqlError && error.message.includes('foreign key mismatch'))) throw error;
 }

@@ -1,4 +1,5 @@
 import { Failure } from '../../base/errors.ts';
+import { SqlError } from '../../wire/client-error.ts';
 import type { Migration } from './migration-files.ts';
 
 /** Counts the rows whose parent is missing: child table, parent table, whether that exists, rows. */
@@ -41,6 +42,11 @@ export function checkOrphans(
     `Otherwise, ${wayOut}`,
   ];
   throw new Failure(sentences.filter(Boolean).join('. '));
+}
+
+/** Swallows the error for a foreign key that SQLite cannot check. */
+export function ignoreMismatch(error: unknown): undefined {
+  if (!(error instanceof SqlError && error.message.includes('foreign key mismatch'))) throw error;
 }
 
 function total(orphans: Orphans): number {

@@ -1,96 +1,74 @@
-// A DROP TABLE turns foreign keys off for its whole file, so the file's DELETE and UPDATE statements
-// run no actions. That normally leaves orphans, and the file fails. But if the file gives the old keys
-// to other rows, the children silently change parents.
+// A DROP TABLE turns foreign keys off for its whole file, so no ON DELETE or ON UPDATE action runs.
+// That normally leaves orphans, and the file fails. But if a later statement gives the old keys to
+// other rows, the children change parents unnoticed, so the orphans are counted before it can.
 
 import { Failure } from '../../base/errors.ts';
-import { firstKeyword } from '../../base/sql-kinds.ts';
 import { SqlLexer } from '../../base/sql-lexer.ts';
-import { foldedName, quotedName, quotedText } from '../../base/sql-names.ts';
+import { foldedName, quotedText } from '../../base/sql-names.ts';
 import type { Statement } from '../sql/script-reader.ts';
 import type { Migration } from './migration-files.ts';
+import { ignoreMismatch } from './orphans.ts';
 
-type Query = (sql: string) => Promise<string[][]>;
-
-/** Lists each foreign key that has an action: child, parent, event, and pairs of columns as JSON. */
-const listActions = `SELECT child.name, parent.name, event.value, json_group_array(json_array(fk."from",
-    coalesce(fk."to", (SELECT name FROM pragma_table_xinfo(parent.name, 'main') WHERE pk = fk.seq + 1), 'rowid')))
-  FROM main.sqlite_master child, pragma_foreign_key_list(child.name, 'main') fk,
-    main.sqlite_master parent, json_each('["DELETE","UPDATE"]') event
-  WHERE child.type = 'table' AND parent.type = 'table' AND parent.name = fk."table" COLLATE NOCASE
-    AND iif(event.value = 'DELETE', fk.on_delete, fk.on_update) NOT IN ('NO ACTION', 'RESTRICT')
-  GROUP BY child.name, fk.id, event.value`;
-
-const createLog = 'CREATE TEMP TABLE dqlited_skipped (line, event, child, parent)';
-
-/** Finds the actions that a file skips for child tables which it does not take care of itself. */
+/** Finds a statement that takes away the parent of rows whose foreign key has an action. */
 export class SkippedActions {
   readonly #file: Migration;
-  readonly #query: Query;
-  #names: ReadonlySet<string> | undefined;
-  #hasLog = false;
+  readonly #query: (sql: string) => Promise<string[][]>;
+  #problem: string | undefined;
 
-  constructor(file: Migration, query: Query) {
+  constructor(file: Migration, query: (sql: string) => Promise<string[][]>) {
     this.#file = file;
     this.#query = query;
   }
 
-  /** Runs the file's statements. Triggers would obstruct a schema change, so only the others have them. */
+  /** Runs the file's statements with `runAll`. */
   async run(runAll: (statements: readonly Statement[]) => Promise<void>): Promise<void> {
     const { statements } = this.#file;
-    for (let start = 0, end = 0; start < statements.length; start = end) {
-      const isWatched = mayRemoveKeys(statements[start]);
-      while (end < statements.length && mayRemoveKeys(statements[end]) === isWatched) end++;
-      const triggers = isWatched ? await this.#createTriggers(statements[start]?.line) : [];
-      await runAll(statements.slice(start, end));
-      for (const name of triggers) await this.#query(`DROP TRIGGER temp.${name}`);
+    let next = 0;
+    for (const [at, statement] of statements.entries()) {
+      const tables = tablesLosingRows(statement);
+      if (tables.length === 0) continue;
+      const count = (): Promise<string[][] | undefined> =>
+        this.#query(countOrphansOf(tables)).catch(ignoreMismatch);
+      await runAll(statements.slice(next, at));
+      const before = await count();
+      await runAll([statement]);
+      next = at + 1;
+      const [child, parent] =
+        (await count())?.find((row, key) => Number(row[2]) > Number(before?.[key]?.[2])) ?? [];
+      if (child !== undefined)
+        this.#problem ??= `line ${statement.line} deletes or renumbers rows of ${parent} to which rows of ${child} refer`;
     }
+    await runAll(statements.slice(next));
   }
 
   /** @throws Failure if an action was skipped */
-  async check(): Promise<void> {
-    const [skipped] = this.#hasLog ? await this.#query('SELECT * FROM temp.dqlited_skipped') : [];
-    if (skipped === undefined) return;
-    const [line, event, child, parent] = skipped;
+  check(): void {
+    if (this.#problem === undefined) return;
     throw new Failure(
-      `rows of ${child} would refer to other rows of ${parent} than before: the DROP TABLE in line ${this.#file.keysOffBy?.line} turns foreign keys off for the whole file, so their ON ${event} action does not run from line ${line} on. Move the DROP to a file of its own, or leave it out if its table is temporary. If ${child} is meant to stay as it is, add PRAGMA foreign_keys=OFF`,
+      `${this.#problem}, but the DROP TABLE in line ${this.#file.keysOffBy?.line} keeps their ON DELETE or ON UPDATE action from running. To have it run, move the DROP to a file of its own, or leave it out if its table is temporary. If the file is right without the action, add PRAGMA foreign_keys=OFF`,
     );
   }
-
-  async #createTriggers(line = 0): Promise<string[]> {
-    const triggers: string[] = [];
-    for (const [child = '', parent = '', event = '', json = ''] of await this.#query(listActions)) {
-      const columns: [from: string, to: string][] = JSON.parse(json);
-      const needed = event === 'DELETE' ? [child] : [child, ...columns.map(([from]) => from)];
-      if (needed.every((name) => this.#mentions(name))) continue;
-      const pairs = columns.map((pair) => pair.map(quotedName));
-      const refers = pairs.map(([from, to]) => `old.${to} = c.${from}`).join(' AND ');
-      const changes = pairs.map(([, to]) => `old.${to} IS NOT new.${to}`).join(' OR ');
-      const name = `dqlited_skips_${triggers.length}`;
-      if (!this.#hasLog) await this.#query(createLog);
-      this.#hasLog = true;
-      await this.#query(`CREATE TEMP TRIGGER ${name} AFTER ${event} ON main.${quotedName(parent)}
-        WHEN (${event === 'DELETE' || changes}) AND NOT EXISTS (SELECT 1 FROM dqlited_skipped)
-          AND EXISTS (SELECT 1 FROM main.${quotedName(child)} c WHERE ${refers})
-        BEGIN INSERT INTO dqlited_skipped VALUES (${line}, ${[event, child, parent].map(quotedText)}); END`);
-      triggers.push(name);
-    }
-    return triggers;
-  }
-
-  #mentions(name: string): boolean {
-    this.#names ??= new Set(this.#file.statements.flatMap(namesIn));
-    return this.#names.has(foldedName(name));
-  }
 }
 
-function mayRemoveKeys(statement: Statement | undefined): boolean {
-  return /^(DELETE|UPDATE|WITH)$/.test(firstKeyword(statement?.sql ?? ''));
+/** Lists child, parent and number of orphans for each foreign key to these tables that has an action. */
+function countOrphansOf(parents: readonly string[]): string {
+  return `SELECT child.name, fk."table",
+      (SELECT count(*) FROM pragma_foreign_key_check(child.name) WHERE fkid = fk.id)
+    FROM main.sqlite_master child, pragma_foreign_key_list(child.name, 'main') fk
+    WHERE child.type = 'table' AND fk.seq = 0 AND fk."table" COLLATE NOCASE IN (${parents.map(quotedText)})
+      AND NOT (fk.on_delete IN ('NO ACTION', 'RESTRICT') AND fk.on_update IN ('NO ACTION', 'RESTRICT'))
+    ORDER BY child.name, fk.id`;
 }
 
-function namesIn({ sql }: Statement): string[] {
-  const names: string[] = [];
+/** Returns the target of a DELETE, UPDATE or REPLACE, and possibly some words that name no table. */
+function tablesLosingRows({ sql }: Statement): string[] {
+  const words: string[] = [];
   for (const lexer = new SqlLexer(Buffer.from(sql).toString()); lexer.next(); ) {
-    if (lexer.kind === 'word' || lexer.kind === 'name') names.push(foldedName(lexer.unquoted()));
+    if (lexer.kind === 'word' || lexer.kind === 'name') words.push(foldedName(lexer.unquoted()));
   }
-  return names;
+  if (!['delete', 'update', 'replace', 'insert', 'with'].includes(words[0] ?? '')) return [];
+  // The longest form is `UPDATE OR IGNORE main.t`.
+  return words.flatMap((word, at) =>
+    ['delete', 'update', 'replace'].includes(word) ? words.slice(at + 1, at + 5) : [],
+  );
 }
