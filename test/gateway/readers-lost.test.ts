@@ -96,9 +96,7 @@ t.test('a slow read on a read connection is reported with its text and rows', as
   hurry(seen.harness, 60);
   one.send(request.query(0, []));
   t.equal((await one.rows()).split(' ').length, 5000);
-  t.match(seen.harness.slowStatements, [
-    { request: 'query', rows: 5000, sql: /SELECT i FROM n$/ },
-  ]);
+  t.match(seen.harness.slowStatements, [{ request: 'query', rows: 5000, sql: /SELECT i FROM n$/ }]);
   t.match(seen.ran, [/reader 1/]);
 });
 

@@ -202,11 +202,7 @@ function rowsOf({ kind }: SqlRequest, open: OpenDatabase | undefined): number | 
   return reads ? open.tally.rowsSent : Number(open.connection.changes());
 }
 
-function textOf(
-  request: SqlRequest,
-  open: OpenDatabase,
-  maxBytes: number,
-): string | undefined {
+function textOf(request: SqlRequest, open: OpenDatabase, maxBytes: number): string | undefined {
   const sql =
     'sql' in request ? request.sql : open.statements.prepared.find(request.statement)?.sql;
   return sql && shortened(sql, maxBytes);

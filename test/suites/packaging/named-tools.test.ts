@@ -48,7 +48,7 @@ t.test("the installation leaves Docker's containerd alone", onLinux, async (t) =
 
 t.test('the workflows provide each program that a test starts', async (t) => {
   const essential =
-    /^(bash|cat|env|flock|head|mkdir|mkfifo|u?mount|nsenter|prlimit|script|setpriv|sh|sleep|tar|unshare)$/;
+    /^(bash|cat|env|flock|grep|head|mkdir|mkfifo|u?mount|nsenter|prlimit|script|setpriv|sh|sleep|tar|unshare)$/;
   const action = read('.github/actions/run/action.yml');
   const steps = {
     cargo: 'rustup toolchain install',
