@@ -22,7 +22,7 @@ import { sqlThreadLimits } from '../src/sql/engines/limits.ts';
 import { runOwn } from '../src/sql/own-sql.ts';
 import { scratchDatabase } from '../src/sql/schema-queries.ts';
 import { definitionsOf } from '../src/sql-extensions/user/definitions.ts';
-import { type EngineName, loadEngine, withForeignCode } from '../src/sql-threads/engine-loader.ts';
+import { type EngineName, loadEngine, withForeignCode } from '../src/sql-loader/engine-loader.ts';
 import { nodePackages, shippedNode, type Tool } from '../test/suites/interop/tools.ts';
 import { directoryUntilExit } from '../test/support/daemon.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';

@@ -10,14 +10,14 @@
 
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { anybody } from '../src/gateway/access/access.ts';
 import { Gateway } from '../src/gateway/gateway.ts';
-import { anybody } from '../src/gateway/ports/access.ts';
 import { defaultSessionLimits } from '../src/gateway/ports/limits.ts';
 import type { RequestLoop } from '../src/gateway/request-loop.ts';
 import { SqlStateMachine } from '../src/replica/state-machine.ts';
+import { PageServer } from '../src/run/server/page-server.ts';
 import { nodeClock } from '../src/runtime/process/node-clock.ts';
-import { loadEngine } from '../src/sql-threads/engine-loader.ts';
-import { PageServer } from '../src/sqlite-bridge/server/page-server.ts';
+import { loadEngine } from '../src/sql-loader/engine-loader.ts';
 import { ServerStatistics } from '../src/statistics/server-statistics.ts';
 import { PageStore } from '../src/vfs/page-store.ts';
 import { FakeConsensus, selfId } from '../test/support/fake-consensus.ts';

@@ -123,7 +123,7 @@ function copySqlite(root, out) {
 
 /** Copies the startup hooks of `dqlited run`, which other programs load as they are. */
 function copyHooks(root, out) {
-  const hooks = join(root, 'src/sqlite-bridge/hooks');
+  const hooks = join(root, 'src/run/hooks');
   if (existsSync(hooks)) cpSync(hooks, join(out, 'hooks'), { recursive: true });
 }
 

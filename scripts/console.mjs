@@ -87,7 +87,7 @@ function stateOf(root) {
   );
   const others = [
     'src/protocol/database-settings.ts',
-    'src/observe/explain/explanation.ts',
+    'src/statistics/explain/explanation.ts',
     'src/observe/load-rates.ts',
     'package-lock.json',
     'scripts/console.mjs',

@@ -60,7 +60,7 @@ const sharedDirectories = [
   'test/storage/',
   'test/sql/',
   'test/sql-extensions/',
-  'test/sqlite-bridge/server/',
+  'test/run/server/',
   'test/statistics/',
   'test/replica/',
   'test/raft/',

@@ -23,25 +23,28 @@ const imports = {
   'changes/diff': 'protocol',
   sql: 'protocol vfs',
   replica: 'protocol raft vfs/checkpoint vfs sql',
-  'gateway/ports': 'protocol raft',
-  'gateway/statements': 'sql gateway/ports',
-  'gateway/waiting': 'sql gateway/ports',
-  'gateway/reads': 'vfs sql replica gateway/ports gateway/statements gateway/waiting',
-  'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/waiting',
+  'gateway/access': 'protocol',
+  'gateway/ports': 'protocol raft gateway/access',
+  'gateway/statements': 'sql gateway/ports gateway/access',
+  'gateway/waiting': 'sql gateway/ports gateway/access',
+  'gateway/reads':
+    'vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting',
+  'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/access gateway/waiting',
   'gateway/execution':
-    'protocol vfs sql gateway/ports gateway/waiting gateway/statements gateway/reads gateway/writes',
+    'protocol vfs sql gateway/ports gateway/access gateway/waiting gateway/statements gateway/reads gateway/writes',
   'gateway/sessions':
-    'protocol vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution',
+    'protocol vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution',
   'gateway/requests':
-    'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/execution gateway/sessions',
-  gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
+    'protocol raft vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/reads gateway/execution gateway/sessions',
+  gateway:
+    'protocol sql replica gateway/ports gateway/access gateway/waiting gateway/sessions gateway/requests',
   'sql-extensions': 'vfs sql',
   'undo/recording': 'protocol vfs sql',
   'statistics/normalize': 'sql',
   statistics:
     'protocol sql replica gateway/statements gateway/waiting gateway/sessions runtime/slices statistics/normalize wire wire/queries',
-  'sqlite-bridge/server':
-    'protocol vfs sql replica gateway/ports gateway/waiting gateway/reads gateway/writes gateway/sessions gateway/requests observe',
+  'run/server':
+    'protocol vfs sql replica gateway/ports gateway/access gateway/waiting gateway/reads gateway/writes gateway/sessions gateway/requests observe',
   client: 'protocol wire',
   admin: 'formats protocol vfs runtime/native client wire wire/queries',
   'archive/store': '',
@@ -59,25 +62,26 @@ const imports = {
   'security/tls': 'runtime/native security/certificates settings runtime/process wire',
   'cluster/peers':
     'protocol raft runtime/native cluster/catch-up runtime/sockets security/tls wire wire/queries',
-  'cluster/consensus': 'protocol raft vfs/checkpoint replica storage gateway/ports cluster/peers',
+  'cluster/consensus':
+    'protocol raft vfs/checkpoint replica storage gateway/ports gateway/access cluster/peers',
   observe:
-    'protocol raft storage gateway/ports security/certificates settings runtime/process security/tls cluster/peers cluster/consensus',
+    'protocol raft storage gateway/ports gateway/access security/certificates settings runtime/process security/tls cluster/peers cluster/consensus',
   'changes/feed': 'protocol storage vfs replica changes/diff formats runtime/slices observe wire',
   'admin/offline':
-    'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore gateway/ports runtime/native runtime/process cluster/consensus',
-  'sql-threads':
+    'changes/diff changes/feed protocol raft vfs/checkpoint storage vfs replica archive/format archive/restore gateway/ports gateway/access runtime/native runtime/process cluster/consensus',
+  'sql-loader':
     'runtime/native storage vfs sql sql-extensions statistics/normalize undo/recording runtime/process',
-  'frontends/relay': 'protocol gateway/ports gateway/sessions runtime/sockets wire',
+  'frontends/relay': 'protocol gateway/ports gateway/access gateway/sessions runtime/sockets wire',
   'frontends/dqlite':
-    'frontends/relay protocol runtime/native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
+    'frontends/relay protocol runtime/native gateway/ports gateway/access gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
-    'protocol runtime/native gateway/ports runtime/process observe frontends/dqlite',
-  'observe/explain': 'protocol runtime/native sql sql-threads',
-  'sqlite-file': 'observe/explain protocol sql sql-extensions admin formats sql-threads wire',
-  'sqlite-bridge': 'protocol runtime/native admin wire wire/queries',
+    'protocol runtime/native gateway/ports gateway/access runtime/process observe frontends/dqlite',
+  'statistics/explain': 'protocol runtime/native sql sql-loader',
+  'sqlite-file': 'statistics/explain protocol sql sql-extensions admin formats sql-loader wire',
+  run: 'protocol runtime/native admin wire wire/queries',
   undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process wire wire/queries',
   follow: 'protocol vfs client wire admin/offline runtime/native runtime/process',
-  cli: 'follow undo sql changes/diff changes/feed observe/explain sqlite-bridge sqlite-file protocol runtime/native client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
+  cli: 'follow undo sql changes/diff changes/feed statistics/explain run sqlite-file protocol runtime/native client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
   'cluster/forming': 'runtime/native protocol storage settings runtime/process wire wire/queries',
   'cluster/scrub':
     'protocol runtime/rpc runtime/process runtime/native storage vfs replica observe wire wire/queries',
@@ -85,23 +89,24 @@ const imports = {
     'protocol raft vfs/checkpoint runtime/rpc replica runtime/native storage runtime/sockets runtime/process cluster/peers cluster/consensus observe cluster/scrub',
   'cluster/members/identity': 'protocol raft storage settings runtime/process cluster/forming',
   'cluster/members/view':
-    'protocol raft storage replica gateway/ports settings runtime/process cluster/consensus cluster/raft-thread wire wire/queries',
+    'protocol raft storage replica gateway/ports gateway/access settings runtime/process cluster/consensus cluster/raft-thread wire wire/queries',
   'cluster/members/joining':
-    'protocol raft storage gateway/ports settings runtime/process cluster/raft-thread cluster/members/view wire wire/queries',
+    'protocol raft storage gateway/ports gateway/access settings runtime/process cluster/raft-thread cluster/members/view wire wire/queries',
   'cluster/members/integrity':
     'protocol raft storage replica settings runtime/process cluster/raft-thread cluster/members/identity wire wire/queries',
   'cluster/members/leading':
-    'protocol raft gateway/ports settings runtime/process cluster/consensus cluster/raft-thread cluster/members/integrity cluster/members/view wire wire/queries',
-  console: 'protocol observe/explain formats observe',
+    'protocol raft gateway/ports gateway/access settings runtime/process cluster/consensus cluster/raft-thread cluster/members/integrity cluster/members/view wire wire/queries',
+  console: 'protocol statistics/explain formats observe',
   embedded: 'runtime/native client wire',
-  'observe/metrics': 'gateway/ports runtime/process cluster/consensus observe',
+  'observe/metrics': 'gateway/ports gateway/access runtime/process cluster/consensus observe',
   'runtime/slices': 'formats',
-  'frontends/forwarding': 'protocol gateway/ports gateway formats runtime/slices wire',
+  'frontends/forwarding':
+    'protocol gateway/ports gateway/access gateway formats runtime/slices wire',
   'changes/pages': 'protocol vfs replica',
   'changes/live':
-    'protocol vfs replica gateway/ports gateway/sessions frontends/forwarding formats runtime/slices observe',
+    'protocol vfs replica gateway/ports gateway/access gateway/sessions frontends/forwarding formats runtime/slices observe',
   'frontends/http':
-    'observe/explain sqlite-file changes/diff changes/feed changes/pages sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/sessions gateway admin formats security/certificates settings observe frontends/dqlite security/access security/tls wire',
+    'statistics/explain sqlite-file changes/diff changes/feed changes/pages sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/access gateway/sessions gateway admin formats security/certificates settings observe frontends/dqlite security/access security/tls wire',
   kysely: '',
   'archive/thread':
     'protocol runtime/rpc runtime/native vfs replica archive/format archive/restore archive/lease archive/writer runtime/process observe cluster/raft-thread',
@@ -140,7 +145,7 @@ const pureDirectories = [
   'replica',
   'gateway',
   'sql-extensions',
-  'sqlite-bridge/server',
+  'run/server',
   'undo/recording',
 ];
 

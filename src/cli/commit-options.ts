@@ -60,7 +60,7 @@ export async function withCommits(
   use: (reader: CommitReader) => Promise<void>,
 ): Promise<void> {
   const { ArchivedCommits } = await import('../undo/archived-commits.ts');
-  const { loadEngine } = await import('../sql-threads/engine-loader.ts');
+  const { loadEngine } = await import('../sql-loader/engine-loader.ts');
   const loaded = (): Engine => (engine ??= loadEngine('sqlite-wasm')());
   const queries: SchemaQueries = {
     storedKeyOf: (table, sql) => {

@@ -2,7 +2,7 @@ import { DqliteError } from '../base/errors.ts';
 import { noTrace, type Trace } from '../base/trace.ts';
 import type { LeadershipListener } from '../replica/leadership.ts';
 import type { Engine } from '../sql/engine.ts';
-import type { Identity } from './ports/access.ts';
+import type { Identity } from './access/access.ts';
 import type { Output } from './ports/output.ts';
 import type { Interruption, RunningStatement, SessionStatus } from './ports/session-status.ts';
 import { RequestLoop } from './request-loop.ts';

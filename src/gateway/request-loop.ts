@@ -3,7 +3,7 @@ import { DqliteError, WireError } from '../base/errors.ts';
 import type { Frame } from '../protocol/framer.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { decodeRequest } from '../protocol/requests.ts';
-import { accessErrors, hasNoAccess } from './ports/access.ts';
+import { accessErrors, hasNoAccess } from './access/access.ts';
 import type { Output } from './ports/output.ts';
 import type { RunningStatement, SessionStatus } from './ports/session-status.ts';
 import { type Handlers, handle } from './requests/handlers.ts';

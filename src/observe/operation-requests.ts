@@ -1,7 +1,7 @@
 // Parses and authorizes the HTTP requests that take more code than fits in `operationTable`.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { type Identity, readerOf, sees } from '../gateway/ports/access.ts';
+import { type Identity, readerOf, sees } from '../gateway/access/access.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import {
   type StatementQuery,

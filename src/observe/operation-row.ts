@@ -1,5 +1,5 @@
 import { Failure } from '../base/errors.ts';
-import type { Identity } from '../gateway/ports/access.ts';
+import type { Identity } from '../gateway/access/access.ts';
 import type { Dated } from '../gateway/ports/session-status.ts';
 
 /** A row of `operationTable`. The HTTP front end's `Route` explains the first five fields. */

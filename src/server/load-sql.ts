@@ -2,9 +2,9 @@ import { UsageError } from '../base/errors.ts';
 import type { SharedSettings } from '../observe/shared-settings.ts';
 import type { ExtensionStatus } from '../observe/status.ts';
 import type { Config } from '../settings/config.ts';
-import { tryForeignCode } from '../sql-threads/create-sql-thread.ts';
-import { type CompiledEngine, compileEngine } from '../sql-threads/engine-loader.ts';
-import type { Trial } from '../sql-threads/sql-worker.ts';
+import { tryForeignCode } from '../sql-loader/create-sql-thread.ts';
+import { type CompiledEngine, compileEngine } from '../sql-loader/engine-loader.ts';
+import type { Trial } from '../sql-loader/sql-worker.ts';
 
 /** The code that an operator has chosen with `--engine` and `--extension`. */
 export interface LoadedSql {

@@ -24,6 +24,7 @@ import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { ownCapabilities } from '../protocol/capabilities.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
+import { leaseStatuses } from '../run/server/lease-status.ts';
 import { system } from '../runtime/native/system.ts';
 import { fallbacksInUse } from '../runtime/process/fallbacks.ts';
 import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
@@ -35,7 +36,6 @@ import type {
   InvitationRequest,
   Invitations,
 } from '../security/certificates/invitations.ts';
-import { leaseStatuses } from '../sqlite-bridge/server/lease-status.ts';
 import { ClusterStatements } from '../statistics/cluster-statements.ts';
 import type { ServerStatistics } from '../statistics/server-statistics.ts';
 import { readLosses } from '../storage/directory/losses.ts';

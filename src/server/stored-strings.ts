@@ -1,14 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Term } from '../base/ids.ts';
-import type { SchemaObject } from '../observe/explain/schema.ts';
+import { settingsDatabase } from '../protocol/database-settings.ts';
+import { textOfName } from '../protocol/kinds.ts';
+import type { SqlStateMachine } from '../replica/state-machine.ts';
+import type { SchemaObject } from '../statistics/explain/schema.ts';
 import {
   isResolvedOnUse,
   mayHaveQuotedStrings,
   singleQuoted,
-} from '../observe/explain/single-quoted.ts';
-import { settingsDatabase } from '../protocol/database-settings.ts';
-import { textOfName } from '../protocol/kinds.ts';
-import type { SqlStateMachine } from '../replica/state-machine.ts';
+} from '../statistics/explain/single-quoted.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { storedSchemaOf } from './stored-schema.ts';

@@ -2,7 +2,7 @@ import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
 import { DqliteError } from '../base/errors.ts';
 import { type Connection, type Statement, storageClass } from '../sql/engine.ts';
 import { scratchDatabase } from '../sql/schema-queries.ts';
-import { loadEngine } from '../sql-threads/engine-loader.ts';
+import { loadEngine } from '../sql-loader/engine-loader.ts';
 
 /** SQLITE_UTF8, SQLITE_DETERMINISTIC and SQLITE_INNOCUOUS */
 const flags = (1 | 0x800 | 0x20_0000) as never;

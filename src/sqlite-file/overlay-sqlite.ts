@@ -1,7 +1,7 @@
 import { openSync } from 'node:fs';
 import loadSqlite, { type Database, type Sqlite3Static } from '@sqlite.org/sqlite-wasm';
 import { UsageError } from '../base/errors.ts';
-import { compileEngine } from '../sql-threads/engine-loader.ts';
+import { compileEngine } from '../sql-loader/engine-loader.ts';
 import { OverlayFile } from './overlay-file.ts';
 
 const vfsName = 'overlay';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { pageHash, revisionIn, type Stamp, stamped } from '../../src/follow/stamp.ts';
-import { Application } from '../sqlite-bridge/application.ts';
+import { Application } from '../run/application.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import {

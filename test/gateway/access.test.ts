@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
-import { TokenIdentity } from '../../src/gateway/ports/grant.ts';
+import { TokenIdentity } from '../../src/gateway/access/grant.ts';
 import { requestTable } from '../../src/protocol/requests.ts';
 import { isRefusal, type Role, type Row, readers, roles, rows } from '../support/access-table.ts';
 import { GivenIdentity, type GivenRights, noRevocations } from '../support/identities.ts';

@@ -9,7 +9,7 @@ import { LocalLink } from '../../src/frontends/forwarding/local-link.ts';
 import { runSteps } from '../../src/frontends/forwarding/run-steps.ts';
 import type { Sessions } from '../../src/frontends/forwarding/sessions.ts';
 import { noReader, WireSession } from '../../src/frontends/forwarding/wire-session.ts';
-import { anybody } from '../../src/gateway/ports/access.ts';
+import { anybody } from '../../src/gateway/access/access.ts';
 import { BatchWriter } from '../../src/protocol/batch.ts';
 import { openFlag } from '../../src/protocol/open-flags.ts';
 import { encodeParameters, noParameters } from '../../src/protocol/parameters.ts';

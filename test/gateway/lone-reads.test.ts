@@ -5,7 +5,7 @@ import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import type { LongStatement } from '../../src/sql/thread/sql-threads.ts';
 import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
-import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { Harness, type HarnessOptions } from './harness.ts';
 

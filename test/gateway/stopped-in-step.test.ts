@@ -5,7 +5,7 @@
  * makes SQLite roll back the transaction, which the client must not notice.
  */
 import t from 'tap';
-import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { Harness } from './harness.ts';
 
 const padded = "SELECT v, length(printf('%.*c', 2000000 + v, 'x')) FROM t";

@@ -7,13 +7,13 @@ import { leasesSchema } from '../../src/protocol/internal-files.ts';
 import { pagesOfSettings, readSettings, withRevocation } from '../../src/replica/settings-file.ts';
 import { leafCell, parentsOf, withCells } from '../../src/replica/table-file.ts';
 import { pagesOfTextRows, readTextRows } from '../../src/replica/text-table.ts';
-import { pagesOfLeases, readLeases } from '../../src/sqlite-bridge/server/state/lease-file.ts';
+import { pagesOfLeases, readLeases } from '../../src/run/server/state/lease-file.ts';
 import {
   databaseKey,
   ledgerCapacity,
   newestSerial,
   pagesWithRecord,
-} from '../../src/sqlite-bridge/server/state/ledger-file.ts';
+} from '../../src/run/server/state/ledger-file.ts';
 
 const table = (schema: string) => ({ name: 't', schema, formatVersion: 1 });
 const readerOf = (pages: Uint8Array[]) => (number: number) => pages[number - 1];

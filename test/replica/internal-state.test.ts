@@ -4,7 +4,7 @@ import { settingsDatabase } from '../../src/protocol/database-settings.ts';
 import { leasesDatabase } from '../../src/protocol/internal-files.ts';
 import { checkReserved } from '../../src/replica/internal-databases.ts';
 import { pagesOfSettings } from '../../src/replica/settings-file.ts';
-import { PageServer } from '../../src/sqlite-bridge/server/page-server.ts';
+import { PageServer } from '../../src/run/server/page-server.ts';
 import { headerPage, machineWithConsensus } from './state-support.ts';
 
 const builtIn = {

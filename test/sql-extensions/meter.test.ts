@@ -6,7 +6,7 @@ import {
   addedFunctionNames,
   addedTableFunctionNames,
 } from '../../src/sql-extensions/functions/added-functions.ts';
-import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { chunkBytes, newUse } from '../../src/vfs/files/temporary-space.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';

@@ -8,7 +8,7 @@ import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../src/sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import { scratchDatabase } from '../../src/sql/schema-queries.ts';
-import { compileEngine } from '../../src/sql-threads/engine-loader.ts';
+import { compileEngine } from '../../src/sql-loader/engine-loader.ts';
 import { builtEngines } from '../support/engines.ts';
 
 const host = { wallClockMs: () => 0, randomBytes: (target) => target.fill(7) };

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import type { Connection } from '../../src/sql/engine.ts';
-import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { usualEngine } from '../support/engines.ts';

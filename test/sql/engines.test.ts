@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { engineConformance } from '../suites/conformance/engine.ts';
 import { builtEngines } from '../support/engines.ts';
 

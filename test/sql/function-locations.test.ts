@@ -3,7 +3,7 @@ import { Failure } from '../../src/base/errors.ts';
 import { walkerLayouts } from '../../src/sql/engines/compile-hooks.ts';
 import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
-import { compileEngine } from '../../src/sql-threads/engine-loader.ts';
+import { compileEngine } from '../../src/sql-loader/engine-loader.ts';
 
 const { module } = compileEngine('sqlite-wasm');
 const host = { wallClockMs: () => 0, randomBytes: () => {}, sha256: () => new Uint8Array(32) };

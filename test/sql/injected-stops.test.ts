@@ -14,7 +14,7 @@ import type { Engine } from '../../src/sql/engine.ts';
 import type { CoreConnection } from '../../src/sql/engines/core.ts';
 import { scratchDatabase } from '../../src/sql/schema-queries.ts';
 import { exceedsConfinement, isFailedConstraint } from '../../src/sql/sqlite-failures.ts';
-import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { PageFault } from '../../src/vfs/backing/page-source.ts';
 import { noFullEngine } from '../support/engines.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';

@@ -2,7 +2,7 @@ import t from 'tap';
 import { flags, offsets, sizes } from '../../src/sql/engines/private-structs.ts';
 import { runOwn } from '../../src/sql/own-sql.ts';
 import { scratchDatabase } from '../../src/sql/schema-queries.ts';
-import { compileEngine, loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { compileEngine, loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { latin1At } from '../../src/vfs/files/linear-memory.ts';
 import { noFullEngine } from '../support/engines.ts';
 

@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { builtEngines } from '../support/engines.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { RandomRound } from './random-round.ts';

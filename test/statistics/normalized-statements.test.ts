@@ -1,12 +1,12 @@
 // Plan: long
 
 import t from 'tap';
-import { explain } from '../../src/observe/explain/explain.ts';
-import { readSchema } from '../../src/observe/explain/schema.ts';
-import { loadEngine } from '../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
+import { explain } from '../../src/statistics/explain/explain.ts';
+import { readSchema } from '../../src/statistics/explain/schema.ts';
 import { Harness, type HarnessOptions } from '../gateway/harness.ts';
-import { needyStatements, servedStatements, shopSchema } from '../observe/explain/shop.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { needyStatements, servedStatements, shopSchema } from './explain/shop.ts';
 
 const schema = `
   CREATE TABLE t(id INTEGER PRIMARY KEY, a, b, "odd ""name", "offset", "with");

@@ -111,7 +111,7 @@ export const rows: Readonly<Record<string, Row>> = {
     send: leaseFrame(160, text('a'.repeat(32)), text('a'), uint64(1000), uint64(1), text('leased')),
     allowed: ['admin'],
   },
-  // Without a claim of that id, these three do nothing. See test/sqlite-bridge/server/leases.test.ts.
+  // Without a claim of that id, these three do nothing. See test/run/server/leases.test.ts.
   renewLease: { send: leaseFrame(161, text('')), allowed: accepted },
   leaveLease: { send: leaseFrame(162, text('')), allowed: accepted },
   revokeLease: { send: leaseFrame(164, text('')), allowed: accepted },

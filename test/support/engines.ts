@@ -8,7 +8,7 @@ import {
   loadEngine,
   withForeignCode,
   withoutForeignCode,
-} from '../../src/sql-threads/engine-loader.ts';
+} from '../../src/sql-loader/engine-loader.ts';
 import { testEngine } from './settings.ts';
 
 /** The reason to skip the tests of the engine `sqlite-full`, or false if they can run. */

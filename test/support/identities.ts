@@ -1,5 +1,5 @@
-import type { DatabaseRight, Identity, Rights } from '../../src/gateway/ports/access.ts';
-import type { Revocations } from '../../src/gateway/ports/grant.ts';
+import type { DatabaseRight, Identity, Rights } from '../../src/gateway/access/access.ts';
+import type { Revocations } from '../../src/gateway/access/grant.ts';
 
 /** The revocations of a cluster that has none. */
 export const noRevocations: Revocations = { revocations: new Map(), validFrom: () => undefined };

@@ -3,7 +3,7 @@
 import { appendFileSync, cpSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { required } from '../sqlite-bridge/application.ts';
+import { required } from '../run/application.ts';
 import { root } from '../suites/docs/page.ts';
 import { pythonProgram } from '../suites/interop/tools.ts';
 import { builtDqlited } from '../support/built-program.ts';

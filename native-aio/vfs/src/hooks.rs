@@ -1,6 +1,6 @@
 //! Keeps the startup hooks in the environment of each runtime that has one. A script may have replaced their
 //! variables, as in `NODE_OPTIONS=--max-old-space-size=512 node server.js`. Under LD_PRELOAD, this code runs
-//! before the runtime reads them. See src/sqlite-bridge/environment.ts.
+//! before the runtime reads them. See src/run/environment.ts.
 
 use std::ffi::{CString, OsStr};
 use std::os::unix::ffi::OsStrExt;

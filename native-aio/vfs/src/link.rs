@@ -1,5 +1,5 @@
 //! A socket to `dqlited run`, and the pages that have come through it. The other end, and a description of
-//! the messages, are in src/sqlite-bridge/extension-link.ts.
+//! the messages, are in src/run/extension-link.ts.
 
 use std::ffi::c_int;
 use std::fs::File;

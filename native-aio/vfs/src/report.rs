@@ -1,4 +1,4 @@
-//! Messages to `dqlited run`, which prints them or draws conclusions. See src/sqlite-bridge/mistake-monitor.ts.
+//! Messages to `dqlited run`, which prints them or draws conclusions. See src/run/mistake-monitor.ts.
 
 use std::io::Write;
 use std::os::unix::net::UnixDatagram;

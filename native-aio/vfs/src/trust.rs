@@ -1,5 +1,5 @@
 //! Lets a connection under `dqlited run --exclusive` start a transaction on its previous snapshot without a
-//! round trip. src/sqlite-bridge/lease-memory.ts describes the shared memory that tells whether that is still current.
+//! round trip. src/run/lease-memory.ts describes the shared memory that tells whether that is still current.
 
 use std::ffi::OsStr;
 use std::fs::OpenOptions;

@@ -12,7 +12,7 @@ use crate::settings::{self, Settings};
 use crate::sqlite::{self, Api, File, Vfs, VFS_NAME};
 use crate::{contention, file, idle_links, process, report};
 
-/// The size of the placeholder at a mapped path. See src/sqlite-bridge/mapped-file.ts.
+/// The size of the placeholder at a mapped path. See src/run/mapped-file.ts.
 const PLACEHOLDER_BYTES: u64 = 1000;
 
 /// Linux follows at most this many symbolic links in a path.

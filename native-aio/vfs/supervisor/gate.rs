@@ -2,7 +2,7 @@
 //!
 //! A process proves its rights on a mapped file by opening the placeholder and sending the descriptor, so
 //! the kernel has the last word on modes, groups, ACLs and capabilities. In return it gets a connection to
-//! `dqlited run` on which we have already described that descriptor. See src/sqlite-bridge/guest.ts.
+//! `dqlited run` on which we have already described that descriptor. See src/run/guest.ts.
 
 use std::fs::File;
 use std::io::{self, Write};

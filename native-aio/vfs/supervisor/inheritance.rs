@@ -1,5 +1,5 @@
 //! What the program would have inherited from the caller of `dqlited run`, had Node.js not changed it. See
-//! src/sqlite-bridge/inheritance.ts.
+//! src/run/inheritance.ts.
 
 use std::ffi::{c_int, OsStr, OsString};
 use std::io;

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! It exits with the program's exit code. The other end of the control socket, and a description of the
-//! messages, are in src/sqlite-bridge/supervisor.ts. Until the program is gone, the main thread never waits for
+//! messages, are in src/run/supervisor.ts. Until the program is gone, the main thread never waits for
 //! `dqlited run`, which may be frozen.
 
 #[path = "../src/ancillary.rs"]

@@ -11,7 +11,7 @@ import type { DatabaseFiles } from '../../archive/restore/database-files.ts';
 import type { Restored } from '../../archive/restore/restore.ts';
 import { extentOf } from '../../archive/restore/restore-plan.ts';
 import { sleep } from '../../base/sleep.ts';
-import { firstValidSecondAt, msUntilIssuedFrom } from '../../gateway/ports/grant.ts';
+import { firstValidSecondAt, msUntilIssuedFrom } from '../../gateway/access/grant.ts';
 import { areRelated } from '../../protocol/cluster-lineage.ts';
 import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { importTargetOf, isInternalName } from '../../protocol/internal-files.ts';

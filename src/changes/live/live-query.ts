@@ -3,7 +3,7 @@ import { DqliteError, errorTable } from '../../base/errors.ts';
 import type { Lifetime } from '../../base/lifetime.ts';
 import { isRefusal } from '../../frontends/forwarding/outcomes.ts';
 import type { RowsReader } from '../../frontends/forwarding/wire-session.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
+import type { Identity } from '../../gateway/access/access.ts';
 import { clockPage } from '../../vfs/versions/touched-pages.ts';
 import { type ClusterContact, staleAfterMs } from './cluster-contact.ts';
 import { type LiveMemory, LiveMemoryFull, LiveShare, maxShareBytes } from './live-memory.ts';

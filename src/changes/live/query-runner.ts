@@ -6,7 +6,7 @@ import type { LocalLink } from '../../frontends/forwarding/local-link.ts';
 import { hasLostDatabase, isInDoubt, isRefusal } from '../../frontends/forwarding/outcomes.ts';
 import type { Sessions } from '../../frontends/forwarding/sessions.ts';
 import { type RowsReader, WireSession } from '../../frontends/forwarding/wire-session.ts';
-import { type Identity, noRights } from '../../gateway/ports/access.ts';
+import { type Identity, noRights } from '../../gateway/access/access.ts';
 import type { Shared } from '../../gateway/sessions/shared.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { openFlag } from '../../protocol/open-flags.ts';

@@ -1,10 +1,10 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { UsageError } from '../../base/errors.ts';
 import { maxLeaseMs, minLeaseMs } from '../../protocol/leases.ts';
+import { inheritanceOf } from '../../run/inheritance.ts';
+import { MappedFile } from '../../run/mapped-file.ts';
 import { findSqliteExtension } from '../../runtime/native/sqlite-extension.ts';
 import { duration, size } from '../../settings/setting-kinds.ts';
-import { inheritanceOf } from '../../sqlite-bridge/inheritance.ts';
-import { MappedFile } from '../../sqlite-bridge/mapped-file.ts';
 import { ServerList } from '../../wire/leader.ts';
 import { ProgramExit } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -119,8 +119,8 @@ async function run(
       throw new UsageError(`--${flag} needs --exclusive`);
   }
   const start = options.exclusive
-    ? (await import('../../sqlite-bridge/run-exclusively.ts')).runExclusively
-    : (await import('../../sqlite-bridge/run-program.ts')).runProgram;
+    ? (await import('../../run/run-exclusively.ts')).runExclusively
+    : (await import('../../run/run-program.ts')).runProgram;
   const code = await start({
     inheritance: inheritanceOf(words, terminal.environment),
     files: filesOf(options.map),

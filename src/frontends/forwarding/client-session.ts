@@ -11,7 +11,7 @@ import {
 } from '../../base/sql-kinds.ts';
 import { isOn } from '../../base/sql-pragmas.ts';
 import { isSingle } from '../../base/sql-statements.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
+import type { Identity } from '../../gateway/access/access.ts';
 import { type Freshness, newest } from '../../gateway/ports/freshness.ts';
 import { noParameters, type Parameters } from '../../protocol/parameters.ts';
 import { errorOfFailedCommit, failedCommitOf } from './failed-commit.ts';

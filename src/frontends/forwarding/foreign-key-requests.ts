@@ -1,5 +1,5 @@
 import { leadingTokens } from '../../base/sql-kinds.ts';
-import { holderKey } from '../../gateway/ports/access.ts';
+import { holderKey } from '../../gateway/access/access.ts';
 import type { SessionTarget } from './idle-sessions.ts';
 
 /** How long a request lasts if its client never turns foreign keys on again. */

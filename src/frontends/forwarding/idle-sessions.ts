@@ -1,4 +1,4 @@
-import { clientKey, type Identity } from '../../gateway/ports/access.ts';
+import { clientKey, type Identity } from '../../gateway/access/access.ts';
 import type { WireSession } from './wire-session.ts';
 
 /** The database and the client identity for which a session is opened. */

@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
+import type { Identity } from '../../gateway/access/access.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
 import type { Dial } from '../../wire/socket.ts';
 import type { LinkUser, OpenLink } from './link.ts';
 import { LocalLink } from './local-link.ts';

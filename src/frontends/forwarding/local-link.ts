@@ -1,5 +1,5 @@
+import type { Identity } from '../../gateway/access/access.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
 import type { Output } from '../../gateway/ports/output.ts';
 import type { RequestLoop } from '../../gateway/request-loop.ts';
 import type { Link, LinkUser } from './link.ts';

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { DqliteError, errorTable } from '../../base/errors.ts';
-import { anybody, type Identity } from '../../gateway/ports/access.ts';
+import { anybody, type Identity } from '../../gateway/access/access.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { Connection } from '../../wire/connection.ts';
 import { type Dial, dialWithLogin } from '../../wire/socket.ts';

@@ -3,8 +3,8 @@ import { DatabaseExists, Databases, NoSuchDatabase } from '../../admin/databases
 import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
 import { parseAddress } from '../../base/address.ts';
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
+import { anybody, type Identity, refusalToRead, sees } from '../../gateway/access/access.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
-import { anybody, type Identity, refusalToRead, sees } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../observe/audit.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { ClientError } from '../../wire/client-error.ts';

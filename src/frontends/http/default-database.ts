@@ -1,5 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
+import type { Identity } from '../../gateway/access/access.ts';
 import type { SessionTarget } from '../forwarding/idle-sessions.ts';
 import { leaderWaitMs } from '../forwarding/leader-sessions.ts';
 import { type DatabaseRoutesDependencies, databasesFor, toHttpError } from './database-routes.ts';

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Writable } from 'node:stream';
 import { type Text, writeText } from '../../formats/long-text.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
+import type { Identity } from '../../gateway/access/access.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { inUtf8 } from './body/charset.ts';
 import { parseJson } from './body/json.ts';

@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { DatabaseExists } from '../../admin/databases.ts';
 import type { Replaces } from '../../admin/load.ts';
 import { Failure } from '../../base/errors.ts';
-import { refusalToRead } from '../../gateway/ports/access.ts';
+import { refusalToRead } from '../../gateway/access/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import {

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
-import type { Identity } from '../../gateway/ports/access.ts';
+import type { Identity } from '../../gateway/access/access.ts';
 
 /**
  * A client that was authenticated by its connection rather than by a password or token. Its

@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Timer } from '../../base/clock.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import { checkManages, type Identity, unauthenticated } from '../../gateway/ports/access.ts';
+import { checkManages, type Identity, unauthenticated } from '../../gateway/access/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { DqliteError } from '../../base/errors.ts';
-import { anybody, hasNoAccess, type Identity, type Login } from '../../gateway/ports/access.ts';
+import { anybody, hasNoAccess, type Identity, type Login } from '../../gateway/access/access.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import { loginIn } from '../../wire/socket.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { isIP } from 'node:net';
-import { type Identity, refusalToRead } from '../../gateway/ports/access.ts';
+import { type Identity, refusalToRead } from '../../gateway/access/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import type { SessionTarget } from '../forwarding/idle-sessions.ts';
 import type { Names } from './exchange.ts';

@@ -1,4 +1,4 @@
-import { type Identity, sees } from '../../gateway/ports/access.ts';
+import { type Identity, sees } from '../../gateway/access/access.ts';
 import type { Shared } from '../../gateway/sessions/shared.ts';
 import { type Health, withoutSql } from '../../observe/health.ts';
 import { mayWrite } from '../../observe/operation-requests.ts';

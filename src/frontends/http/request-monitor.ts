@@ -1,4 +1,4 @@
-import { hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
+import { hasNoAccess, type Identity } from '../../gateway/access/access.ts';
 import { aborted, type HttpError, timedOut } from './http-error.ts';
 import type { SafeResponse } from './safe-response.ts';
 import type { SpooledBody } from './spooled-body.ts';

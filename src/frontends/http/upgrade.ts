@@ -1,6 +1,6 @@
 import { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Identity } from '../../gateway/ports/access.ts';
+import type { Identity } from '../../gateway/access/access.ts';
 import { closingResponse } from './closing-response.ts';
 import type { Names } from './exchange.ts';
 import type { HttpError } from './http-error.ts';

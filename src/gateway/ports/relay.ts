@@ -1,5 +1,5 @@
 import type { RequestOf } from '../../protocol/requests.ts';
-import type { Identity } from './access.ts';
+import type { Identity } from '../access/access.ts';
 import type { Leader } from './cluster-view.ts';
 
 /**

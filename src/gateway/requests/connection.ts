@@ -3,7 +3,7 @@ import type { Index } from '../../base/ids.ts';
 import { openFlag, supportedFlag } from '../../protocol/open-flags.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
-import { parseGrant } from '../ports/grant.ts';
+import { parseGrant } from '../access/grant.ts';
 import type { Session } from '../sessions/session.ts';
 import type { SessionLogin } from '../sessions/session-login.ts';
 import { ReportedState } from '../sessions/session-state.ts';

@@ -7,7 +7,7 @@ import { responseTable } from '../../protocol/responses.ts';
 import { padded, wordBytes } from '../../protocol/words.ts';
 import { sliceOf } from '../../replica/snapshot-writer.ts';
 import { VisiblePages } from '../../vfs/versions/visible-pages.ts';
-import { checkDatabase } from '../ports/access.ts';
+import { checkDatabase } from '../access/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { waitFor } from '../waiting/waits.ts';

@@ -1,7 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { Fork } from '../../replica/fork.ts';
-import { checkManages } from '../ports/access.ts';
+import { checkManages } from '../access/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { untilProvenLeader } from './settings.ts';

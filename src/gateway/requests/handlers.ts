@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
-import { concernsOpenDatabase } from '../ports/access.ts';
+import { concernsOpenDatabase } from '../access/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { batch } from './batch.ts';

@@ -11,7 +11,7 @@ import type { Replica } from '../../replica/replica.ts';
 import { countTables } from '../../vfs/count-tables.ts';
 import { refusalOfChange, refusalOfGrowth } from '../../vfs/page-store.ts';
 import { publishContent } from '../../vfs/versions/publish-steps.ts';
-import { checkDatabase, manages } from '../ports/access.ts';
+import { checkDatabase, manages } from '../access/access.ts';
 import { NewContent } from '../sessions/new-content.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';

@@ -5,7 +5,7 @@ import { openFlag } from '../../protocol/open-flags.ts';
 import { type Request, type RequestOf, requests, requestTable } from '../../protocol/requests.ts';
 import { extensionSchema } from '../../protocol/table.ts';
 import { Writer } from '../../protocol/words.ts';
-import { concernsOpenDatabase } from '../ports/access.ts';
+import { concernsOpenDatabase } from '../access/access.ts';
 import type { Leader } from '../ports/cluster-view.ts';
 import type { StartRelay } from '../ports/relay.ts';
 import type { Session } from '../sessions/session.ts';

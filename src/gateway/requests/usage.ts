@@ -6,7 +6,7 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import { peekAt } from '../../replica/freed-pages.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { countTables } from '../../vfs/count-tables.ts';
-import { manages, sees } from '../ports/access.ts';
+import { manages, sees } from '../access/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Shared } from '../sessions/shared.ts';
 import type { Steps } from '../waiting/task.ts';

@@ -1,5 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
-import type { AuditEvent, Identity, Login } from '../ports/access.ts';
+import type { AuditEvent, Identity, Login } from '../access/access.ts';
 import type { Output } from '../ports/output.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';

@@ -8,7 +8,6 @@ import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Writer } from '../../protocol/words.ts';
 import type { Fork } from '../../replica/fork.ts';
-import type { Requester } from '../execution/context.ts';
 import {
   accessFor,
   checkDatabase,
@@ -19,7 +18,8 @@ import {
   readerOf,
   refusalToDrop,
   refusalToRead,
-} from '../ports/access.ts';
+} from '../access/access.ts';
+import type { Requester } from '../execution/context.ts';
 import { newest } from '../ports/freshness.ts';
 import type { Output } from '../ports/output.ts';
 import type { Routing } from '../ports/relay.ts';

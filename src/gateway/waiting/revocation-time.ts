@@ -3,7 +3,7 @@
 // acknowledged only once that second is over.
 
 import type { Clock } from '../../base/clock.ts';
-import { firstValidSecondAt, msUntilIssuedFrom } from '../ports/grant.ts';
+import { firstValidSecondAt, msUntilIssuedFrom } from '../access/grant.ts';
 import type { Steps, Task } from './task.ts';
 import { waitFor } from './waits.ts';
 

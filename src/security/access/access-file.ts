@@ -6,8 +6,8 @@ import {
   noRights,
   type Rights,
   serverRights,
-} from '../../gateway/ports/access.ts';
-import { databaseRights } from '../../gateway/ports/grant.ts';
+} from '../../gateway/access/access.ts';
+import { databaseRights } from '../../gateway/access/grant.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { type PasswordHash, parsePasswordHash } from './password-hash.ts';
 

@@ -6,7 +6,7 @@ import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { textOfFile } from '../../base/text-file.ts';
-import { type Identity, noRights, type Rights } from '../../gateway/ports/access.ts';
+import { type Identity, noRights, type Rights } from '../../gateway/access/access.ts';
 import type { Audit } from '../../observe/audit.ts';
 import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import { type AccessEntries, parseAccessFile } from './access-file.ts';

@@ -11,14 +11,14 @@ import {
   noRights,
   type Rights,
   serverRights,
-} from '../../gateway/ports/access.ts';
+} from '../../gateway/access/access.ts';
 import {
   type Grant,
   hasExpired,
   parseGrant,
   type Revocations,
   TokenIdentity,
-} from '../../gateway/ports/grant.ts';
+} from '../../gateway/access/grant.ts';
 import { Audit } from '../../observe/audit.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';

@@ -1,4 +1,4 @@
-import { anybody, type Rights } from '../../gateway/ports/access.ts';
+import { anybody, type Rights } from '../../gateway/access/access.ts';
 
 /** The settings that say whether members need certificates. */
 export interface MemberSettings {

@@ -1,6 +1,6 @@
 import { decodeJwt } from 'jose/jwt/decode';
-import type { DatabaseRight } from '../../gateway/ports/access.ts';
-import { firstValidSecondAt, type Grant } from '../../gateway/ports/grant.ts';
+import type { DatabaseRight } from '../../gateway/access/access.ts';
+import { firstValidSecondAt, type Grant } from '../../gateway/access/grant.ts';
 
 /**
  * Thrown when a claim invalidates the token or is malformed. A malformed claim cannot be ignored,

@@ -5,13 +5,13 @@ import { compactVerify } from 'jose/jws/compact/verify';
 import { LRUCache } from 'lru-cache';
 import { DqliteError, UsageError } from '../../base/errors.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import { accessDeniedError, hasNoAccess, type Identity } from '../../gateway/ports/access.ts';
+import { accessDeniedError, hasNoAccess, type Identity } from '../../gateway/access/access.ts';
 import {
   type Grant,
   hasExpired,
   type Revocations,
   TokenIdentity,
-} from '../../gateway/ports/grant.ts';
+} from '../../gateway/access/grant.ts';
 import { FileWatcher } from '../../runtime/process/file-watcher.ts';
 import type { AccessDependencies } from './access.ts';
 import { checkClaims, claimsOf, grantOf, InvalidClaim, issuerLeadMs } from './token-claims.ts';

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadEngine } from '../../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../../src/sql-loader/engine-loader.ts';
 import { PageStore } from '../../../src/vfs/page-store.ts';
 import { Database } from '../../../src/vfs/versions/database.ts';
 

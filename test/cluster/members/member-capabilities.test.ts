@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { MemberCapabilities } from '../../../src/cluster/members/view/member-capabilities.ts';
 import { ownCapabilities } from '../../../src/protocol/capabilities.ts';
-import { checkPageAccess } from '../../../src/sqlite-bridge/server/member-checks.ts';
+import { checkPageAccess } from '../../../src/run/server/member-checks.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 
 const server = (id: number) => ({ id: BigInt(id), address: String(id), role: 'voter' });

@@ -8,7 +8,7 @@ import type { Instant } from '../../../src/base/ids.ts';
 import { ClientConnection } from '../../../src/frontends/dqlite/client-connection.ts';
 import { originOf } from '../../../src/frontends/dqlite/client-origin.ts';
 import { ResponseBatcher } from '../../../src/frontends/dqlite/response-batcher.ts';
-import { anybody } from '../../../src/gateway/ports/access.ts';
+import { anybody } from '../../../src/gateway/access/access.ts';
 import { readStatically } from '../../../src/runtime/sockets/static-reads.ts';
 import { Harness } from '../../gateway/harness.ts';
 import { VirtualClock } from '../../suites/sim/virtual-clock.ts';

@@ -9,7 +9,7 @@ import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { Application } from '../../sqlite-bridge/application.ts';
+import { Application } from '../../run/application.ts';
 import { program } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { outside } from '../../support/outside.ts';

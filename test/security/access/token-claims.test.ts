@@ -1,5 +1,5 @@
 import t from 'tap';
-import { firstValidSecondAt } from '../../../src/gateway/ports/grant.ts';
+import { firstValidSecondAt } from '../../../src/gateway/access/grant.ts';
 import { checkClaims } from '../../../src/security/access/token-claims.ts';
 
 const second = 1_800_000_000;

@@ -5,7 +5,7 @@ import t from 'tap';
 import { runOwn } from '../../../src/sql/own-sql.ts';
 import { scratchDatabase } from '../../../src/sql/schema-queries.ts';
 import { definitionsOf } from '../../../src/sql-extensions/user/definitions.ts';
-import { loadEngine, withForeignCode } from '../../../src/sql-threads/engine-loader.ts';
+import { loadEngine, withForeignCode } from '../../../src/sql-loader/engine-loader.ts';
 import { usualEngine } from '../../support/engines.ts';
 import { shippedNode } from '../interop/tools.ts';
 

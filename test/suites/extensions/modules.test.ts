@@ -4,7 +4,7 @@
 import t from 'tap';
 import { runOwn } from '../../../src/sql/own-sql.ts';
 import { scratchDatabase } from '../../../src/sql/schema-queries.ts';
-import { loadEngine } from '../../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../../src/sql-loader/engine-loader.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
 import { noFullEngine } from '../../support/engines.ts';

@@ -6,7 +6,7 @@ import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { launcherFor, printed42 } from '../../sqlite-bridge/launcher.ts';
+import { launcherFor, printed42 } from '../../run/launcher.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { blocksOf } from '../docs/page.ts';
 import { javaWithLibraries } from './tools.ts';

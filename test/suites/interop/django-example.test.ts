@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { required } from '../../sqlite-bridge/application.ts';
+import { required } from '../../run/application.ts';
 import { builtDqlited } from '../../support/built-program.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';

@@ -5,7 +5,7 @@ import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
-import { Application } from '../../sqlite-bridge/application.ts';
+import { Application } from '../../run/application.ts';
 import { browserProgram } from '../interop/tools.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 

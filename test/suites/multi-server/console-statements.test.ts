@@ -3,7 +3,7 @@
 import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
-import { shopRows, shopSchema } from '../../observe/explain/shop.ts';
+import { shopRows, shopSchema } from '../../statistics/explain/shop.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { browserProgram } from '../interop/tools.ts';
 

@@ -4,8 +4,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { PageClient } from '../../../src/run/page-client.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
-import { PageClient } from '../../../src/sqlite-bridge/page-client.ts';
 import { ServerList } from '../../../src/wire/leader.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';

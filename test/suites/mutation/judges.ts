@@ -8,7 +8,7 @@ export interface Judge {
 
 /** The directories whose tests call the mutated code in their own process. */
 const inProcessDirectories =
-  /^test\/(raft|replica|storage|vfs|gateway|sqlite-bridge\/server|cluster\/consensus)\//;
+  /^test\/(raft|replica|storage|vfs|gateway|run\/server|cluster\/consensus)\//;
 
 /** The files in those directories that take too long to run once for every mutant. */
 const slowFiles =
@@ -24,7 +24,7 @@ const serverTests: Record<string, readonly string[]> = {
     'suites/multi-server',
     'suites/mixed',
   ],
-  'sqlite-bridge': ['suites/multi-server/exclusive'],
+  run: ['suites/multi-server/exclusive'],
 };
 
 /** Whether a file's tests give the same result on every run. */

@@ -19,7 +19,7 @@ const root = join(import.meta.dirname, '../../..');
 const defaultPaths = [
   'src/raft',
   'src/replica',
-  'src/sqlite-bridge/server/state',
+  'src/run/server/state',
   'src/storage/log',
   'src/storage/recovery',
   'src/storage/checkpoint',

@@ -3,7 +3,7 @@
 // Runs three applications of other projects under `dqlited run`, unchanged, and kills the leader while
 // they write. The machine has no route to anywhere, so they cannot report usage or check for updates.
 import t from 'tap';
-import { required } from '../../sqlite-bridge/application.ts';
+import { required } from '../../run/application.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { isInThisPart } from '../../support/settings.ts';

@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { Harness, show } from '../../gateway/harness.ts';
-import { required } from '../../sqlite-bridge/application.ts';
+import { required } from '../../run/application.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { isNightly, numberSetting, textSetting } from '../../support/settings.ts';
 import { request } from '../../support/wire.ts';

@@ -1,5 +1,5 @@
 import type { Random } from '../../../src/base/random.ts';
-import { anybody } from '../../../src/gateway/ports/access.ts';
+import { anybody } from '../../../src/gateway/access/access.ts';
 import type { Output } from '../../../src/gateway/ports/output.ts';
 import type { RequestLoop } from '../../../src/gateway/request-loop.ts';
 import type { Host } from './host.ts';

@@ -3,7 +3,7 @@ import type { PlantedBug } from './planted-bug.ts';
 /** Bugs in the leases of `dqlited run --exclusive`. */
 export const leaseBugs: Readonly<Record<string, PlantedBug>> = {
   'a new leader counts an exclusive lease from the start of its process': {
-    file: 'src/sqlite-bridge/server/lease-keeper.ts',
+    file: 'src/run/server/lease-keeper.ts',
     patches: [{ find: 'this.#leadingSince = this.#deps.clock.now();', replace: '' }],
     why: 'a standby starts while the holder still relies on its last renewal',
     world: 'exclusive leases change hands while leaders fail',

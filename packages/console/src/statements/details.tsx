@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { type Explanation, planLines } from '../../../../src/observe/explain/explanation.ts';
+import { type Explanation, planLines } from '../../../../src/statistics/explain/explanation.ts';
 import { type StatementRow, sendQuery } from '../api.ts';
 import { Copyable } from '../components/copyable.tsx';
 import { Dialog } from '../components/dialog.tsx';

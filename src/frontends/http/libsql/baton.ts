@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { pragmaOf } from '../../../base/sql-kinds.ts';
 import { isSingle } from '../../../base/sql-statements.ts';
-import { holderKey } from '../../../gateway/ports/access.ts';
+import { holderKey } from '../../../gateway/access/access.ts';
 import { isFailedCommit } from '../../forwarding/failed-commit.ts';
 import type { SessionTarget } from '../../forwarding/idle-sessions.ts';
 import { haveSameCounts, newState, type SessionState } from '../../forwarding/session-state.ts';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import type { ServerId } from '../../../base/ids.ts';
-import { hasNoAccess, holderKey } from '../../../gateway/ports/access.ts';
+import { hasNoAccess, holderKey } from '../../../gateway/access/access.ts';
 import type { SessionLimits } from '../../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
 import { ClientSession } from '../../forwarding/client-session.ts';

@@ -12,7 +12,7 @@ import {
 } from '../../../changes/feed/table-filter.ts';
 import { type ValueFormat, valueFormats } from '../../../changes/feed/value-marks.ts';
 import type { Subscriptions } from '../../../changes/live/subscriptions.ts';
-import type { Identity } from '../../../gateway/ports/access.ts';
+import type { Identity } from '../../../gateway/access/access.ts';
 import type { Shared } from '../../../gateway/sessions/shared.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { shown } from '../body/values.ts';

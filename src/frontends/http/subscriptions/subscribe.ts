@@ -12,7 +12,7 @@ import {
   accessFor,
   hasNoAccess,
   refusalToRead,
-} from '../../../gateway/ports/access.ts';
+} from '../../../gateway/access/access.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import { certificateEndEvent } from '../../../security/tls/certificate-end.ts';
 import type { Exchange } from '../exchange.ts';

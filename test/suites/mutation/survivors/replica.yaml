@@ -13,7 +13,7 @@ src/replica/checkpointing.ts:
     6929a1441d: checkpoint === undefined -> false
   - reason: It allows one more step in a generous bound on the steps of eviction.
     c8b8278071: steps > 0 -> steps >= 0
-src/sqlite-bridge/server/state/commit-ledger.ts:
+src/run/server/state/commit-ledger.ts:
   - reason: A cache of the newest serial of a version.
     a4f4a9565c: serial === undefined -> true
 src/replica/commit-stream.ts:
@@ -50,10 +50,10 @@ src/replica/internal-databases.ts:
   - reason: "Only the type checker needs it: every version of a database has page 1."
     cffbdfd532: pageOne === undefined -> false
     e179bfdc30: pageOne !== undefined -> true
-src/sqlite-bridge/server/state/leases.ts:
+src/run/server/state/leases.ts:
   - reason: "A fast path: the same table yields the same silences, with the same times."
     9c89afae78: table === this.#applied -> false
-src/sqlite-bridge/server/state/ledger-file.ts:
+src/run/server/state/ledger-file.ts:
   - reason: The record with that serial is in the last leaf, so both branches give the same count.
     5749ba49a7: record.serial > ledgerCapacity -> record.serial >= ledgerCapacity
 src/replica/outgoing.ts:

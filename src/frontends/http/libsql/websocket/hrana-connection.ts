@@ -1,8 +1,12 @@
 import { lengthOf } from '../../../../formats/cells.ts';
 import { enclosed, type Text } from '../../../../formats/long-text.ts';
-import { accessDeniedError, hasNoAccess, type Identity } from '../../../../gateway/ports/access.ts';
+import {
+  accessDeniedError,
+  hasNoAccess,
+  type Identity,
+} from '../../../../gateway/access/access.ts';
+import { renewable } from '../../../../gateway/access/grant.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
-import { renewable } from '../../../../gateway/ports/grant.ts';
 import { inSlices } from '../../../../runtime/slices/time-slice.ts';
 import type { Bound } from '../../../forwarding/bound-statement.ts';
 import { ClientSession } from '../../../forwarding/client-session.ts';

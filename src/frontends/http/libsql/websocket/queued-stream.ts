@@ -1,5 +1,5 @@
 import { SerialQueue } from '../../../../base/serial-queue.ts';
-import { clientKey, hasNoAccess, type Identity } from '../../../../gateway/ports/access.ts';
+import { clientKey, hasNoAccess, type Identity } from '../../../../gateway/access/access.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
 import { nameOfText } from '../../../../protocol/kinds.ts';
 import type { ClientSession } from '../../../forwarding/client-session.ts';

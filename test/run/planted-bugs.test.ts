@@ -16,8 +16,8 @@ import { sampleOf } from '../support/settings.ts';
 
 t.setTimeout(3600_000);
 
-const transaction = 'src/sqlite-bridge/server/page-transaction.ts';
-const client = 'src/sqlite-bridge/page-client.ts';
+const transaction = 'src/run/server/page-transaction.ts';
+const client = 'src/run/page-client.ts';
 const extension = 'native-aio/vfs/src/database.rs';
 
 const serverBugs = [
@@ -45,7 +45,7 @@ const serverBugs = [
   },
   {
     why: "a writer is credited with other writers' commits",
-    file: 'src/sqlite-bridge/server/state/commit-ledger.ts',
+    file: 'src/run/server/state/commit-ledger.ts',
     patches: [{ find: 'endCounter = record.counter;', replace: '' }],
     caughtBy: 'the outcome of a commit is known after others have written',
   },
@@ -110,7 +110,7 @@ t.test('the source still holds the text that each bug replaces', async (t) => {
 
 for (const bug of sampleOf('PLANTED_BUGS', serverBugs, 1)) {
   t.test(bug.why, async (t) => {
-    const { out } = await runPlanted(bug, 'test/sqlite-bridge/server/page-access.test.ts');
+    const { out } = await runPlanted(bug, 'test/run/server/page-access.test.ts');
     t.ok(failuresIn(out).includes(bug.caughtBy), bug.caughtBy);
   });
 }
@@ -118,7 +118,7 @@ for (const bug of sampleOf('PLANTED_BUGS', serverBugs, 1)) {
 for (const bug of sampleOf('PLANTED_BUGS', clientBugs, 1)) {
   t.test(bug.why, async (t) => {
     const variable = `TEST_PROGRAM=${await programWith(t, bug)}`;
-    const test = [process.execPath, '--import=tsx', 'test/sqlite-bridge/commit-point.test.ts'];
+    const test = [process.execPath, '--import=tsx', 'test/run/commit-point.test.ts'];
     const { stdout } = await execute(root, 'env', variable, ...test).catch((failure) => failure);
     t.ok(failuresIn(stdout).includes(bug.caughtBy), bug.caughtBy);
     t.match(

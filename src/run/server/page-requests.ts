@@ -1,7 +1,7 @@
 // The requests of clients that run SQLite themselves. See src/protocol/page-access.ts.
 
 import { DqliteError, WireError } from '../../base/errors.ts';
-import { checkCommitsPages } from '../../gateway/ports/access.ts';
+import { checkCommitsPages } from '../../gateway/access/access.ts';
 import type { OpenDatabase } from '../../gateway/sessions/open-database.ts';
 import type { Session } from '../../gateway/sessions/session.ts';
 import type { Steps } from '../../gateway/waiting/task.ts';

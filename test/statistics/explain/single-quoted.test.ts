@@ -1,6 +1,6 @@
 import t from 'tap';
-import { SchemaCopy } from '../../../src/observe/explain/schema-copy.ts';
-import { loadEngine } from '../../../src/sql-threads/engine-loader.ts';
+import { loadEngine } from '../../../src/sql-loader/engine-loader.ts';
+import { SchemaCopy } from '../../../src/statistics/explain/schema-copy.ts';
 
 t.test('a view that does not survive the rewriting does not prevent that of others', async (t) => {
   const objects = [

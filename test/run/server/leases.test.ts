@@ -6,7 +6,7 @@ import { ownCapabilities } from '../../../src/protocol/capabilities.ts';
 import { whileStoppingFormat } from '../../../src/protocol/leases.ts';
 import { type Request, requests } from '../../../src/protocol/requests.ts';
 import { Writer } from '../../../src/protocol/words.ts';
-import { readLeases } from '../../../src/sqlite-bridge/server/state/lease-file.ts';
+import { readLeases } from '../../../src/run/server/state/lease-file.ts';
 import { type Client, Harness, show } from '../../gateway/harness.ts';
 import { GivenIdentity } from '../../support/identities.ts';
 

@@ -2,8 +2,8 @@ import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_thread
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import { system } from '../../runtime/native/system.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
-import { type EngineName, hasFullEngine, loadEngine } from '../../sql-threads/engine-loader.ts';
-import { statementPriority } from '../../sql-threads/statement-priority.ts';
+import { type EngineName, hasFullEngine, loadEngine } from '../../sql-loader/engine-loader.ts';
+import { statementPriority } from '../../sql-loader/statement-priority.ts';
 import { explain } from './explain.ts';
 import type { Explanation } from './explanation.ts';
 import type { Schema } from './schema.ts';

@@ -1,9 +1,9 @@
 // Plan: long, both-nodes, downloads
 
 import t from 'tap';
+import { verdictOn } from '../../src/run/failures.ts';
+import { PageClient } from '../../src/run/page-client.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';
-import { verdictOn } from '../../src/sqlite-bridge/failures.ts';
-import { PageClient } from '../../src/sqlite-bridge/page-client.ts';
 import { ServerList } from '../../src/wire/leader.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';

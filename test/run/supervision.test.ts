@@ -184,7 +184,7 @@ t.test('a real-time signal shows in the exit code', async (t) => {
 
 t.test('a deadline ends all processes even if the whole process group is frozen', async (t) => {
   const script = `
-    import { bootTimeMs, Supervisor } from '${new URL('../../src/sqlite-bridge/supervisor.ts', import.meta.url)}';
+    import { bootTimeMs, Supervisor } from '${new URL('../../src/run/supervisor.ts', import.meta.url)}';
     const supervisor = new Supervisor({
       words: ['sh', '-c', ${JSON.stringify(`${family}; wait`)}],
       environment: { PATH: '/usr/bin:/bin', DQLITED_RUN: '${cwd}/socket\\n0\\n0\\n0' },

@@ -1,11 +1,11 @@
 import t from 'tap';
 import { ledgerDatabase } from '../../../src/protocol/internal-files.ts';
-import { CommitLedger } from '../../../src/sqlite-bridge/server/state/commit-ledger.ts';
+import { CommitLedger } from '../../../src/run/server/state/commit-ledger.ts';
 import {
   databaseKey,
   ledgerCapacity,
   pagesWithRecord,
-} from '../../../src/sqlite-bridge/server/state/ledger-file.ts';
+} from '../../../src/run/server/state/ledger-file.ts';
 import { headerPage, machineWithConsensus } from '../../replica/state-support.ts';
 
 /** Creates a leader whose database `app` has the given change counter. */

@@ -8,7 +8,7 @@ import {
   newestSerial,
   pagesWithRecord,
   readRecord,
-} from '../../../src/sqlite-bridge/server/state/ledger-file.ts';
+} from '../../../src/run/server/state/ledger-file.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
 

@@ -1,7 +1,7 @@
 // The requests of `dqlited run --exclusive`. See src/protocol/leases.ts.
 
 import { DqliteError, WireError } from '../../base/errors.ts';
-import { checkCommitsPages } from '../../gateway/ports/access.ts';
+import { checkCommitsPages } from '../../gateway/access/access.ts';
 import { untilProvenLeader } from '../../gateway/requests/settings.ts';
 import type { Session } from '../../gateway/sessions/session.ts';
 import type { Steps } from '../../gateway/waiting/task.ts';
