@@ -17,6 +17,7 @@ import type { RequestLoop } from '../src/gateway/request-loop.ts';
 import { SqlStateMachine } from '../src/replica/state-machine.ts';
 import { PageServer } from '../src/run/server/page-server.ts';
 import { nodeClock } from '../src/runtime/process/node-clock.ts';
+import { ThreadPool } from '../src/sql/thread/thread-pool.ts';
 import { loadEngine } from '../src/sql-loader/engine-loader.ts';
 import { ServerStatistics } from '../src/statistics/server-statistics.ts';
 import { PageStore } from '../src/vfs/page-store.ts';
@@ -63,17 +64,14 @@ const gateway = new Gateway({
   },
   onSlowStatement: () => {},
   onClientMemoryFull: () => {},
-  // A stub for the threads to which the server moves long statements. No statement here runs long
-  // enough to be moved, but supplying the stub keeps the cost of checking for that in the
-  // measurement.
-  sqlThreads: {
-    run: () => {
+  sqlThreads: new ThreadPool({
+    createThread: () => {
       throw new Error('a statement took long');
     },
-    wasLong: () => false,
-    keepsSessions: false,
-    endSession() {},
-  },
+    clock: nodeClock,
+    store,
+    maxThreads: 1,
+  }),
 });
 consensus.lead();
 

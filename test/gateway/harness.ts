@@ -84,7 +84,7 @@ export interface HarnessOptions {
    * - `all`: every statement that can, after its first step.
    * - `some`: each after a random number of steps, so most finish first.
    * - `long`: those that take more than 30 000 steps.
-   * - `none`: there are no SQL threads.
+   * - `none`: none for its length, as with `--sql-threads 0`. Those that need a thread still move.
    *
    * The default comes from an environment variable, so that all tests can run both ways.
    */
@@ -110,7 +110,7 @@ export class Harness {
   readonly gateway: Gateway;
   readonly statistics: ServerStatistics;
   readonly pageServer: PageServer;
-  readonly pool: ThreadPool | undefined;
+  readonly pool: ThreadPool;
   readonly stopped: string[] = [];
   readonly engineFailures: unknown[] = [];
   readonly dropReports: DropReport[] = [];
@@ -158,25 +158,22 @@ export class Harness {
     // Set the main thread's time budget to 0, because the virtual clock does not advance while a
     // statement runs. Only the number of calls to SQLite's progress handler (`minBudgetChecks`)
     // then decides when a statement moves to an SQL thread.
-    const budget = moving === 'none' ? {} : { budgetMs: 0 };
+    const budget = { budgetMs: moving === 'none' ? 3000 : 0 };
     const checks = moving === 'all' ? { minBudgetChecks: 1, maxTextBytesHere: 100 } : {};
     const limits = { ...defaultSessionLimits, ...budget, ...checks, ...options.limits };
     if (moving === 'some') moveAtRandom(limits);
-    this.pool =
-      moving === 'none'
-        ? undefined
-        : new ThreadPool({
-            createThread: inlineSqlThreads(
-              delayed(this.clock, options.threadDelayMs ?? 0),
-              options.otherEngine === true ? makeOtherEngine : threads,
-              {},
-              foreign !== undefined,
-            ),
-            clock: this.clock,
-            store: this.store,
-            maxThreads: options.maxThreads ?? 4,
-            lanes: foreign?.lanes,
-          });
+    this.pool = new ThreadPool({
+      createThread: inlineSqlThreads(
+        delayed(this.clock, options.threadDelayMs ?? 0),
+        options.otherEngine === true ? makeOtherEngine : threads,
+        {},
+        foreign !== undefined,
+      ),
+      clock: this.clock,
+      store: this.store,
+      maxThreads: options.maxThreads ?? 4,
+      lanes: foreign?.lanes,
+    });
     this.pageServer = new PageServer(this.machine, this.clock);
     const maxBytes = options.statisticsBytes ?? 8 << 20;
     this.statistics = new ServerStatistics({ clock: this.clock, machine: this.machine, maxBytes });

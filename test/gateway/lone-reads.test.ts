@@ -4,7 +4,6 @@
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import type { LongStatement } from '../../src/sql/thread/sql-threads.ts';
-import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { Harness, type HarnessOptions } from './harness.ts';
@@ -17,7 +16,7 @@ async function open(t: Test, schema: string, options: HarnessOptions = {}) {
   const harness = new Harness({ moving: 'long', ...options });
   const [a, b] = [await harness.open(), await harness.open()];
   await a.exec(schema);
-  const pool = harness.pool as ThreadPool;
+  const { pool } = harness;
   const calls = t.capture(pool, 'run', pool.run);
   /** Returns the jobs that have started since the last call. */
   const jobs = (): LongStatement[] => calls().map(({ args }) => args[0]);

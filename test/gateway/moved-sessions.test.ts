@@ -86,11 +86,11 @@ function tests(t: Test, otherEngine: boolean): void {
     await client.exec('INSERT OR FAIL INTO t(id, v) VALUES (7, 1), (1, 2), (8, 3)');
     await harness.advance(1000);
     const seen = await client.query('SELECT * FROM t');
-    t.equal(harness.pool?.size, 0);
+    t.equal(harness.pool.size, 0);
     await client.query(
       'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT 100000) SELECT sum(i) FROM n',
     );
-    t.ok((harness.pool?.size ?? 0) > 0);
+    t.ok(harness.pool.size > 0);
     t.equal(await client.query('SELECT * FROM t'), seen);
     t.match(await client.exec('COMMIT'), /^result/);
     t.equal(await client.query('SELECT * FROM t'), seen);
@@ -111,7 +111,7 @@ function tests(t: Test, otherEngine: boolean): void {
       client.send(request.exec(0, [2]));
       t.equal(show(await client.next()), 'failure 1 no such table: gone');
       t.equal(await client.query(long), '100000');
-      t.ok((harness.pool?.size ?? 0) > 0);
+      t.ok(harness.pool.size > 0);
       t.match(await client.exec('COMMIT'), /^result/);
       t.equal(await client.query('SELECT v FROM t'), '1');
     },
@@ -148,7 +148,7 @@ function tests(t: Test, otherEngine: boolean): void {
     await client.exec('BEGIN');
     await client.exec('PRAGMA foreign_keys = OFF');
     await client.query(long);
-    t.ok((harness.pool?.size ?? 0) > 0);
+    t.ok(harness.pool.size > 0);
     const refused = 'failure 787 FOREIGN KEY constraint failed';
     t.equal(await client.exec('INSERT INTO child VALUES (7)'), refused);
   });
@@ -180,7 +180,7 @@ function tests(t: Test, otherEngine: boolean): void {
     await other.exec("INSERT INTO t VALUES ('other')");
     t.equal(await client.exec("INSERT INTO t VALUES ('own')"), 'failure 517 database is locked');
     await client.query(long);
-    t.ok((harness.pool?.size ?? 0) > 0);
+    t.ok(harness.pool.size > 0);
     t.equal(await client.query('SELECT count(*) FROM t'), '0');
     t.match(await client.exec('COMMIT'), /^result/);
     t.equal(await client.query('SELECT v FROM t'), 'other');
@@ -227,7 +227,7 @@ function tests(t: Test, otherEngine: boolean): void {
       await client.exec(`INSERT INTO t(v) VALUES ${values}; DELETE FROM t WHERE v < ?`, 9998),
       'result 10000 9998',
     );
-    t.ok((harness.pool?.size ?? 0) > 0);
+    t.ok(harness.pool.size > 0);
     const list = Array.from({ length: 10_000 }, (_, i) => i).join();
     t.equal(await client.query(`SELECT v FROM t WHERE v IN (${list}) AND v > ?`, 9998), '9999');
     t.match(await client.query(`SELECT ${list}, FROM t`), /^failure 1 near "FROM": syntax error/);

@@ -76,7 +76,9 @@ t.test('the trace shows that the server waits for a client to read', async (t) =
   client.drain();
   await harness.settle();
   client.stalled = true;
-  client.send(request.querySql('SELECT zeroblob(30000) UNION ALL SELECT zeroblob(30001)'));
+  client.send(
+    request.querySql('SELECT ? UNION ALL SELECT ?', [Buffer.alloc(30_000), Buffer.alloc(30_001)]),
+  );
   await harness.settle();
   t.match(harness.traced.at(-1), /: waits for the client to read$/);
 });

@@ -1,7 +1,6 @@
 // Plan: long
 
 import t, { type Test } from 'tap';
-import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { request } from '../support/wire.ts';
 import { Harness, type HarnessOptions, show } from './harness.ts';
 
@@ -28,7 +27,7 @@ function tests(t: Test, otherEngine: boolean): void {
     t.equal(await client.query("UPDATE t SET v = v || '!' RETURNING v"), 'a! b! c!');
     t.equal(await client.exec('DELETE FROM t WHERE id = ?', 2), 'result 3 1');
     t.equal(await client.query('SELECT count(*) FROM t'), '2');
-    t.ok((harness.pool?.size ?? 0) > 0);
+    t.ok(harness.pool.size > 0);
   });
 
   t.test('an explicit transaction moves with its statements, and commits as a whole', async (t) => {
@@ -150,7 +149,7 @@ t.test('a write without parameters that took long the last time begins on a thre
   const harness = new Harness({ moving: 'long' });
   const client = await harness.open();
   await client.exec('CREATE TABLE t(id INTEGER PRIMARY KEY, v)');
-  const pool = harness.pool as ThreadPool;
+  const { pool } = harness;
   pool.wasLong = () => true;
   t.equal(await client.exec('INSERT INTO t(v) VALUES (?)', 'a'), 'result 1 1');
   t.equal(pool.size, 0, 'one with parameters begins on the main thread');
@@ -177,7 +176,7 @@ t.test('a statement that keeps taking long begins on a thread until it is short'
     const harness = new Harness({ moving: 'long' });
     const client = await harness.open();
     await client.exec('CREATE TABLE t(v)');
-    const pool = harness.pool as ThreadPool;
+    const { pool } = harness;
     const runs = t.capture(pool, 'run', pool.run);
     const placeOf = async (count: number, wasLong = true): Promise<string> => {
       pool.wasLong = () => wasLong;

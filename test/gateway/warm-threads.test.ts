@@ -5,7 +5,6 @@ import t, { type Test } from 'tap';
 import { MainThreadBudget } from '../../src/gateway/statements/main-thread-budget.ts';
 import { SqliteConnection } from '../../src/sql/connection.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
-import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { warmBytes } from '../../src/sql/thread/warm-connections.ts';
 import { DatabaseView, maxSmallPages } from '../../src/vfs/versions/database-view.ts';
 import { GivenIdentity } from '../support/identities.ts';
@@ -210,7 +209,7 @@ t.test(
   'a statement comes back once it is short, however slow the way to a thread is',
   async (t) => {
     const { a, harness } = await open(t, { moving: 'long', threadDelayMs: 20 });
-    const pool = harness.pool as ThreadPool;
+    const { pool } = harness;
     const runs = t.capture(pool, 'run', pool.run);
     const movesFor = async (rows: number): Promise<number> => {
       a.send(request.querySql('SELECT count(*) FROM generate_series(1, ?)', [rows]));
@@ -237,7 +236,7 @@ t.test('a small write hands no slab of page memory to the main thread', async (t
 
 t.test('a statement comes back once the current budget fits it', async (t) => {
   const { a, harness } = await open(t, { moving: 'long' });
-  const pool = harness.pool as ThreadPool;
+  const { pool } = harness;
   const runs = t.capture(pool, 'run', pool.run);
   pool.wasLong = (_, minMs = Number.POSITIVE_INFINITY) => minMs < 2;
   let budgetMs = 0;

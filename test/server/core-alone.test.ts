@@ -59,7 +59,8 @@ async function leaderAmong(servers) {
 
 t.test('the core alone replicates writes and survives failovers', async (t) => {
   const outdir = await temporaryDirectory(t);
-  t.strictSame((await bundle(outdir)).filter(isOptional), [entry], 'no feature is built in');
+  const own = ['test/support/inline-sql-threads.ts', entry];
+  t.strictSame((await bundle(outdir)).filter(isOptional), own, 'no feature is built in');
 
   const ports = [await lastingPort(), await lastingPort(), await lastingPort()];
   const addresses = ports.map((port) => `127.0.0.1:${port}`);

@@ -23,9 +23,11 @@ import { nodeClock as clock } from '../../src/runtime/process/node-clock.ts';
 import { clientReading } from '../../src/runtime/sockets/client-reading.ts';
 import { instantiateSqliteWasm } from '../../src/sql/engines/sqlite-wasm.ts';
 import { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
+import { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { bootstrap, isFresh } from '../../src/storage/directory/bootstrap.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { inlineSqlThreads } from '../support/inline-sql-threads.ts';
 
 const electionTimeoutMs = 1000;
 
@@ -66,12 +68,14 @@ function createEngine() {
   return new WasmEngine(build, { host });
 }
 
-function createGateway(machine, raft) {
+function createGateway(machine, store, raft) {
+  const createThread = inlineSqlThreads(clock, createEngine);
   return new Gateway({
     machine,
     consensus: raft.consensus,
     clock,
     limits: defaultSessionLimits,
+    sqlThreads: new ThreadPool({ createThread, clock, store, maxThreads: 1 }),
     engine: createEngine(),
     replaceEngine: fatal,
     server: { id, failureDomain: 0n },
@@ -113,9 +117,10 @@ function listen(gateway, raft) {
 
 async function main() {
   const limits = { maxDatabases: 10, maxSpeculativeTransactions: 100, maxSpeculativePages: 1000 };
-  const machine = new SqlStateMachine({ clock, store: new PageStore(), limits, onStopped: fatal });
+  const store = new PageStore();
+  const machine = new SqlStateMachine({ clock, store, limits, onStopped: fatal });
   const raft = await startRaft(machine);
-  await listen(createGateway(machine, raft), raft);
+  await listen(createGateway(machine, store, raft), raft);
   process.stdout.write('ready\n');
 }
 

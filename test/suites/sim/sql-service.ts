@@ -30,7 +30,10 @@ import type { Service } from './service.ts';
 
 /** Server settings that the seed determines, unless a scenario overrides them. */
 export interface SqlTraits {
-  /** A statement moves to an SQL thread after this many SQLite steps, or never if this is 0. */
+  /**
+   * A statement moves to an SQL thread after this many SQLite steps. With 0, it moves only if it
+   * cannot run on the main thread.
+   */
   readonly stepsHere?: number;
   /**
    * Whether a log entry holds only one page, so that nearly all transactions are split across
@@ -52,7 +55,7 @@ export class SqlService implements Service {
   readonly #askLeader: () => Promise<EntryName>;
   readonly #store: PageStore;
   readonly #machine: SqlStateMachine;
-  /** A statement moves to an SQL thread after this many SQLite steps, or never if this is 0. */
+  /** See `SqlTraits`. */
   readonly #stepsHere: number;
   #gateway: Gateway | undefined;
 
@@ -117,7 +120,7 @@ export class SqlService implements Service {
         idleTransactionTimeoutMs: 150,
         followerWaitMs: 300,
       },
-      sqlThreads: this.#stepsHere > 0 ? this.#createThreads() : undefined,
+      sqlThreads: this.#createThreads(),
       engine: this.#createEngine(),
       replaceEngine: async (cause) => {
         this.#stopped(`the engine failed: ${String(cause)}`);
