@@ -19,6 +19,7 @@ import { measureInTurns, type Sample } from './comparison/measure.ts';
 import { pictureOf } from './comparison/picture.ts';
 import { perSecond, summarizeCells, titleOf } from './comparison/report.ts';
 import { number, tablesOf } from './comparison/table.ts';
+import { countEntered } from './entered/run.ts';
 import { isolationParts, measureIsolation } from './isolation/isolation.ts';
 import { surroundingsFor } from './machine/surroundings.ts';
 import { hardwareKinds } from './shop/hardware.ts';
@@ -172,6 +173,13 @@ program
     // The clients of a workload that failed may still be retrying.
     process.exit(await findRegressions(options));
   });
+
+program
+  .command('entered')
+  .description('counts the functions and files that a SELECT by key and an INSERT enter')
+  .option('--checkout <commit>', 'run the dqlited of this commit, or of this built checkout')
+  .option('--list', 'list the functions by file')
+  .action(countEntered);
 
 // Exit quietly if stdout is closed early, as happens when the output is piped to `head`.
 process.stdout.on('error', () => process.exit(0));
