@@ -6,8 +6,7 @@ import { settingNames, settingOf } from '../src/settings/options.ts';
 import { core, isOptional } from './support/layers.ts';
 
 /**
- * Maps each module to the modules that it may import besides `base`. docs/design/architecture.md describes
- * them. Import cycles are not allowed.
+ * Maps each module to the modules that it may import besides `base`. Import cycles are not allowed.
  */
 const imports = {
   base: '',
@@ -392,7 +391,7 @@ t.test('the pages that list what code defines are in step with it', (t) => {
   t.end();
 });
 
-t.test('the architecture page names files that exist, and every module', (t) => {
+t.test('the architecture page names files that exist, and every area', (t) => {
   const page = read('docs/design/architecture.md');
   const gone = [
     ...page.matchAll(
@@ -406,9 +405,10 @@ t.test('the architecture page names files that exist, and every module', (t) => 
       return !isThere('') && !isThere('.ts');
     });
   t.strictSame(gone, []);
-  const modules = Object.keys(mayImport).map((module) => module.split('/').at(-1));
   t.strictSame(
-    modules.filter((module) => !new RegExp(`^\\| \`[a-z/-]*${module}\` \\|`, 'm').test(page)),
+    readdirSync(join(root, 'src'), { withFileTypes: true })
+      .filter((entry) => entry.isDirectory() && !page.includes(`| \`src/${entry.name}`))
+      .map(({ name }) => name),
     [],
   );
   t.end();

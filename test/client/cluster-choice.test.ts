@@ -19,7 +19,7 @@ function listsOf(length: number): Answers[] {
 const has = (answers: Answers, cluster: Answer['cluster'], hasLeader?: boolean) =>
   answers.some((one) => one?.cluster === cluster && one.hasLeader === (hasLeader ?? one.hasLeader));
 
-/** The rules of docs/operations/host-names.md, of which the first that matches applies. */
+/** The rules for choosing a cluster, of which the first that matches applies. */
 function expected(given: Answers, members: Answers): Answer['cluster'] {
   const haveAllLeft = !given.includes(undefined) && !has(given, 'known');
   if (haveAllLeft && has(given, 'recovered', true)) return 'recovered';

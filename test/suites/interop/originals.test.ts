@@ -1,7 +1,7 @@
 // Plan: long, downloads
 
 /**
- * The SQL that the server adds to SQLite must behave like its original, except as the SQL reference
+ * The SQL that the server adds to SQLite must behave like its original, except as originals/README.md
  * says. The generators read that page, and avoid only the inputs of the differences that it lists.
  */
 import t from 'tap';
@@ -104,7 +104,7 @@ for (const [name, { original, tolerance, write }] of Object.entries(families)) {
   });
 }
 
-t.test('each difference in the reference has the results that it shows', options, async (t) => {
+t.test('each listed difference has the results that it shows', options, async (t) => {
   const resultOf = (outcomes: readonly Outcome[]): string =>
     outcomes.some((outcome) => 'error' in outcome) ? 'error' : String(outcomes.at(-1));
   t.ok(differences.length > 0);

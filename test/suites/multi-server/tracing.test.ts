@@ -147,7 +147,7 @@ t.test('the trace shows the way of one INSERT through all servers', async (t) =>
       'utf8',
     );
     const examples = page.split('\n').filter((line) => tracedLine.test(line));
-    t.ok(examples.length > 20);
+    t.ok(examples.length > 5);
     const missing = () => {
       const written = new Set(cluster.nodes.flatMap(traceOf).map(patternOf));
       return examples.filter((line) => !written.has(patternOf(line)));

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Original } from './engines.ts';
 
-/** A row of the tables of differences in the SQL reference. */
+/** A row of the tables of differences in README.md. */
 export interface Difference {
   readonly name: string;
   readonly example: readonly string[];
@@ -13,7 +13,7 @@ export interface Difference {
   readonly theirs: string | undefined;
 }
 
-const page = readFileSync(join(import.meta.dirname, '../../../../docs/reference/sql.md'), 'utf8');
+const page = readFileSync(join(import.meta.dirname, 'README.md'), 'utf8');
 const section = page.slice(page.indexOf('\n## Differences from the originals'));
 
 const statementsOf = (sql: string): string[] => sql.split(/;\s+/).filter(Boolean);
@@ -36,12 +36,12 @@ export const differences: readonly Difference[] = [...section.matchAll(/^\| \*\*
   },
 );
 
-/** Returns true if the reference lists a difference under this name. */
+/** Returns true if README.md lists a difference under this name. */
 export function isListed(name: string): boolean {
   return differences.some((difference) => difference.name === name);
 }
 
-/** Returns inputs on which the server differs from the original, unless the reference says so. */
+/** Returns inputs on which the server differs from the original, unless README.md says so. */
 export function unlessListed<Input>(name: string, ...inputs: Input[]): Input[] {
   return isListed(name) ? [] : inputs;
 }

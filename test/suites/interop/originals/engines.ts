@@ -61,7 +61,7 @@ const inShell: Engine = async (scripts) => {
   );
 };
 
-/** The programs whose SQL the server imitates, by their names in docs/reference/sql.md. */
+/** The programs whose SQL the server imitates, by their names in README.md. */
 export const originals = {
   SQLite: inShell,
   libSQL: (scripts) => {
