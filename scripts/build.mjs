@@ -36,11 +36,15 @@ const keptAsText = ['sql-worker', 'password-worker'];
  */
 const alone = ['archive-worker'];
 
-/** The entry points that every server runs: the main process and the Raft thread. */
-const programs = {
-  main: 'src/cli/main.ts',
-  'raft-worker': 'src/cluster/raft-thread/raft-worker.ts',
-};
+/**
+ * The entry points that keep their compiled code. Those in one list share their chunks. A worker in
+ * a list of its own has fewer chunks to load.
+ */
+const programs = [
+  ['main', 'embedded-worker', 'server-worker'],
+  ['raft-worker'],
+  ['examination-worker'],
+];
 
 /** The public entry points of the `dqlited` package. */
 export const modules = {
@@ -60,6 +64,7 @@ const requireForPackages =
 export async function compile(root, out) {
   const sources = readdirSync(join(root, 'src'), { recursive: true });
   const started = sources.filter(isEntry).map((path) => [basename(path, '.ts'), join('src', path)]);
+  started.push(['main', 'src/cli/main.ts']);
   const entries = (isWanted) => Object.fromEntries(started.filter(([name]) => isWanted(name)));
   const isText = (name) => keptAsText.includes(name);
   const isAlone = (name) => alone.includes(name);
@@ -81,7 +86,7 @@ export async function compile(root, out) {
     sourcemap: true,
     sourcesContent: false,
   };
-  const isShared = (name) => !isText(name) && !isAlone(name) && programs[name] === undefined;
+  const isShared = (name) => !isText(name) && !isAlone(name) && !programs.flat().includes(name);
   const results = await Promise.all([
     build({
       ...files,
@@ -99,10 +104,15 @@ export async function compile(root, out) {
       minifyWhitespace: true,
     }),
   ]);
-  const present = Object.entries(programs).filter(([, path]) => existsSync(join(root, path)));
   const { banner: _, ...options } = files;
   const inputs = results.flatMap(({ metafile }) => Object.keys(metafile.inputs));
-  inputs.push(...(await buildPrograms(options, Object.fromEntries(present))));
+  const built = programs.map((names) =>
+    buildPrograms(
+      options,
+      entries((name) => names.includes(name)),
+    ),
+  );
+  inputs.push(...(await Promise.all(built)).flat());
   inputs.push(...(await buildAmazon(root, out)));
   inputs.push(copySqlite(root, out));
   copyHooks(root, out);

@@ -16,8 +16,8 @@ import {
 } from './manual/command-tree.ts';
 
 /** Returns the dqlited(1) man page as troff. */
-function manPage(version: string): string {
-  const program = inspectedProgram(version);
+async function manPage(version: string): Promise<string> {
+  const program = await inspectedProgram(version);
   const commands = leavesOf(program);
   const common = commonOptions(commands);
   return [
@@ -88,4 +88,4 @@ function text(words: string): string {
     .replaceAll(/^([.'])/gm, '\\&$1');
 }
 
-process.stdout.write(manPage(process.argv[2] ?? ''));
+process.stdout.write(await manPage(process.argv[2] ?? ''));

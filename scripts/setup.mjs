@@ -115,7 +115,13 @@ function installedAsLocked(root, lockText) {
 }
 
 /** The scripts that compile src/. */
-const builders = ['build.mjs', 'build/amazon.mjs', 'build/load-program.cjs', 'build/programs.mjs'];
+const builders = [
+  'build.mjs',
+  'build/amazon.mjs',
+  'build/code-cache.cjs',
+  'build/load-program.cjs',
+  'build/programs.mjs',
+];
 
 /** The step that compiles src/ to dist/js/. */
 function build(root) {

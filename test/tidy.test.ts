@@ -76,7 +76,8 @@ const imports = {
   'security/access':
     'protocol runtime/native gateway/ports gateway/access runtime/process observe frontends/dqlite',
   'statistics/explain': 'protocol runtime/native sql sql-loader',
-  'sqlite-file': 'statistics/explain protocol sql sql-extensions admin formats sql-loader wire',
+  'sqlite-file':
+    'statistics/explain protocol sql sql-extensions admin formats sql-loader wire runtime/process',
   run: 'protocol runtime/native admin wire wire/queries',
   undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process wire wire/queries',
   follow: 'protocol vfs client wire admin/offline runtime/native runtime/process',

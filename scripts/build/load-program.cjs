@@ -1,38 +1,25 @@
 /**
  * Loads a program that scripts/build/programs.mjs built in dist/js/. Without a cache, compiling
- * JavaScript takes half of the startup time, so a server saves V8's compiled code next to the
- * program and reuses it on the next start.
+ * JavaScript takes half of the startup time, so a program saves V8's compiled code and reuses it on
+ * the next start.
  */
 'use strict';
 
-const {
-  existsSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  unlinkSync,
-  writeFileSync,
-} = require('node:fs');
-const { createRequire } = require('node:module');
+const { existsSync, openSync, readFileSync } = require('node:fs');
 const { basename, join } = require('node:path');
 const { pathToFileURL } = require('node:url');
 const { Script } = require('node:vm');
 const { crc32, gunzipSync } = require('node:zlib');
+const { CodeCache } = require('./code-cache.cjs');
 
-/**
- * systemd provides a directory that only the server can write to. This matters because anyone who
- * can write to the cache can make the server run arbitrary code.
- */
-// biome-ignore lint/style/noProcessEnv: this runs before the settings are loaded
-const folder = process.env.CACHE_DIRECTORY ?? __dirname;
-/** Compiled code is specific to the Node.js version and the architecture. */
-const ending = `.${process.version}-${process.arch}.compiled`;
+const folderUrl = pathToFileURL(__dirname).href;
 
-/**
- * The loaded chunks, keyed by file name. `isKept` is true if a chunk's compiled code needs no
- * saving.
- */
+/** The exports of the loaded chunks, keyed by file name. */
 const parts = new Map();
+
+let cache;
+/** The chunks that had to be compiled. Undefined once this thread has saved them. */
+let compiled = [];
 
 /** The descriptor of a file with a copy of every chunk, and the chunks once it has been read. */
 const held = { descriptor: undefined, sources: undefined };
@@ -58,61 +45,35 @@ function sourceOf(file) {
 }
 
 function load(name) {
-  const known = parts.get(name);
-  if (known !== undefined) return known.exports;
-  const file = join(__dirname, name);
-  const part = { exports: undefined, file: join(folder, name + ending), isKept: true };
-  const run = process.sourceMapsEnabled && existsSync(file) ? require(file) : compile(part, file);
-  part.exports = run(load, createRequire(file), pathToFileURL(file).href, __dirname, keepCompiled);
-  parts.set(name, part);
-  return part.exports;
+  if (!parts.has(name)) {
+    const file = `${__dirname}/${name}`;
+    const run = process.sourceMapsEnabled && existsSync(file) ? require(file) : compile(name, file);
+    parts.set(name, run(load, require, `${folderUrl}/${name}`, __dirname, keepCompiled));
+  }
+  return parts.get(name);
 }
 
-function compile(part, file) {
+function compile(name, file) {
   const source = sourceOf(file);
-  part.sum = crc32(source);
-  const cachedData = read(part);
-  part.script = new Script(source, { filename: file, cachedData });
-  part.isKept = cachedData !== undefined && part.script.cachedDataRejected === false;
-  return part.script.runInThisContext();
+  const sourceSum = crc32(source);
+  const cachedData = cache.codeOf(name, sourceSum);
+  const script = new Script(source, { filename: file, cachedData });
+  if (script.cachedDataRejected !== false) compiled?.push({ name, script, sourceSum });
+  return script.runInThisContext();
 }
 
-/**
- * Reads cached code. V8 would run corrupt code without noticing, so the file starts with checksums
- * of the source and the code.
- */
-function read({ file, sum }) {
-  try {
-    const bytes = readFileSync(file);
-    const code = bytes.subarray(8);
-    const isWhole = bytes.readUInt32LE(0) === sum && bytes.readUInt32LE(4) === crc32(code);
-    return isWhole ? code : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/**
- * Saves this thread's compiled code, unless it was loaded from the cache. The code covers every
- * function that has run so far.
- */
+/** Only the first call saves, because V8's flags may change after it, and the code depends on them. */
 function keepCompiled() {
-  for (const part of parts.values()) {
-    if (part.isKept) continue;
-    part.isKept = true;
-    const code = part.script.createCachedData();
-    const sums = Buffer.alloc(8);
-    sums.writeUInt32LE(part.sum, 0);
-    sums.writeUInt32LE(crc32(code), 4);
-    const fresh = `${part.file}.${process.pid}`;
-    try {
-      writeFileSync(fresh, Buffer.concat([sums, code]));
-      renameSync(fresh, part.file);
-    } catch {
-      // The directory may be read-only or the disk full, which only slows down the next start.
-      if (existsSync(fresh)) unlinkSync(fresh);
-    }
-  }
+  cache.add(compiled ?? []);
+  compiled = undefined;
 }
 
-module.exports = load;
+/**
+ * Runs the program whose first chunk is `entry`, and returns its exports. Each command has a cache
+ * of its own, because commands run different functions of the chunks that they share.
+ */
+module.exports = (entry) => {
+  const command = /^[a-z]{1,20}$/.test(process.argv[2] ?? '') ? `-${process.argv[2]}` : '';
+  cache ??= new CodeCache(basename(entry, '.cjs') + command);
+  return load(entry);
+};

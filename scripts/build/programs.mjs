@@ -19,26 +19,19 @@ const globals = '{ const { Buffer, performance } = globalThis; ';
 const head =
   '(typeof module === "object" ? module : {}).exports = function (loadPart, require, partUrl, partFolder, keepCompiled) { "use strict"; ';
 
-/**
- * Builds the entry points of threads or processes, and returns the paths of their input files.
- * `entries` maps names to source files. The program NAME is started through NAME.cjs.
- */
-export async function buildPrograms(options, entries) {
-  const results = await Promise.all(
-    Object.entries(entries).map(([name, source]) => buildProgram(options, name, source)),
-  );
-  copyFileSync(
-    new URL('load-program.cjs', import.meta.url),
-    join(options.outdir, 'load-program.cjs'),
-  );
-  return results.flat();
-}
+/** The files that load the programs. */
+const loaders = ['load-program.cjs', 'code-cache.cjs'];
 
-async function buildProgram({ absWorkingDir: root, ...options }, name, source) {
+/**
+ * Builds the entry points of threads or processes, which share their chunks, and returns the paths
+ * of their input files. `entries` maps names to source files. The program NAME is started through
+ * NAME.cjs.
+ */
+export async function buildPrograms({ absWorkingDir: root, ...options }, entries) {
   const { metafile, outputFiles } = await build({
     ...options,
     absWorkingDir: root,
-    entryPoints: { [name]: source },
+    entryPoints: entries,
     entryNames: '[name]-[hash]',
     format: 'esm',
     splitting: true,
@@ -58,15 +51,20 @@ async function buildProgram({ absWorkingDir: root, ...options }, name, source) {
       writeFileSync(file, contents);
     }),
   );
-  if (name === 'main') {
+  if (entries.main !== undefined) {
     const text = JSON.stringify(sources, Object.keys(sources).sort());
     writeFileSync(join(options.outdir, 'main.parts'), gzipSync(text, { level: 3 }));
   }
-  const [entry] = [...described].find(([, { entryPoint }]) => entryPoint === source);
-  writeFileSync(
-    join(options.outdir, `${name}.cjs`),
-    `module.exports = require("./load-program.cjs")("./${partName(entry)}");\n`,
-  );
+  for (const [name, source] of Object.entries(entries)) {
+    const [entry] = [...described].find(([, { entryPoint }]) => entryPoint === source);
+    writeFileSync(
+      join(options.outdir, `${name}.cjs`),
+      `module.exports = require("./load-program.cjs")("${partName(entry)}");\n`,
+    );
+  }
+  for (const name of loaders) {
+    copyFileSync(new URL(name, import.meta.url), join(options.outdir, name));
+  }
   return Object.keys(metafile.inputs);
 }
 
@@ -149,7 +147,7 @@ function importOf(names, path) {
 
 const isPart = (path) => path.startsWith('./');
 const loadExpression = (path) =>
-  isPart(path) ? `loadPart("${partName(path)}")` : `require("${path}")`;
+  isPart(path) ? `loadPart("${partName(basename(path))}")` : `require("${path}")`;
 
 /**
  * Throws if an export can be reassigned later. Importers receive the value that an export has at

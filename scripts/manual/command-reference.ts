@@ -34,9 +34,10 @@ const optionGroups: Readonly<Record<string, readonly string[]>> = {
 /** Separates the description of --timeout, which all commands share, from a command's default. */
 const timeoutDefault = / \(default: \d+\)$/;
 
+const program = await inspectedProgram('');
+
 /** Renders the generated part of docs/reference/commands.md. */
 export function describeCommands(): string {
-  const program = inspectedProgram('');
   const commands = leavesOf(program);
   const common = commonOptions(commands);
   const groups = Object.entries(optionGroups).map(

@@ -12,7 +12,7 @@ export const commonFrom = 5;
 /**
  * Builds the command-line program for inspection only, without a terminal or environment variables.
  */
-export function inspectedProgram(version: string): Command {
+export function inspectedProgram(version: string): Promise<Command> {
   const out = new PassThrough();
   return createProgram({ in: out, out, err: out, environment: {} }, version);
 }

@@ -1,9 +1,10 @@
-import type { Command } from 'commander';
 import { withoutSecrets } from '../base/secrets.ts';
+import { keepCompiledCode } from '../runtime/process/compiled-code.ts';
 import { tuneMimalloc } from '../runtime/process/mimalloc.ts';
 import { packageVersion } from '../runtime/process/package-version.ts';
 import { exitCode, explain } from './failure.ts';
 import { processTerminal, say, serverTerminal, type Terminal } from './output/terminal.ts';
+import { createProgram } from './program.ts';
 
 /** The time that the output of `run` gets to drain after its program has ended. */
 const drainMs = 1000;
@@ -21,6 +22,9 @@ export async function main(args: readonly string[]): Promise<void> {
   if (isServer) tuneMimalloc();
   // Let the Raft thread load its code while this thread loads the rest of the server.
   if (isServer) (await import('../cluster/raft-thread/raft-program.ts')).loadRaftProgram();
+  // A command that fails or only prints its help has compiled little of what its next run needs.
+  if (!isServer && !args.slice(1).some((word) => word === '--help' || word === '-h'))
+    process.on('exit', (code) => code === exitCode.done && keepCompiledCode());
   process.exitCode = await run(args, terminal);
   // A failed start may have left timers or threads behind, which must not keep the process alive.
   if (isServer && process.exitCode !== exitCode.done) process.exit();
@@ -39,7 +43,7 @@ function dropEmptyVariables(): void {
 
 /** Runs a command line and returns its exit code. A failure is printed as one line on stderr. */
 export async function run(args: readonly string[], terminal: Terminal): Promise<number> {
-  const program = await programFor(args, terminal);
+  const program = await createProgram(terminal, packageVersion(), args[0]);
   if (args.length === 0) {
     program.outputHelp({ error: true });
     return exitCode.misused;
@@ -50,22 +54,6 @@ export async function run(args: readonly string[], terminal: Terminal): Promise<
   } catch (error) {
     return reportFailure(error, terminal);
   }
-}
-
-/**
- * Builds the CLI. For `start`, only that command is loaded, which saves the server 7 MB of memory.
- */
-async function programFor([name]: readonly string[], terminal: Terminal): Promise<Command> {
-  const version = packageVersion();
-  if (name === 'start') {
-    const { emptyProgram } = await import('./empty-program.ts');
-    const { addStartCommand } = await import('./commands/start.ts');
-    const program = emptyProgram(terminal, version);
-    addStartCommand(program, terminal, version);
-    return program;
-  }
-  const { createProgram } = await import('./program.ts');
-  return createProgram(terminal, version);
 }
 
 /** Prints why a command failed, and returns its exit code. */

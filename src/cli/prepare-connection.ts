@@ -46,8 +46,7 @@ export async function prepareConnection(
 function fallBackOnVariable(command: Command, environment: Terminal['environment']): void {
   const { dataDir, servers } = command.opts();
   if (!environment.DQLITED_SERVERS || (servers ?? dataDir) !== undefined) return;
-  if (!command.options.some(({ long }) => long === '--servers') || hasLocalServer(environment))
-    return;
+  if (hasLocalServer(environment)) return;
   const reading = addresses.read(environment.DQLITED_SERVERS);
   if (!('value' in reading)) throw new UsageError(`DQLITED_SERVERS must be ${reading.expected}`);
   command.setOptionValueWithSource('servers', reading.value, 'env');

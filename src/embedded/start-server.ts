@@ -23,7 +23,7 @@ export interface StartOptions {
  */
 const isSource = import.meta.url.endsWith('.ts');
 const workerEntry = new URL(
-  isSource ? '../server/embedded-worker.ts' : './embedded-worker.js',
+  isSource ? '../server/embedded-worker.ts' : './embedded-worker.cjs',
   import.meta.url,
 );
 
@@ -33,8 +33,8 @@ const stackMib = 4;
 /**
  * Starts a server inside the application's process, and resolves once it has joined its cluster and
  * is serving clients. The server runs on its own threads, so it does not block the application's
- * event loop. It installs no signal handlers, writes nothing to stdout or stderr, and reads no
- * environment variables.
+ * event loop. It installs no signal handlers, writes nothing to stdout or stderr, and takes no
+ * settings from the environment.
  * @throws Error if a setting is invalid or the server cannot start
  */
 export function startServer(

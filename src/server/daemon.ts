@@ -322,6 +322,11 @@ export class Daemon {
     this.#sql.threads.close();
     await closePorts(this.#resources);
     await this.#archive?.stop();
+    // An application's tests may stop every server before `#prepareForRequests` has saved its code.
+    if (this.#deps.isEmbedded === true) {
+      await raft.keepCompiledCode();
+      keepCompiledCode();
+    }
     await stopReplication(this.#replication);
     await directory.close();
   }
@@ -361,17 +366,13 @@ export class Daemon {
     const { config, isEmbedded } = this.#deps;
     const { raftState, raft } = this.#replication;
     const loadHttp = () => this.#frontEnds.loadHttp();
-    // Leave V8 alone in an embedded server, whose process belongs to the application, and in a
-    // witness, which serves no requests and must save memory.
-    const steps: AfterStart[] =
-      isEmbedded === true || config.witness
-        ? [loadHttp]
-        : [
-            () => raft.keepCompiledCode(),
-            loadHttp,
-            keepCompiledCode,
-            () => setHeapOptions(memoryBudget(config)?.hasSmallHeaps),
-          ];
+    // Leave V8 alone in a witness, which serves no requests and must save memory, and leave its
+    // flags alone in an embedded server, whose process belongs to the application.
+    const steps: AfterStart[] = config.witness
+      ? [loadHttp]
+      : [() => raft.keepCompiledCode(), loadHttp, keepCompiledCode];
+    if (!config.witness && isEmbedded !== true)
+      steps.push(() => setHeapOptions(memoryBudget(config)?.hasSmallHeaps));
     await afterStart(raftState, this.#stopping.signal, steps);
   }
 }

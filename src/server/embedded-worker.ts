@@ -113,4 +113,5 @@ class LogToApplication implements LogTarget {
 }
 
 assert(parentPort !== null, 'this file runs as a thread');
-await run(parentPort, workerData as ServerThreadData);
+// `run` reports its own rejection, as an unhandled one.
+void run(parentPort, workerData as ServerThreadData);

@@ -3,6 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import type { SqlFeatures } from '../admin/sql-features.ts';
 import { Failure, isExpected, UsageError } from '../base/errors.ts';
 import { labelOf } from '../base/missing-sql.ts';
+import { keepCompiledCode } from '../runtime/process/compiled-code.ts';
 import { ExaminedFile } from './examined-file.ts';
 import type { ExaminationData, FromExamination } from './messages.ts';
 import { describeMissing, flagsFor, type MissingFeature } from './missing-features.ts';
@@ -75,7 +76,11 @@ async function examine(): Promise<void> {
 }
 
 examine().then(
-  () => tell({ type: 'sound' }),
+  () => {
+    // The thread is terminated once it has reported.
+    keepCompiledCode();
+    tell({ type: 'sound' });
+  },
   (error: unknown) => {
     if (!isExpected(error)) throw error;
     tell({ type: 'refused', message: error.message, isUsage: error instanceof UsageError });

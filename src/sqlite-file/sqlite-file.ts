@@ -12,7 +12,7 @@ import { OverlayFile } from './overlay-file.ts';
 
 /** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
 const workerEntry = new URL(
-  import.meta.url.endsWith('.ts') ? './examination-worker.ts' : './examination-worker.js',
+  import.meta.url.endsWith('.ts') ? './examination-worker.ts' : './examination-worker.cjs',
   import.meta.url,
 );
 

@@ -84,7 +84,7 @@ async function doctor(args: readonly string[]): Promise<Output> {
   const parts: Buffer[] = [];
   out.on('data', (chunk) => parts.push(chunk));
   const terminal = { in: new PassThrough(), out, err: new PassThrough(), environment: {} };
-  const program = createProgram(terminal, '0');
+  const program = await createProgram(terminal, '0', 'doctor');
   const run = program.parseAsync(['doctor', ...args], { from: 'user' });
   const failure = await run.then(
     () => undefined,

@@ -139,13 +139,12 @@ function namesOf(command: Command, prefix = ''): string[] {
   return command.commands.flatMap((inner) => namesOf(inner, `${name} `));
 }
 
-t.test('the tables in this file name every command', (t) => {
+t.test('the tables in this file name every command', async (t) => {
   const terminal = { in: new PassThrough(), out: new PassThrough(), err: new PassThrough() };
-  const program = createProgram({ ...terminal, environment: {} }, '0');
+  const program = await createProgram({ ...terminal, environment: {} }, '0');
   const names = program.commands.flatMap((command) => namesOf(command));
   const known = [...Object.keys(onServer), ...Object.keys(onDirectory), ...withoutTarget];
   t.strictSame(names.sort(), [...new Set(known)].sort());
-  t.end();
 });
 
 for (const [behaviour, respond] of Object.entries(behaviours)) {

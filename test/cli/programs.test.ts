@@ -1,8 +1,10 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, parse } from 'node:path';
+import { PassThrough } from 'node:stream';
 import t, { type Test } from 'tap';
-import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
+import { createProgram } from '../../src/cli/program.ts';
+import { daemonCommand, daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, startServer } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
@@ -63,16 +65,19 @@ t.test('compiled code is kept, and used as long as it is whole', async (t) => {
   const out = await build(t);
   const first = run(out);
   const kept = compiled(out);
-  t.equal(kept.length, 3, 'one file for each part');
+  t.equal(kept.length, 1, 'one file has the code of all chunks');
   t.equal(run(out), first);
-  t.strictSame(compiled(out), kept, 'the second run needs no new ones');
-  for (const [path] of kept) {
-    const bytes = readFileSync(path);
-    bytes.writeUInt8(bytes.readUInt8(bytes.length - 9) ^ 1, bytes.length - 9);
-    writeFileSync(path, bytes);
+  t.strictSame(compiled(out), kept, 'the second run need not write it');
+  const [[path]] = kept;
+  const whole = readFileSync(path);
+  const flipped = Buffer.from(whole);
+  flipped[flipped.length - 9] ^= 1;
+  for (const damaged of [flipped, whole.subarray(0, -9), whole.subarray(0, 9), '', '7\n']) {
+    writeFileSync(path, damaged);
+    t.equal(run(out), first, 'V8 would run damaged code, or end the process');
+    t.not(statSync(path).size, 0);
+    t.notSame(readFileSync(path), Buffer.from(damaged), 'the damaged file is replaced');
   }
-  t.equal(run(out), first, 'V8 would run damaged code, or end the process');
-  t.notSame(compiled(out), kept, 'damaged files are replaced');
 });
 
 t.test('compiled code of other sources is not used', async (t) => {
@@ -92,27 +97,83 @@ t.test('a module whose exports change cannot be a part', async (t) => {
   await t.rejects(build(t, changed), { message: /exports count, which changes/ });
 });
 
+/** The runner's copy of the program changes a V8 flag while it starts. */
+const command = join(scripts, '../bin/dqlited');
+
+const withCache = (cache: string, ...words: string[]) =>
+  outside('env', [`CACHE_DIRECTORY=${cache}`, ...words]);
+
+/** Returns the names of the chunks that have code in a cache file. */
+function chunksIn(path: string): string[] {
+  return JSON.parse(readFileSync(path, 'latin1').split('\n', 1)[0]).map(([name]) => name);
+}
+
 t.test("a server's next start accepts the compiled code of both its threads", async (t) => {
-  // The runner's copy of the program changes a V8 flag while it starts.
-  const command = join(scripts, '../bin/dqlited');
   const cache = await temporaryDirectory(t);
-  const ofChunk = (name: string) => compiled(cache).find(([path]) => path.includes(`/${name}-`));
+  const fileOf = (name: string) => compiled(cache).find(([path]) => path.includes(`/${name}-`));
   /** Runs a server until it has saved the main thread's code, which it does after Raft's. */
   const serve = async () => {
     const directory = await temporaryDirectory(t);
     const start = daemonCommand({ command, directory, port: await freePort() });
     const server = await startServer({ ...start, environment: { CACHE_DIRECTORY: cache } });
     await until(
-      () => ofChunk('run-daemon') !== undefined,
+      () => fileOf('main') !== undefined,
       () => 'the code is saved',
     );
     await server.stop();
+    return fileOf('raft-worker');
+  };
+  const first = await serve();
+  t.ok(first);
+  rmSync(fileOf('main')[0]);
+  t.strictSame(await serve(), first, "the Raft thread's file is not written again");
+});
+
+t.test('a command loads no other command, and its next run compiles nothing', async (t) => {
+  const [cache, daemon] = await Promise.all([temporaryDirectory(t), daemonFor(t)]);
+  const dqlited = (...args: string[]) => spawnSync(...withCache(cache, command, ...args));
+  const sql = (text: string) => dqlited('sql', '--servers', daemon.address, 'app', text).status;
+  t.strictSame([dqlited('sql', '--help').status, sql('SELEKT 1')], [0, 1]);
+  t.strictSame(compiled(cache), [], 'neither the help nor a failure is worth keeping');
+  t.equal(sql('SELECT 1'), 0);
+  const kept = compiled(cache);
+  const modules = readdirSync(join(scripts, '../src/cli/commands')).map((one) => parse(one).name);
+  const loaded = chunksIn(kept[0][0]).map((name) => name.replace(/-\w+\.cjs$/, ''));
+  t.strictSame(
+    loaded.filter((name) => modules.includes(name)),
+    ['sql'],
+  );
+  t.equal(sql('SELECT 1'), 0);
+  t.strictSame(compiled(cache), kept);
+});
+
+t.test('an embedded server keeps its compiled code, even if it stops at once', async (t) => {
+  const cache = await temporaryDirectory(t);
+  const serve = async () => {
+    const settings = {
+      dataDir: await temporaryDirectory(t),
+      address: `127.0.0.1:${await freePort()}`,
+    };
+    const script = `const { startServer } = await import(${JSON.stringify(join(scripts, '../dist/js/server.js'))});
+      await (await startServer(${JSON.stringify(settings)})).stop();`;
+    execFileSync(...withCache(cache, process.execPath, '--input-type=module', '-e', script));
     return compiled(cache);
   };
   const first = await serve();
-  t.ok(ofChunk('raft-worker'));
-  const [removed] = ofChunk('run-daemon');
-  rmSync(removed);
-  const others = (files) => files.filter(([path]) => path !== removed);
-  t.strictSame(others(await serve()), others(first), 'no other file is written again');
+  t.match(first, [[/embedded-worker-/], [/raft-worker-/]]);
+  t.strictSame(await serve(), first);
+});
+
+t.test('each command is the same alone as in the whole program', async (t) => {
+  const out = new PassThrough();
+  const terminal = { in: out, out, err: out, environment: {} };
+  const { commands } = await createProgram(terminal, '0');
+  for (const whole of commands.filter((one) => one.name() !== 'completion')) {
+    const { commands: few } = await createProgram(terminal, '0', whole.name());
+    t.ok(few.length <= 2, whole.name());
+    t.equal(
+      few.find((one) => one.name() === whole.name())?.helpInformation(),
+      whole.helpInformation(),
+    );
+  }
 });

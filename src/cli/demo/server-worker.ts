@@ -2,7 +2,7 @@
  * The entry point of a demo server's process. It runs `dqlited start`, and exits when the demo
  * does.
  *
- * Usage: node server-worker.js DIRECTORY start [FLAG...]
+ * Usage: node server-worker.cjs DIRECTORY start [FLAG...]
  *
  * This process's stdin is a pipe whose other end the demo holds. The kernel closes that end no
  * matter how the demo exits, even on `kill -9`. This process then removes DIRECTORY, which holds
@@ -25,4 +25,4 @@ function endWithDemo(): void {
 }
 
 process.stdin.once('end', endWithDemo).once('error', endWithDemo).resume().unref();
-await main(args);
+void main(args);

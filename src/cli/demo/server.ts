@@ -8,7 +8,7 @@ import type { ServerState } from './view.ts';
 
 type Environment = Terminal['environment'];
 
-const workerEntry = join(import.meta.dirname, 'server-worker.js');
+const workerEntry = join(import.meta.dirname, 'server-worker.cjs');
 /** A healthy server responds well within this time. */
 const statusTimeoutMs = 400;
 

@@ -1,3 +1,5 @@
+import { isMainThread } from 'node:worker_threads';
+
 /**
  * Provided to compiled programs by their loader (scripts/build/load-program.cjs). Undefined when
  * running from source.
@@ -12,17 +14,17 @@ export function importModule(url: string): Promise<Record<string, unknown>> {
 
 /**
  * Ensures that this program's code can be imported later, even if an upgrade replaces its files.
- * Returns false if that is not possible, as in an embedded server.
+ * Returns false if that is not possible. An embedded server would never release the descriptor.
  */
 export function holdCode(): boolean {
-  if (typeof loadPart === 'undefined') return false;
+  if (typeof loadPart === 'undefined' || !isMainThread) return false;
   loadPart.holdAll();
   return true;
 }
 
 /**
- * Saves this thread's V8 code cache for the next startup, unless this startup already used one.
- * Call it after the startup code has run.
+ * Saves the code that this thread had to compile, for the next startup. Only the first call has an
+ * effect. Make it after the startup code has run, and before any V8 flag changes.
  */
 export function keepCompiledCode(): void {
   if (typeof keepCompiled === 'function') keepCompiled();

@@ -1,3 +1,4 @@
+import { keepCompiledCode } from './compiled-code.ts';
 import { setV8Flag } from './v8-flags.ts';
 
 /**
@@ -63,5 +64,6 @@ export function setHeapOptions(hasSmallHeaps = false): void {
  * allocating in the old generation.
  */
 export function disablePretenuring(): void {
+  keepCompiledCode();
   setV8Flag(noPretenuring);
 }

@@ -178,10 +178,11 @@ function leavesOf(command: Command): string[] {
   );
 }
 
+const stream = new PassThrough();
+const program = await createProgram({ in: stream, out: stream, err: stream, environment: {} }, '');
+
 /** Returns a probe for each command. No generic probe can tell whether a command is safe to run. */
 export function commandProbes(): Probe[] {
-  const stream = new PassThrough();
-  const program = createProgram({ in: stream, out: stream, err: stream, environment: {} }, '');
   const probeOf = (command: string, entry: Entry): Probe => ({
     name: `dqlited ${command}`,
     askers: ['admin'],

@@ -180,7 +180,7 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
 
   const stream = new PassThrough();
   const all = takingServers(
-    createProgram({ in: stream, out: stream, err: stream, environment: {} }, ''),
+    await createProgram({ in: stream, out: stream, err: stream, environment: {} }, ''),
   );
   t.strictSame([...tried].sort(), all.sort(), `all ${all.length} commands were tried`);
   const list = ['database', 'list', '--json', '--servers', leader.address, '--tls-dir', ops];
