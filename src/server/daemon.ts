@@ -2,7 +2,6 @@ import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ArchiveThread } from '../archive/thread/archive-thread.ts';
 import { Subscriptions } from '../changes/live/subscriptions.ts';
-import { ownAddress, resolveWithin } from '../cluster/forming/own-entry.ts';
 import { handOver } from '../cluster/members/leading/handover.ts';
 import { LeaderDuties } from '../cluster/members/leading/leader-duties.ts';
 import { clusterView } from '../cluster/members/view/cluster-view.ts';
@@ -28,12 +27,12 @@ import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { sessionLimits } from './daemon-options.ts';
 import { FrontEnds } from './front-ends.ts';
 import { guardMemory } from './guard-memory.ts';
-import { loadSql } from './load-sql.ts';
 import { PageDeltas } from './page-deltas.ts';
+import { checkSettings, closePorts } from './plan-start.ts';
 import { repairFiles, withSalvageAdvice } from './repair-files.ts';
 import { createReplication, type Replication, stopReplication } from './replication.ts';
 import { requestFlush } from './request-flush.ts';
-import { closePorts, openResources, type Resources } from './resources.ts';
+import { openResources, type Resources } from './resources.ts';
 import { ServerOperations } from './server-operations.ts';
 import { startArchive } from './start-archive.ts';
 import { type StartedSql, startSql } from './start-sql.ts';
@@ -73,11 +72,10 @@ export class Daemon {
    * @throws UsageError, StartFailure, or a storage error
    */
   static async start(given: DaemonDependencies): Promise<Daemon> {
-    const loaded = await loadSql(given.config);
-    const address = await awaitOwnName(given, undefined, (signal) =>
-      ownAddress(given.config, resolveWithin(signal)),
+    const { config, loaded } = await checkSettings(given.config, (attempt) =>
+      awaitOwnName(given, undefined, attempt),
     );
-    const deps = { ...given, config: { ...given.config, address } };
+    const deps = { ...given, config };
     let resources: Resources | undefined;
     let replication: Replication | undefined;
     let daemon: Daemon | undefined;

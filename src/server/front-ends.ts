@@ -2,7 +2,6 @@ import type { Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { errorTable } from '../base/errors.ts';
 import type { Subscriptions } from '../changes/live/subscriptions.ts';
-import { listeningAddress } from '../cluster/forming/own-name.ts';
 import { introductionIn } from '../cluster/peers/introduction.ts';
 import { BusyPoll } from '../frontends/dqlite/busy-poll.ts';
 import { ClientConnections } from '../frontends/dqlite/client-connections.ts';
@@ -25,7 +24,6 @@ import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
 import { failedAt } from '../wire/dialing/dial-error.ts';
 import type { Dial } from '../wire/socket.ts';
-import { awaitOwnName } from './await-own-name.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { busyPollLimitMs } from './daemon-options.ts';
 import type { Replication } from './replication.ts';
@@ -109,12 +107,13 @@ export class FrontEnds {
    * @throws StartFailure
    */
   async serve(): Promise<void> {
-    const { config, logger } = this.#deps;
+    const { logger } = this.#deps;
     const { operations, resources } = this.#modules;
-    const { access, directory, httpListener, httpTls, listen, listener, tls } = resources;
+    const { access, directory, httpListen, httpListener, httpTls, listen, listener, tls } =
+      resources;
     await probeSockets(loadNativeAddon().addon, this.#startReading, (tls ?? httpTls) !== undefined);
     await listener.serve(listen, (socket, origin) => this.#connections.accept(socket, origin));
-    if (config.http !== undefined) {
+    if (httpListen !== undefined) {
       const port: HttpPortDependencies = {
         acceptor: httpTls ?? tls?.acceptor,
         audit: access.audit,
@@ -122,11 +121,7 @@ export class FrontEnds {
         replaced: (...connections) => httpListener.add(...connections),
         startReading: this.#startReading,
       };
-      const { http } = config;
-      const address = await awaitOwnName(this.#deps, directory, (signal) =>
-        listeningAddress(http, signal),
-      );
-      await httpListener.serve(address, (socket, origin) => acceptHttp(socket, origin, port));
+      await httpListener.serve(httpListen, (socket, origin) => acceptHttp(socket, origin, port));
     }
     this.#control = await serveControl(directory.path, operations, logger);
   }

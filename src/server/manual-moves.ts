@@ -1,35 +1,35 @@
 import { hasSeenArchive } from '../archive/format/known-archive.ts';
 import {
-  establishIdentity,
+  type IdentityPlan,
   membersInLog,
   onlyMember,
+  planIdentity,
   wasMember,
 } from '../cluster/members/identity/identity.ts';
 import { moveAdvice } from '../cluster/members/identity/move-advice.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
 import type { Config } from '../settings/config.ts';
 import { readPin, writePin } from '../storage/directory/address-pin.ts';
-import type { Identity } from '../storage/directory/app-files.ts';
-import type { DataDirectory } from '../storage/directory/directory.ts';
+import type { DirectoryView } from '../storage/directory/directory.ts';
 import type { Disk } from '../storage/disk/disk.ts';
 import { DiskFullError } from '../storage/errors.ts';
 
 /**
- * Like `establishIdentity`, but enforces --moves, and records the directory's address for the next
- * start.
- * @throws StartFailure if a move needs confirmation. The new address is then not stored.
+ * Like `planIdentity`, but enforces --moves. The plan also records the directory's address for the
+ * next start.
+ * @throws StartFailure if a move needs confirmation.
  */
-export async function establishPinnedIdentity(
+export async function planPinnedIdentity(
   config: Config,
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
   claim: (address: string) => Promise<void>,
-): Promise<Identity> {
+): Promise<IdentityPlan> {
   const { path } = directory;
   const isManual = config.moves === 'manual';
   const pin = await readPin(path);
   const home = pin ?? (await acceptedAddress(directory));
-  const check = async (address: string): Promise<void> => {
+  const checkMove = async (address: string): Promise<void> => {
     if (!isManual || [home ?? address, config.confirmMove].includes(address)) return;
     // Only a member has a place that a copy could take.
     if (!(await wasMember(directory, disk))) return;
@@ -43,19 +43,17 @@ export async function establishPinnedIdentity(
       `${path} belongs to the server at ${home}, so it does not start at ${address}. ${advice}. If addresses change at every start, always run all servers with --moves auto`,
     );
   };
-  let checked: string | undefined;
-  const identity = await establishIdentity(config, directory, disk, async (address) => {
-    await check(address);
-    checked = address;
-    await claim(address);
-  });
-  // An unfinished move, an older release or an editor may have stored another address already.
-  if (checked === undefined) await check(identity.address);
-  await writePin(path, isManual ? identity.address : undefined).catch((error: unknown) => {
-    // The first pin can wait for a later start, because info.yaml has the same address.
-    if (pin !== undefined || !(error instanceof DiskFullError)) throw error;
-  });
-  return identity;
+  const { identity, store } = await planIdentity(config, directory, disk, { claim, checkMove });
+  return {
+    identity,
+    async store(locked) {
+      await store(locked);
+      await writePin(path, isManual ? identity.address : undefined).catch((error: unknown) => {
+        // The first pin can wait for a later start, because info.yaml has the same address.
+        if (pin !== undefined || !(error instanceof DiskFullError)) throw error;
+      });
+    },
+  };
 }
 
 /**
@@ -64,7 +62,7 @@ export async function establishPinnedIdentity(
  */
 export async function movesFreely(
   config: Pick<Config, 'backupTo'>,
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
 ): Promise<boolean> {
   if (config.backupTo !== undefined || hasSeenArchive(directory.path)) return false;
@@ -72,7 +70,7 @@ export async function movesFreely(
 }
 
 /** Returns the address that the members have for this directory, as far as it knows. */
-async function acceptedAddress(directory: DataDirectory): Promise<string | undefined> {
+async function acceptedAddress(directory: DirectoryView): Promise<string | undefined> {
   const own = await directory.identity();
   if (!(await directory.joining())) return own?.address;
   return (await directory.cluster())?.find(({ id }) => id === own?.id)?.address;

@@ -66,12 +66,9 @@ export interface ArchiveDependencies {
 /**
  * Creates the channel from the Raft thread to the archive thread. Returns undefined if there is no
  * archive.
- * @throws UsageError if the archive key is unusable, so that the problem shows up at startup
  */
-export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChannel | undefined {
-  if (backupTo === undefined) return undefined;
-  readKeyring(backupKeyFile);
-  return new MessageChannel();
+export function archiveChannel({ backupTo }: Config): MessageChannel | undefined {
+  return backupTo === undefined ? undefined : new MessageChannel();
 }
 
 /** Starts the archive thread. Returns undefined if there is no archive. */

@@ -1,4 +1,5 @@
 import { type Command, Option } from 'commander';
+import { UsageError } from '../../base/errors.ts';
 import { loadConfig } from '../../settings/config.ts';
 import {
   flagOf,
@@ -8,8 +9,12 @@ import {
   variableOf,
 } from '../../settings/options.ts';
 import { defaultOf } from '../../settings/options-docs.ts';
+import { flag } from '../../settings/setting-kinds.ts';
 import { settingGroups } from '../../settings/setting-row.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
+
+/** Lets a service manager check a command line without changing it. */
+const dryRunVariable = 'DQLITED_DRY_RUN';
 
 /**
  * Adds `dqlited start`. Its options are generated from the settings table in
@@ -33,7 +38,7 @@ Examples:
   for (const name of settingNames) command.addOption(optionOf(name));
   command.option(
     '--dry-run',
-    'check that the settings are valid and allow the port to open, and exit; the server may be running',
+    `go through the start up to its first change, and exit; the server may be running [${dryRunVariable}]`,
   );
   command.action(async ({ dryRun }: { readonly dryRun?: boolean }) => {
     const given = settingNames.filter((name) => command.getOptionValueSource(name) === 'cli');
@@ -42,8 +47,8 @@ Examples:
     );
     const config = loadConfig(flags, terminal.environment);
     // Imported lazily, so that the other commands start faster.
-    if (dryRun === true) {
-      await (await import('../../server/check-start.ts')).checkStart(config);
+    if (dryRun ?? asksForDryRun(terminal.environment)) {
+      await (await import('../../server/dry-run.ts')).dryRun(config, (line) => say(terminal, line));
       return say(terminal, 'the settings are valid');
     }
     const { runDaemon } = await import('../../server/run-daemon.ts');
@@ -53,6 +58,13 @@ Examples:
       onReady: (address) => void print(terminal, `ready ${address}\n`),
     });
   });
+}
+
+function asksForDryRun(environment: Terminal['environment']): boolean {
+  const text = environment[dryRunVariable] || 'false';
+  const reading = flag.read(text);
+  if ('value' in reading) return reading.value;
+  throw new UsageError(`${dryRunVariable} must be ${reading.expected}, not "${text}"`);
 }
 
 function optionOf(name: SettingName): Option {

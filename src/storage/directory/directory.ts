@@ -1,4 +1,6 @@
-import { resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { access, constants } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Server } from '../../protocol/log.ts';
@@ -20,29 +22,28 @@ import {
 } from './app-files.ts';
 import { type DirectoryLock, lockDirectory } from './directory-lock.ts';
 
-/** A server's data directory, locked by this process. */
-export class DataDirectory {
+/** Reads whom a data directory belongs to. This needs no lock, so its server may be running. */
+export class DirectoryView {
   readonly path: string;
-  readonly #lock: DirectoryLock;
 
-  private constructor(path: string, lock: DirectoryLock) {
+  protected constructor(path: string) {
     this.path = path;
-    this.#lock = lock;
   }
 
   /**
-   * Creates the directory if necessary, and locks it.
+   * Like `DataDirectory.open`, but creates and locks nothing.
    *
-   * @throws UsageError if another process is using the directory, or it cannot be created
+   * @throws UsageError if the directory cannot be created or written to
    */
-  static async open(path: string): Promise<DataDirectory> {
+  static async inspect(path: string): Promise<DirectoryView> {
     const absolute = resolve(path);
-    await createDirectory(absolute, 0o700).catch((error: Error) => {
-      throw new UsageError(
-        `the data directory ${absolute} cannot be created: choose another one (${error.message})`,
-      );
+    let existing = absolute;
+    while (!existsSync(existing)) existing = dirname(existing);
+    // The slash makes the call fail on anything but a directory.
+    await access(`${existing}/`, constants.W_OK | constants.X_OK).catch((error: Error) => {
+      throw unusable(absolute, existing === absolute ? 'written to' : 'created', error);
     });
-    return new DataDirectory(absolute, await lockDirectory(absolute));
+    return new DirectoryView(absolute);
   }
 
   /**
@@ -54,6 +55,39 @@ export class DataDirectory {
     return readIdentity(this.path);
   }
 
+  /** Returns the last known members, which this server contacts after a restart. */
+  cluster(): Promise<readonly Server[] | undefined> {
+    return readCluster(this.path);
+  }
+
+  /** Returns whether this server is waiting to be added to a cluster. */
+  joining(): Promise<boolean> {
+    return isJoining(this.path);
+  }
+}
+
+/** A server's data directory, locked by this process. */
+export class DataDirectory extends DirectoryView {
+  readonly #lock: DirectoryLock;
+
+  private constructor(path: string, lock: DirectoryLock) {
+    super(path);
+    this.#lock = lock;
+  }
+
+  /**
+   * Creates the directory if necessary, and locks it.
+   *
+   * @throws UsageError if another process is using the directory, or it cannot be created
+   */
+  static async open(path: string): Promise<DataDirectory> {
+    const absolute = resolve(path);
+    await createDirectory(absolute, 0o700).catch((error: Error) => {
+      throw unusable(absolute, 'created', error);
+    });
+    return new DataDirectory(absolute, await lockDirectory(absolute));
+  }
+
   writeIdentity(identity: Identity): Promise<void> {
     return writeIdentity(this.path, identity);
   }
@@ -61,11 +95,6 @@ export class DataDirectory {
   /** Dissociates the directory from its server and cluster. */
   forgetIdentity(): Promise<void> {
     return removeIdentity(this.path);
-  }
-
-  /** Returns the last known members, which this server contacts after a restart. */
-  cluster(): Promise<readonly Server[] | undefined> {
-    return readCluster(this.path);
   }
 
   writeCluster(servers: readonly Server[]): Promise<void> {
@@ -82,11 +111,6 @@ export class DataDirectory {
 
   writeFounding(founding: Founding): Promise<void> {
     return writeFoundingFile(this.path, founding);
-  }
-
-  /** Returns whether this server is waiting to be added to a cluster. */
-  joining(): Promise<boolean> {
-    return isJoining(this.path);
   }
 
   markJoining(joining: boolean): Promise<void> {
@@ -113,4 +137,10 @@ export class DataDirectory {
   async close(): Promise<void> {
     await this.#lock.release();
   }
+}
+
+function unusable(path: string, action: 'created' | 'written to', { message }: Error): UsageError {
+  return new UsageError(
+    `the data directory ${path} cannot be ${action}: choose another one (${message})`,
+  );
 }

@@ -3,7 +3,6 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { Index, Term } from '../../../src/base/ids.ts';
-import { establishIdentity } from '../../../src/cluster/members/identity/identity.ts';
 import { checkOwnAddress } from '../../../src/cluster/members/identity/own-address.ts';
 import { type FlagTexts, loadConfig } from '../../../src/settings/config.ts';
 import { isFresh } from '../../../src/storage/directory/bootstrap.ts';
@@ -12,6 +11,7 @@ import { closedSegmentName } from '../../../src/storage/directory/file-names.ts'
 import { NodeDisk } from '../../../src/storage/disk/node-disk.ts';
 import { encodeSegment } from '../../../src/storage/log/segment.ts';
 import { daemonCommand, temporaryDirectory } from '../../support/daemon.ts';
+import { establishIdentity } from '../../support/identity.ts';
 import { freePort, startServer } from '../../support/server-process.ts';
 
 const disk = new NodeDisk();

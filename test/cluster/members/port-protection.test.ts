@@ -49,14 +49,16 @@ t.test('a dry run judges the address that the directory has stored', async (t) =
 
 t.test('a member that requires logins must be able to admit the others', async (t) => {
   const directory = await temporaryDirectory(t);
-  const keys = new TokenSigner().flagsWith(join(directory, 'key'));
+  const address = `127.0.0.1:${await freePort()}`;
+  const own = ['--address', address];
+  const keys = [...own, ...new TokenSigner().flagsWith(join(directory, 'key'))];
   const accessWith = (entry: string): string[] => {
     writeFileSync(join(directory, 'access'), entry);
     return ['--access', join(directory, 'access')];
   };
   const data = join(directory, 'data');
   const refused = { code: 1, err: /members of its cluster have no credentials.*--insecure/ };
-  const list = ['--address', '127.0.0.1:1', '--cluster', '127.0.0.1:1,127.0.0.1:2'];
+  const list = [...own, '--cluster', `${address},127.0.0.1:2`];
   for (const member of [['--join', '127.0.0.1:1'], list, ['--no-bootstrap']]) {
     t.match(await dryRun(data, ...keys, ...member), refused, member.join(' '));
     t.match(await dryRun(data, ...keys, ...member, '--insecure'), { code: 0 });

@@ -3,20 +3,25 @@ import type { Logger } from '../../../base/logger.ts';
 import type { Config } from '../../../settings/config.ts';
 import { hasCertificate } from '../../../settings/tls-files.ts';
 
+/** The configuration of a server that has to redeem its join token. */
+export type InvitedConfig = Config & {
+  readonly [Name in 'joinToken' | 'tlsDir']: NonNullable<Config[Name]>;
+};
+
+/** A server that has a certificate ignores its join token, so that can stay in the configuration. */
+export function needsCertificate(config: Config): config is InvitedConfig {
+  const { joinToken, tlsDir } = config;
+  return joinToken !== undefined && tlsDir !== undefined && !hasCertificate(tlsDir);
+}
+
 /**
- * Obtains a certificate for a server that joins with a token. Does nothing if the server already
- * has one, so the token can stay in the configuration.
- * @param claim binds the address before the token is redeemed, because the certificate is issued
- * for that address
+ * Redeems the join token for a certificate for this server's address.
  * @throws UsageError, Failure if the token is rejected
  */
 export async function getCertificate(
-  { address, joinToken, tlsDir }: Config,
-  claim: (address: string) => Promise<void>,
+  { address, joinToken, tlsDir }: InvitedConfig,
   logger: Logger,
 ): Promise<void> {
-  if (joinToken === undefined || tlsDir === undefined || hasCertificate(tlsDir)) return;
-  await claim(address);
   const endpoint = parseAddress(address);
   const hosts = endpoint !== undefined && 'host' in endpoint ? [endpoint.host] : [];
   // Loaded lazily, to save startup time and memory.

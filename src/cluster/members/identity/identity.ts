@@ -10,13 +10,13 @@ import {
   isFresh,
   newClusterName,
 } from '../../../storage/directory/bootstrap.ts';
-import type { DataDirectory } from '../../../storage/directory/directory.ts';
+import type { DataDirectory, DirectoryView } from '../../../storage/directory/directory.ts';
 import { clearUnadmitted } from '../../../storage/directory/unadmitted.ts';
 import type { Disk } from '../../../storage/disk/disk.ts';
 import { salvageAdvice } from '../../../storage/recovery/findings.ts';
 import { identityFindings, inspectDirectory } from '../../../storage/recovery/inspect.ts';
 import { setWrongDataAside } from './divergence.ts';
-import { leaveOwnCluster } from './leave-own-cluster.ts';
+import { leaveOwnCluster, mustLeaveOwnCluster } from './leave-own-cluster.ts';
 import { discardDamagedVote, requireAdmissionIfEmpty } from './lost-state.ts';
 import { moveAdvice } from './move-advice.ts';
 
@@ -27,36 +27,59 @@ import { moveAdvice } from './move-advice.ts';
 const firstId = 1n as ServerId;
 const nanosecondsPerMs = 1_000_000n;
 
+/** This server's id and address, and the changes that make the data directory agree with them. */
+export interface IdentityPlan {
+  readonly identity: Identity;
+  store(directory: DataDirectory): Promise<void>;
+}
+
+/** The checks of an address, which reject if the server must not use it. */
+export interface AddressChecks {
+  /** Called with an address that is not stored yet. Rejects if this server cannot be reached there. */
+  claim(address: string): Promise<void>;
+  /** Called with the address of a server that keeps its directory's data, whether new or stored. */
+  checkMove(address: string): Promise<void>;
+}
+
+/** Completes the repairs that an earlier run has arranged. Call this before `planIdentity`. */
+export async function finishRepairs(directory: DataDirectory, disk: Disk): Promise<void> {
+  await setWrongDataAside(directory, disk);
+  await discardDamagedVote(directory, disk);
+}
+
 /**
- * Returns this server's id and address. On first startup, they are taken from the configuration and
- * stored in the data directory. The directory is then prepared either to bootstrap a new cluster or
- * to wait until the server is added to one. Later startups read the id and address from the
- * directory.
+ * Decides on this server's id and address, and changes nothing. On first startup, they are taken from
+ * the configuration, and the plan prepares the directory either to bootstrap a new cluster or to wait
+ * until the server is added to one. Later startups read the id and address from the directory.
  *
  * If the configuration has a new address, it replaces the stored one: this server rejoins its
  * cluster, and the leader updates the address. If there are other members, that requires --cluster or
  * --join. Without either, they cannot be notified, so startup fails.
  *
- * @param claim called with a new address before it is stored. It must reject if this server cannot
- * be reached there, in which case the directory is left unchanged.
  * @throws StartFailure if the configuration conflicts with the data directory
  */
-export async function establishIdentity(
+export async function planIdentity(
   config: Config,
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
-  claim: (address: string) => Promise<void>,
-): Promise<Identity> {
-  await setWrongDataAside(directory, disk);
-  await leaveOwnCluster(config, directory, disk);
-  await discardDamagedVote(directory, disk);
-  const identity = await identityOf(config, directory, disk, claim);
-  await requireAdmissionIfEmpty(config, directory, disk, identity);
-  return identity;
+  checks: AddressChecks,
+): Promise<IdentityPlan> {
+  const startsOver = await mustLeaveOwnCluster(config, directory, disk);
+  const { identity, store } =
+    (startsOver ? undefined : await planReturn(config, directory, disk, checks)) ??
+    (await planFirstStart(config, directory, disk, checks));
+  return {
+    identity,
+    async store(locked) {
+      if (startsOver) await leaveOwnCluster(locked, disk);
+      await store(locked);
+      await requireAdmissionIfEmpty(config, locked, disk, identity);
+    },
+  };
 }
 
 /** Returns whether the directory's server has been in a cluster, so that it must not be added again. */
-export async function wasMember(directory: DataDirectory, disk: Disk): Promise<boolean> {
+export async function wasMember(directory: DirectoryView, disk: Disk): Promise<boolean> {
   const [own, fresh] = await Promise.all([directory.identity(), isFresh(disk, directory.path)]);
   if (own === undefined) return !fresh;
   if (!(await directory.joining()) || (await isMoving(directory.path, own.id))) return true;
@@ -66,7 +89,7 @@ export async function wasMember(directory: DataDirectory, disk: Disk): Promise<b
 
 /** Returns the members according to the log. This reads all files, so an ordinary start avoids it. */
 export async function membersInLog(
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
 ): Promise<readonly Server[]> {
   return (await inspectDirectory(disk, directory.path)).configuration?.value.servers ?? [];
@@ -77,7 +100,7 @@ export async function membersInLog(
  * because it lists only this server until the first entries have arrived.
  */
 export async function onlyMember(
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
 ): Promise<Server | undefined> {
   if ((await directory.cluster())?.length !== 1) return undefined;
@@ -85,74 +108,93 @@ export async function onlyMember(
   return second === undefined && first?.id === (await directory.identity())?.id ? first : undefined;
 }
 
-async function identityOf(
+/** Plans the start of the server that the directory belongs to. Returns undefined if there is none. */
+async function planReturn(
   config: Config,
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
-  claim: (address: string) => Promise<void>,
-): Promise<Identity> {
+  checks: AddressChecks,
+): Promise<IdentityPlan | undefined> {
   const fresh = await isFresh(disk, directory.path);
   const remembered = await directory.identity();
-  const joining = await directory.joining();
-  if (remembered !== undefined) {
-    const contradiction = contradictionOf(config, directory.path, remembered);
-    if (contradiction === undefined) {
-      if (!fresh && !joining) await checkOwnId(directory, disk, remembered);
-      return remembered;
-    }
-    if (
-      (await wasMember(directory, disk)) &&
-      (await mayMove(config, directory, disk, remembered))
-    ) {
-      await claim(config.address);
-      const moved = { ...remembered, address: config.address };
-      // Write the `joining` marker, which makes the server announce its address to the cluster at
-      // startup, before storing the new address. Otherwise, after a crash between the two writes,
-      // the server would never announce that address.
-      await markMoving(directory.path, moved.id);
-      await directory.writeIdentity(moved);
-      return moved;
-    }
-    if (!fresh) throw new StartFailure(await withDoubt(contradiction, directory, disk, remembered));
-    if (await wasMember(directory, disk)) throw new StartFailure(contradiction);
-  } else if (!fresh) {
-    const member = await memberInLog(config, directory, disk, claim);
-    await directory.writeIdentity(member);
-    return member;
+  if (remembered === undefined) {
+    if (fresh) return undefined;
+    const identity = await memberInLog(config, directory, disk, checks);
+    return { identity, store: (locked) => locked.writeIdentity(identity) };
   }
-  const { bootstrap: mayFound, cluster, join } = config;
-  const foundsAlone = mayFound && join === undefined && cluster === undefined && !joining;
+  const contradiction = contradictionOf(config, directory.path, remembered);
+  if (contradiction === undefined) {
+    if (!fresh && !(await directory.joining())) await checkOwnId(directory, disk, remembered);
+    // An unfinished move, an older release or an editor may have stored another address already.
+    await checks.checkMove(remembered.address);
+    return { identity: remembered, store: async () => {} };
+  }
+  const isMember = await wasMember(directory, disk);
+  if (isMember && (await mayMove(config, directory, disk, remembered))) {
+    await checks.checkMove(config.address);
+    await checks.claim(config.address);
+    const identity = { ...remembered, address: config.address };
+    return {
+      identity,
+      async store(locked) {
+        // Write the `joining` marker, which makes the server announce its address to the cluster at
+        // startup, before storing the new address. Otherwise, after a crash between the two writes,
+        // the server would never announce that address.
+        await markMoving(locked.path, identity.id);
+        await locked.writeIdentity(identity);
+      },
+    };
+  }
+  if (!fresh) throw new StartFailure(await withDoubt(contradiction, directory, disk, remembered));
+  if (isMember) throw new StartFailure(contradiction);
+  return undefined;
+}
+
+async function planFirstStart(
+  config: Config,
+  directory: DirectoryView,
+  disk: Disk,
+  { claim }: AddressChecks,
+): Promise<IdentityPlan> {
+  const { address, bootstrap: mayFound, cluster, join } = config;
+  const foundsAlone =
+    mayFound && join === undefined && cluster === undefined && !(await directory.joining());
   if (foundsAlone && config.witness) {
     throw new StartFailure(
       'a witness cannot form a cluster on its own: give it --cluster or --join',
     );
   }
-  await claim(config.address);
-  if (foundsAlone && !isLocal(config.address)) throw new StartFailure(needsCluster(config.address));
+  await claim(address);
+  if (foundsAlone && !isLocal(address)) throw new StartFailure(needsCluster(address));
   // Ignore --id with --cluster: a server that has lost its data restarts with the same settings,
   // and must not reuse its id.
   const id = cluster === undefined ? (config.id as ServerId | undefined) : undefined;
   if (foundsAlone) {
-    const first = { id: id ?? firstId, address: config.address };
-    await directory.writeFounding({ cluster: newClusterName(), founders: [] });
-    await clearUnadmitted(disk, directory.path);
-    // Write the log before the identity. After a crash, a directory with an identity but no log
-    // would be mistaken for that of a joining server.
-    await bootstrap(disk, directory.path, { servers: [{ ...first, role: 'voter' }] });
-    await directory.writeIdentity(first);
-    return first;
+    const first = { id: id ?? firstId, address };
+    return {
+      identity: first,
+      async store(locked) {
+        await locked.writeFounding({ cluster: newClusterName(), founders: [] });
+        await clearUnadmitted(disk, locked.path);
+        // Write the log before the identity. After a crash, a directory with an identity but no log
+        // would be mistaken for that of a joining server.
+        await bootstrap(disk, locked.path, { servers: [{ ...first, role: 'voter' }] });
+        await locked.writeIdentity(first);
+      },
+    };
   }
-  // Write the `joining` marker, which records that this server is waiting to be added to an
-  // existing cluster, before the identity. Otherwise, a restart after a crash could bootstrap a new
-  // cluster.
-  await directory.markJoining(true);
   const nanoseconds = BigInt(Date.now()) * nanosecondsPerMs;
-  const added = {
-    id: id ?? generatedServerId(config.address, nanoseconds),
-    address: config.address,
+  const added = { id: id ?? generatedServerId(address, nanoseconds), address };
+  return {
+    identity: added,
+    async store(locked) {
+      // Write the `joining` marker, which records that this server is waiting to be added to an
+      // existing cluster, before the identity. Otherwise, a restart after a crash could bootstrap a
+      // new cluster.
+      await locked.markJoining(true);
+      await locked.writeIdentity(added);
+    },
   };
-  await directory.writeIdentity(added);
-  return added;
 }
 
 /**
@@ -170,7 +212,7 @@ function needsCluster(address: string): string {
  */
 async function mayMove(
   { cluster, id, join }: Config,
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
   remembered: Identity,
 ): Promise<boolean> {
@@ -200,7 +242,7 @@ function contradictionOf(
 }
 
 /** @throws StartFailure if the other files prove that the ID in info.yaml is damaged */
-async function checkOwnId(directory: DataDirectory, disk: Disk, self: Identity): Promise<void> {
+async function checkOwnId(directory: DirectoryView, disk: Disk, self: Identity): Promise<void> {
   const { path } = directory;
   const members = (await directory.cluster()) ?? [];
   if (members.some(({ id }) => id === self.id)) return;
@@ -214,7 +256,7 @@ async function checkOwnId(directory: DataDirectory, disk: Disk, self: Identity):
 /** info.yaml has no checksum, so damage to it can pass for a wrong --id or --address. */
 async function withDoubt(
   contradiction: string,
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
   { id, address }: Identity,
 ): Promise<string> {
@@ -236,16 +278,20 @@ function listed(members: readonly Server[]): string {
  */
 async function memberInLog(
   config: Config,
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
-  claim: (address: string) => Promise<void>,
+  checks: AddressChecks,
 ): Promise<Identity> {
   const members = await membersInLog(directory, disk);
   const found = members.filter((member) => fits(member, config, members.length === 1));
   const [member] = found;
-  if (member !== undefined && found.length === 1) return { id: member.id, address: member.address };
+  if (member !== undefined && found.length === 1) {
+    await checks.checkMove(member.address);
+    return { id: member.id, address: member.address };
+  }
   if (config.id !== undefined) {
-    await claim(config.address);
+    await checks.checkMove(config.address);
+    await checks.claim(config.address);
     return { id: config.id as ServerId, address: config.address };
   }
   throw new StartFailure(

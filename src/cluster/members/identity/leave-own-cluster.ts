@@ -1,34 +1,34 @@
 import { isLocal } from '../../../base/address.ts';
 import { StartFailure } from '../../../runtime/process/start-failure.ts';
 import type { Config } from '../../../settings/config.ts';
-import type { DataDirectory } from '../../../storage/directory/directory.ts';
+import type { DataDirectory, DirectoryView } from '../../../storage/directory/directory.ts';
 import type { Disk } from '../../../storage/disk/disk.ts';
 import { holdsWrites, removeLog } from '../../../storage/recovery/unused-log.ts';
 
 /**
- * Discards a local single-server cluster so that the server can join a real one. A server started
- * without --cluster bootstraps such a cluster, for example when its package is installed. If it is
- * later given --cluster or --join, it starts over with an empty data directory, like the other
- * servers.
+ * Returns whether the server must discard a local single-server cluster in order to join a real one.
+ * A server started without --cluster bootstraps such a cluster, for example when its package is
+ * installed. If it is later given --cluster or --join, it starts over with an empty data directory,
+ * like the other servers.
  *
  * No data is lost: no other machine can have been a member, and the cluster has never been written
  * to.
  * @throws StartFailure if the cluster has been written to
  */
-export async function leaveOwnCluster(
+export async function mustLeaveOwnCluster(
   config: Pick<Config, 'address' | 'cluster' | 'join'>,
-  directory: DataDirectory,
+  directory: DirectoryView,
   disk: Disk,
-): Promise<void> {
+): Promise<boolean> {
   const { address, cluster, join } = config;
   const others = cluster ?? join;
-  if (others === undefined || isLocal(address)) return;
+  if (others === undefined || isLocal(address)) return false;
   const own = await directory.identity();
-  if (own === undefined || !isLocal(own.address) || others.includes(own.address)) return;
+  if (own === undefined || !isLocal(own.address) || others.includes(own.address)) return false;
   // Treat a missing member list as a single-member cluster. The list is missing if a crash
-  // interrupted an earlier run of this function, whose cleanup must now be completed.
+  // interrupted `leaveOwnCluster`, whose cleanup must now be completed.
   const members = (await directory.cluster())?.length ?? 1;
-  if (members !== 1) return;
+  if (members !== 1) return false;
   if (await holdsWrites(disk, directory.path)) {
     const { path } = directory;
     const keep =
@@ -39,6 +39,11 @@ export async function leaveOwnCluster(
       `${path} holds the databases of a standalone server, which is now configured to join a cluster. ${keep}. To start without them, empty ${path}`,
     );
   }
+  return true;
+}
+
+/** Discards the cluster that `mustLeaveOwnCluster` has found. */
+export async function leaveOwnCluster(directory: DataDirectory, disk: Disk): Promise<void> {
   await removeLog(disk, directory.path);
   await directory.forgetIdentity();
 }

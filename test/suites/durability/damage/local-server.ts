@@ -5,7 +5,6 @@ import { rebuild } from '../../../../src/admin/offline/rebuild.ts';
 import type { Archive } from '../../../../src/archive/format/archive.ts';
 import { needsRestart } from '../../../../src/base/errors.ts';
 import { nullLogger } from '../../../../src/base/logger.ts';
-import { establishIdentity } from '../../../../src/cluster/members/identity/identity.ts';
 import { hasOtherVoters } from '../../../../src/cluster/members/identity/lost-state.ts';
 import { prepareSelfRepair } from '../../../../src/cluster/members/integrity/self-repair.ts';
 import { ownPage } from '../../../../src/cluster/scrub/lost-pages.ts';
@@ -32,6 +31,7 @@ import { LostPageError } from '../../../../src/vfs/backing/page-source.ts';
 import { sqlStateFormat } from '../../../../src/vfs/checkpoint/sql-state-format.ts';
 import { PageStore } from '../../../../src/vfs/page-store.ts';
 import { append, steppingClock, storeOn, vote } from '../../../storage/store-support.ts';
+import { establishIdentity } from '../../../support/identity.ts';
 import type { LocalCluster } from './local-cluster.ts';
 
 export interface Place {
