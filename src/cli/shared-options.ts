@@ -31,12 +31,15 @@ export const parsePath: (text: string) => string = parserOf(path('PATH'));
 
 const defaultServers = [settings.address.fallback];
 
-/** Adds `--servers`, the credentials and `--timeout`. */
-export function withServers(command: Command, timeoutMs: number): Command {
+/**
+ * Adds `--servers`, the credentials and `--timeout`.
+ * @param minTimeoutMs 0 if the command can wait without a limit
+ */
+export function withServers(command: Command, timeoutMs: number, minTimeoutMs = 1): Command {
   const servers = serversOption('one or more servers of the cluster')
     .env('DQLITED_SERVERS')
     .default(defaultServers, 'the server on this machine');
-  return withCredentials(command.addOption(servers), timeoutMs);
+  return withCredentials(command.addOption(servers), timeoutMs, minTimeoutMs);
 }
 
 /** Creates the `--servers` option. */
@@ -47,14 +50,14 @@ export function serversOption(description: string): Option {
 }
 
 /** Adds the TLS options, `--auth-token` and `--timeout`. */
-export function withCredentials(command: Command, timeoutMs: number): Command {
+export function withCredentials(command: Command, timeoutMs: number, minTimeoutMs = 1): Command {
   const token = new Option('--auth-token <TOKEN>', 'a signed token, or NAME:PASSWORD').env(
     'DQLITED_AUTH_TOKEN',
   );
   for (const event of ['option:servers', 'optionEnv:servers', 'option:from']) {
     command.on(event, (text: string) => noteScheme(command, text));
   }
-  return withTimeout(withTls(command).addOption(token), timeoutMs);
+  return withTimeout(withTls(command).addOption(token), timeoutMs, minTimeoutMs);
 }
 
 /** Sets `asksForTls` from the text of a list of servers, whose parsed value has no schemes. */
@@ -88,11 +91,11 @@ function withTls(command: Command): Command {
 }
 
 /** Adds `--timeout`. */
-function withTimeout(command: Command, timeoutMs: number): Command {
+function withTimeout(command: Command, timeoutMs: number, minMs: number): Command {
   return command.addOption(
     new Option('--timeout <MS>', 'give up after this many milliseconds, or a duration such as 5s')
       .default(timeoutMs)
-      .argParser(parserOf(time('MS', 1, 24 * 3_600_000))),
+      .argParser(parserOf(time('MS', minMs, 24 * 3_600_000))),
   );
 }
 

@@ -3,7 +3,7 @@ import { connected, linesOf, type Source } from '../../packages/client/src/inter
 import { anySignal } from '../base/signals.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { type PagesLine, pageFeedHeartbeatMs, type VersionLine } from '../protocol/page-feed.ts';
-import { ClientError } from '../wire/client-error.ts';
+import { ClientError, SubscriptionError } from '../wire/client-error.ts';
 import { connectToLeader, refusedForMs, type ServerList } from '../wire/leader.ts';
 import { Checkpoints } from './checkpoints.ts';
 import { FollowedFile } from './followed-file.ts';
@@ -13,20 +13,24 @@ export interface FollowOptions {
   readonly servers: ServerList;
   readonly database: string;
   readonly path: string;
-  /** How long to look for a server while there is no file yet. */
+  /** How long to wait for a missing database, or for the cluster while there is no file yet. */
   readonly timeoutMs: number;
   /** Aborting this signal ends the command. */
   readonly signal: AbortSignal;
   readonly report: (message: string) => void;
   /** Called as a copy of all pages arrives. */
   readonly onCopied: (bytes: number, totalBytes: number) => void;
+  /** Called at the start if the file is intact, so that readers can use it however far it lags. */
+  readonly onResumed: () => void;
   /** Called when the file is first current. */
   readonly onReady: () => void;
 }
 
 /** A server that is silent for this long is presumed dead. */
 const silenceMs = 10 * pageFeedHeartbeatMs;
-const retryMs = 200;
+const retryMs = 500;
+/** The limits of one search for a server. A shorter one would fail without learning why. */
+const search = { minMs: 1000, maxMs: 10_000 };
 
 /**
  * A restarted server knows only recent revisions. The file of a quiet database therefore gets a
@@ -34,10 +38,14 @@ const retryMs = 200;
  */
 const restampMs = 10_000;
 
+/** What the command can wait for. */
+type Obstacle = 'cluster' | 'database';
+
 /** Keeps a file current until the signal is aborted. */
 export async function follow(options: FollowOptions): Promise<void> {
   const file = await FollowedFile.open(options.path);
-  if (file.wal !== undefined && file.revision === undefined) {
+  if (file.revision !== undefined) options.onResumed();
+  else if (file.wal !== undefined) {
     options.report(`${options.path} has been changed by another program`);
   }
   const follower = new Follower(file, options);
@@ -63,6 +71,9 @@ class Follower {
   #committedAt = Number.NEGATIVE_INFINITY;
   #checkedAt = 0;
   #hasLostContact = false;
+  /** Set while the command waits for something that counts against its timeout. */
+  #awaited: Obstacle | undefined;
+  #waitsSince = performance.now();
 
   constructor(file: FollowedFile, options: FollowOptions) {
     this.#file = file;
@@ -72,13 +83,33 @@ class Follower {
   }
 
   async run(): Promise<void> {
-    const { database, servers, timeoutMs } = this.#options;
     const signal = anySignal([this.#options.signal, this.#failure.signal]);
+    for (;;) {
+      try {
+        await this.#attempt(signal);
+      } catch (error) {
+        signal.throwIfAborted();
+        if (!(error instanceof ClientError)) throw error;
+        this.#waitOut(error);
+        await sleep(Math.min(retryMs, this.#remainingMs()), undefined, { signal });
+        if (this.#remainingMs() === 0 && this.#awaited !== undefined) throw error;
+      }
+    }
+  }
+
+  #remainingMs(): number {
+    return Math.max(0, this.#waitsSince + this.#options.timeoutMs - performance.now());
+  }
+
+  async #attempt(signal: AbortSignal): Promise<void> {
+    const { database, servers } = this.#options;
+    const timeoutMs = Math.ceil(Math.min(Math.max(this.#remainingMs(), search.minMs), search.maxMs));
     const learnMembers = async (): Promise<void> => {
       const limit = anySignal([signal, AbortSignal.timeout(timeoutMs)]);
       (await connectToLeader(servers, limit, refusedForMs)).close();
     };
-    const source: Source = {
+    await learnMembers();
+    await this.#apply({
       addresses: () => servers.inTurn(),
       database,
       dial: servers.dial,
@@ -89,20 +120,24 @@ class Follower {
         // The members may have changed since the start.
         learnMembers().catch(() => {});
       },
-    };
-    for (;;) {
-      try {
-        await learnMembers();
-        await this.#apply(source);
-      } catch (error) {
-        signal.throwIfAborted();
-        // Once readers have a file, the cluster may be away for as long as it likes.
-        const isOutage =
-          error instanceof ClientError && !['refused', 'misuse'].includes(error.code);
-        if (!isOutage || this.#file.wal === undefined) throw error;
-        this.#lose(error);
-        await sleep(retryMs, undefined, { signal });
-      }
+    });
+  }
+
+  /**
+   * Says why the command is waiting.
+   * @throws the error, if waiting cannot help
+   */
+  #waitOut(error: ClientError): void {
+    const obstacle = obstacleOf(error);
+    if (obstacle === undefined) throw error;
+    if (obstacle === 'cluster' && this.#file.wal !== undefined) {
+      // Once readers have a file, the cluster may be away for as long as it likes.
+      this.#waitsSince = performance.now();
+      this.#awaited = undefined;
+      this.#lose(error);
+    } else if (obstacle !== this.#awaited) {
+      this.#awaited = obstacle;
+      this.#options.report(`waiting: ${error.message}`);
     }
   }
 
@@ -122,6 +157,7 @@ class Follower {
         this.#file.rollBack();
         continue;
       }
+      this.#waitsSince = performance.now();
       const line: PagesLine | VersionLine = JSON.parse(text);
       if ('pages' in line) this.#write(line);
       else await this.#finishUpdate(line);
@@ -161,8 +197,14 @@ class Follower {
     }
     if (this.#version === undefined) onReady();
     this.#hasLostContact = false;
+    this.#awaited = undefined;
     this.#version = version;
     const isBusy = now - this.#committedAt < pageFeedHeartbeatMs;
     if (file.wal !== undefined) await this.#checkpoints.consider(file.wal, isBusy);
   }
+}
+
+function obstacleOf(error: ClientError): Obstacle | undefined {
+  if (error instanceof SubscriptionError && error.reason === 'NOT_FOUND') return 'database';
+  return error.code === 'refused' || error.code === 'misuse' ? undefined : 'cluster';
 }

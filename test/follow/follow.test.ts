@@ -62,7 +62,7 @@ function openReader(t: Test, path: string): (sql: string) => Promise<string> {
 }
 
 function refusalOf(path: string, database = 'app') {
-  const { args, command } = followCommand(servers, path);
+  const { args, command } = followCommand(servers, path, '--timeout', '100');
   const { status, stderr } = spawnSync(command, args.with(1, database), { encoding: 'utf8' });
   return `${status} ${stderr}`;
 }
@@ -129,7 +129,7 @@ t.test('an open reader follows a drop, a new database and an import', async (t) 
 
 t.test('no file of another program is overwritten, and a typo creates none', async (t) => {
   const { path } = await fresh(t);
-  t.match(refusalOf(path, 'apq'), /^1 dqlited: there is no database apq/);
+  t.match(refusalOf(path, 'apq'), /^1 waiting: .*\ndqlited: there is no database apq/);
   t.match(refusalOf(join(path, 'a.db')), /^2 dqlited: there is no directory /);
   t.strictSame(readdirSync(dirname(path)), []);
   await command('dump', 'app', path);

@@ -20,13 +20,14 @@ export function addFollowCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 The command prints "ready" once the file is current, and runs until it is stopped. Any SQLite program on this machine can
-read the file meanwhile. FILE-position says how current it is. --timeout applies only until the file exists.
+read the file meanwhile. FILE-position says how current it is. --timeout limits the wait for the database, and for the
+cluster until the file exists. 0 means no limit.
 
 Examples:
   dqlited follow app app.db
   sqlite3 -readonly app.db "SELECT count(*) FROM notes"`,
     );
-  withServers(command, timeoutMs).action(
+  withServers(command, timeoutMs, 0).action(
     async (database: string, file: string, { dial, servers, timeout }: ServersOptions) => {
       const progress = new ProgressBar(terminal, 'copying');
       const report = (message: string): void => {
@@ -42,10 +43,11 @@ Examples:
         servers: new ServerList(servers, dial),
         database,
         path: await targetOf(file),
-        timeoutMs: timeout,
+        timeoutMs: timeout || Number.POSITIVE_INFINITY,
         signal: ending.signal,
         report,
         onCopied: (bytes, total) => (bytes < total ? progress.show(bytes, total) : progress.end()),
+        onResumed: () => manager.ready(`catching up with ${database}`),
         onReady() {
           terminal.out.write('ready\n');
           manager.ready(`following ${database}`);
