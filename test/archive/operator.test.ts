@@ -14,12 +14,12 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { checkpointName } from '../../src/storage/directory/file-names.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
+import { browserFor } from '../support/browser.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
@@ -95,11 +95,7 @@ t.test('a cluster of three', async (t) => {
     'the console takes a snapshot',
     { skip: browserProgram().missing ?? false },
     async (t) => {
-      const browser = await chromium.launch({
-        executablePath: '/usr/bin/chromium',
-        args: ['--no-sandbox'],
-      });
-      t.teardown(() => browser.close());
+      const browser = await browserFor(t);
       const page = await browser.newPage();
       page.setDefaultTimeout(120_000);
       await page.goto(`http://${node.address}/#/backups`);

@@ -4,9 +4,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { chromium, type Page } from 'playwright-core';
+import type { Page } from 'playwright-core';
 import t from 'tap';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
+import { browserFor } from '../../support/browser.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import { freePort, lastingPort, startServer } from '../../support/server-process.ts';
@@ -65,11 +66,7 @@ t.test(
       environment: { SERVERS: serverList, PORT: String(port) },
     });
     t.teardown(() => app.kill());
-    const browser = await chromium.launch({
-      executablePath: '/usr/bin/chromium',
-      args: ['--no-sandbox'],
-    });
-    t.teardown(() => browser.close());
+    const browser = await browserFor(t);
     const open = async (): Promise<Page> => {
       const page = await browser.newPage();
       page.setDefaultTimeout(90_000);

@@ -3,10 +3,10 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { allIsWell } from '../../../src/cli/output/cluster-text.ts';
+import { browserFor } from '../../support/browser.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, program, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { InjectedDaemon, noStrace } from '../../support/injected-daemon.ts';
@@ -63,11 +63,7 @@ t.test('the advice about the write lock ends when its commands have been run', a
   t.equal((await ask(`http://${leader.address}/readyz`)).status, 200);
 
   await t.test('the console shows it', { skip: browserProgram().missing ?? false }, async (t) => {
-    const browser = await chromium.launch({
-      executablePath: '/usr/bin/chromium',
-      args: ['--no-sandbox'],
-    });
-    t.teardown(() => browser.close());
+    const browser = await browserFor(t);
     const page = await browser.newPage();
     page.setDefaultTimeout(90_000);
     for (const path of ['activity', '']) {

@@ -1,11 +1,11 @@
 // Plan: long
 
 import { readFileSync } from 'node:fs';
-import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { Application } from '../../run/application.ts';
+import { browserFor } from '../../support/browser.ts';
 import { browserProgram } from '../interop/tools.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
@@ -25,11 +25,7 @@ t.test(
     await database.exec('CREATE TABLE orders (end); INSERT INTO orders VALUES (1), (2), (3)');
     const orders = () => database.query('SELECT group_concat(end) FROM orders').value();
 
-    const browser = await chromium.launch({
-      executablePath: '/usr/bin/chromium',
-      args: ['--no-sandbox'],
-    });
-    t.teardown(() => browser.close());
+    const browser = await browserFor(t);
     const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
     page.setDefaultTimeout(90_000);
     page.on('pageerror', (error) => t.fail(error.message));

@@ -4,9 +4,10 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
-import { type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import type { BrowserContextOptions, Page } from 'playwright-core';
 import t, { type Test } from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
+import { browserFor } from '../../support/browser.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { suspend } from '../../support/suspend.ts';
@@ -89,11 +90,7 @@ t.test(
     const stored = () => database.query('SELECT group_concat(v) FROM t').value();
     const ask = async (path: string, method = 'GET', body?: string) =>
       (await fetch(`http://${leader.address}${path}`, { method, body })).json();
-    const browser = await chromium.launch({
-      executablePath: '/usr/bin/chromium',
-      args: ['--no-sandbox'],
-    });
-    t.teardown(() => browser.close());
+    const browser = await browserFor(t);
     t.beforeEach(async (child) => {
       child.setTimeout(300_000);
       await database.exec('DELETE FROM t; INSERT INTO t VALUES (1)');

@@ -2,9 +2,9 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { chromium } from 'playwright-core';
 import t from 'tap';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
+import { browserFor } from '../../support/browser.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -34,11 +34,7 @@ t.test(
       t.match(await asAdmin('sql', name, `CREATE TABLE t AS ${rows}`), { code: 0 });
     }
 
-    const browser = await chromium.launch({
-      executablePath: '/usr/bin/chromium',
-      args: ['--no-sandbox'],
-    });
-    t.teardown(() => browser.close());
+    const browser = await browserFor(t);
     const page = await browser.newPage({
       ignoreHTTPSErrors: true,
       httpCredentials: { username: 'ann', password: 'let me manage' },

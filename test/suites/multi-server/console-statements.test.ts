@@ -1,9 +1,9 @@
 // Plan: long
 
-import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { shopRows, shopSchema } from '../../statistics/explain/shop.ts';
+import { browserFor } from '../../support/browser.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { browserProgram } from '../interop/tools.ts';
 
@@ -16,11 +16,7 @@ t.test('statements in the console', { skip: browserProgram().missing ?? false },
   const database = await connect({ servers: cluster.addresses, database: 'shop' });
   t.teardown(() => database.close());
   await database.exec(`BEGIN; ${shopSchema}${shopRows} CREATE TABLE "<b>" (a); COMMIT;`);
-  const browser = await chromium.launch({
-    executablePath: '/usr/bin/chromium',
-    args: ['--no-sandbox'],
-  });
-  t.teardown(() => browser.close());
+  const browser = await browserFor(t);
   const page = await browser.newPage();
   page.setDefaultTimeout(90_000);
   page.on('pageerror', (error) => t.fail(error.message));

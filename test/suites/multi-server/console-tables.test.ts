@@ -1,9 +1,9 @@
 // Plan: long
 
 import { join } from 'node:path';
-import { chromium } from 'playwright-core';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
+import { browserFor } from '../../support/browser.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { contentOfFile, sqlite } from '../../support/native-sqlite.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -35,11 +35,7 @@ t.test(
       (0.1, x'00', NULL, -9e999)`);
     const inSql = (sql) => database.query(sql).value();
 
-    const browser = await chromium.launch({
-      executablePath: '/usr/bin/chromium',
-      args: ['--no-sandbox'],
-    });
-    t.teardown(() => browser.close());
+    const browser = await browserFor(t);
     const context = await browser.newContext({
       permissions: ['clipboard-read', 'clipboard-write'],
     });

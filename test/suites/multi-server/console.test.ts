@@ -2,9 +2,10 @@
 
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import t, { type Test } from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
+import { browserFor } from '../../support/browser.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { browserProgram } from '../interop/tools.ts';
@@ -59,11 +60,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
   for (const total of [30, 4, 100]) {
     await database.exec('INSERT INTO orders (total) VALUES (?)', [total]);
   }
-  const browser = await chromium.launch({
-    executablePath: '/usr/bin/chromium',
-    args: ['--no-sandbox'],
-  });
-  t.teardown(() => browser.close());
+  const browser = await browserFor(t);
 
   await t.test('it shows the cluster, and what fails', async (t) => {
     const page = await open(t, browser, leader.address);
