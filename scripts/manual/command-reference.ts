@@ -31,6 +31,19 @@ const optionGroups: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
+/** The pages that say all that a command's `--help` notes do. The reference links to them instead. */
+const explainingPages: Readonly<Record<string, string>> = {
+  import: '[Import and dump](../guides/import.md)',
+  'database set': '[Database settings](../operations/databases.md#database-settings)',
+  statements: '[Find a slow query](../operations/statements.md)',
+  explain: '[Find a missing index](explain.md)',
+  'cluster invite': '[Join tokens](../operations/certificates.md#join-tokens)',
+  'access password': '[Passwords](../operations/security.md#passwords)',
+  restore: '[Restore](../operations/backup.md#restore)',
+  undo: '[Undo a mistake](../operations/undo.md)',
+  recover: '[The majority is lost](../operations/runbooks.md#the-majority-is-lost)',
+};
+
 /** Separates the description of --timeout, which all commands share, from a command's default. */
 const timeoutDefault = / \(default: \d+\)$/;
 
@@ -94,11 +107,17 @@ function sectionOf(command: Command, common: ReadonlyMap<string, HelpItem>): str
     ...(path === 'start'
       ? ['The options are the settings listed in the [configuration reference](configuration.md).']
       : parametersOf(command, common)),
-    ...notesOf(command)
-      .split(/\n{2,}/)
-      .filter((paragraph) => paragraph !== '' && !isExample(paragraph))
-      .map(noteOf),
+    ...explanationOf(command),
   ];
+}
+
+function explanationOf(command: Command): string[] {
+  const page = explainingPages[pathOf(command)];
+  if (page !== undefined) return [`See ${page}.`];
+  return notesOf(command)
+    .split(/\n{2,}/)
+    .filter((paragraph) => paragraph !== '' && !isExample(paragraph))
+    .map(noteOf);
 }
 
 function parametersOf(command: Command, common: ReadonlyMap<string, HelpItem>): string[] {
