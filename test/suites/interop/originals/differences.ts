@@ -25,7 +25,9 @@ export const exampleSetup = statementsOf(/```sql\n([^`]*)```/.exec(section)?.[1]
 
 export const differences: readonly Difference[] = [...section.matchAll(/^\| \*\*(.*) \|$/gm)].map(
   ([, row = '']) => {
-    const [description = '', example = '', ours = '', theirs = ''] = row.split(' | ');
+    const [description = '', example = '', ours = '', theirs = ''] = row
+      .split(/ +\| +/)
+      .map((cell) => cell.trim());
     return {
       name: description.slice(0, description.indexOf('.**')).replaceAll('`', ''),
       example: statementsOf(codeIn(example)?.replaceAll('\\|', '|') ?? ''),
