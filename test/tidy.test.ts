@@ -47,11 +47,12 @@ const imports = {
   client: 'protocol wire',
   admin: 'formats protocol vfs runtime/native client wire wire/queries',
   'archive/store': '',
-  'archive/format': 'archive/store protocol storage',
+  'archive/format': 'archive/store protocol storage vfs',
   'archive/restore': 'runtime/process archive/format protocol replica runtime/native storage vfs',
   'archive/lease': 'archive/format archive/store',
+  'archive/erasure': 'archive/format archive/lease archive/restore protocol',
   'archive/writer':
-    'archive/format archive/lease archive/restore archive/store protocol raft vfs/checkpoint',
+    'archive/erasure archive/format archive/lease archive/restore archive/store protocol raft vfs/checkpoint',
   formats: 'protocol',
   'cluster/catch-up': 'protocol raft',
   'runtime/sockets': 'runtime/native runtime/process',
@@ -81,7 +82,7 @@ const imports = {
   run: 'protocol runtime/native admin wire wire/queries',
   undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process wire wire/queries',
   follow: 'protocol vfs client wire admin/offline runtime/native runtime/process',
-  cli: 'follow undo sql changes/diff changes/feed statistics/explain run sqlite-file protocol runtime/native client admin archive/store archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
+  cli: 'follow undo sql changes/diff changes/feed statistics/explain run sqlite-file protocol runtime/native client admin archive/store archive/erasure archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
   'cluster/forming': 'runtime/native protocol storage settings runtime/process wire wire/queries',
   'cluster/scrub':
     'protocol runtime/rpc runtime/process runtime/native storage vfs replica observe wire wire/queries',

@@ -10,6 +10,7 @@ const auditEvents = [
   'cluster changed',
   'database changed',
   'database dropped',
+  'database erased',
   'database replaced',
   'tokens revoked',
   'access changed',
@@ -25,6 +26,7 @@ const maxLinesPerSecond = 100;
 /** The events that no flood may hide. Each costs a commit, which bounds their rate. */
 const neverOmitted: readonly AuditEventName[] = [
   'database dropped',
+  'database erased',
   'database replaced',
   'tokens revoked',
 ];

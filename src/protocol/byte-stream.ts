@@ -36,6 +36,12 @@ export class ByteStream {
     return pieces.length === 1 && pieces[0] !== undefined ? pieces[0] : Buffer.concat(pieces);
   }
 
+  /** Like `take`, but stops at the end of a chunk, so that it copies nothing. */
+  async takeSome(maxSize: number): Promise<Buffer> {
+    if (this.#chunk.length === 0) await this.#next();
+    return this.take(Math.min(maxSize, this.#chunk.length || 1));
+  }
+
   /** Reads a little-endian uint64 as a number. */
   async takeCount(): Promise<number> {
     const value = (await this.take(8)).readBigUInt64LE();

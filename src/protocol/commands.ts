@@ -270,6 +270,12 @@ export function partPositionOf(command: Buffer): PartPosition | undefined {
   };
 }
 
+/** Returns the name of the database that an encoded command concerns, without decoding the rest. */
+export function databaseOf(command: Buffer): string | undefined {
+  if (command[1] === commandTable.undo.type) return undefined;
+  return command.toString('latin1', wordBytes, command.indexOf(0, wordBytes));
+}
+
 /** Returns whether an encoded command is a `delta`. */
 export function isDeltaCommand(command: Buffer): boolean {
   return command[1] === commandTable.delta.type && command[0] === format;

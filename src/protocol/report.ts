@@ -116,9 +116,11 @@ export interface MemberReport {
   readonly writesArchive?: boolean | undefined;
   /**
    * Whether the member has a --backup-to, and the fingerprints of its keys. Undefined until it has
-   * opened its archive.
+   * opened its archive. `erases` says that it reads format 3 of the archive.
    */
-  readonly archiving?: { readonly isOn: boolean; readonly keys: readonly string[] } | undefined;
+  readonly archiving?:
+    | { readonly isOn: boolean; readonly keys: readonly string[]; readonly erases?: boolean }
+    | undefined;
   /** The settings that should match on all members, keyed by flag. */
   readonly settings?: { readonly [flag: string]: string } | undefined;
   readonly deltas?: DeltaReport | undefined;
@@ -295,8 +297,12 @@ function failuresOf(value: unknown): MemberReport['failures'] {
 }
 
 function archivingOf(value: unknown): MemberReport['archiving'] {
-  const { isOn, keys } = objectOf(value);
-  return { isOn: isOn !== false, keys: arrayOf(keys).map(textOf) };
+  const { erases, isOn, keys } = objectOf(value);
+  return {
+    isOn: isOn !== false,
+    keys: arrayOf(keys).map(textOf),
+    ...(erases === true && { erases }),
+  };
 }
 
 function contendedOf(value: unknown): ContendedDatabase {

@@ -352,6 +352,7 @@ export class Daemon {
       replaced: this.#sql.loaded?.trial.foreign.replaced ?? [],
       log,
       logger,
+      audit: this.#resources.access.audit,
       consensus: raft.consensus,
       dial,
       memberDial,

@@ -126,7 +126,9 @@ export class ServerOperations implements Operations {
     };
     const { encryption, isSoleWriter: writesArchive } = this.#modules.archive()?.status ?? {};
     const isOn = this.#deps.config.backupTo !== undefined;
-    const archiving = isOn ? encryption && { isOn, keys: encryption.ownKeys } : { isOn, keys: [] };
+    const archiving = isOn
+      ? encryption && { isOn, keys: encryption.ownKeys, erases: true }
+      : { isOn, keys: [] };
     const contended = contendedDatabases(this.#modules.gateway.shared);
     const failure = this.#probe.failureOf(report.leader);
     // Keep a reported failure current, since readiness may not be asked for again.

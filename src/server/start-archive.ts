@@ -18,6 +18,8 @@ import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
 import { NewestEntryQueries } from '../cluster/members/view/newest-entry.ts';
 import type { Consensus } from '../gateway/ports/consensus.ts';
+import type { Audit } from '../observe/audit.ts';
+import { textOfName } from '../protocol/kinds.ts';
 import type { Server } from '../protocol/log.ts';
 import { archiveNameOf } from '../protocol/report.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
@@ -61,6 +63,7 @@ export interface ArchiveDependencies {
   /** Aborted when this server stops. */
   readonly signal: AbortSignal;
   readonly logger: Logger;
+  readonly audit: Audit;
 }
 
 /**
@@ -99,6 +102,12 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
       deps.config.confirmMove === deps.identity.address ||
       isVacant(address, AbortSignal.timeout(vacancyTimeoutMs)),
     obstacleToKey: () => obstacleToKey(deps, fingerprints[0]),
+    outdatedMembers: () => outdatedMembers(deps),
+    onErasure(timeline: number, names: string[], acceptedMs: number): void {
+      const accepted = new Date(acceptedMs).toISOString();
+      for (const database of names.map(textOfName))
+        deps.audit.record('database erased', { database, timeline, accepted });
+    },
     rememberEncryption: () => markEncrypted(deps.directory),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };
@@ -129,6 +138,22 @@ async function obstacleToKey(
     ),
   );
   return obstacles.find((obstacle) => obstacle !== undefined);
+}
+
+async function outdatedMembers(
+  deps: ArchiveDependencies,
+): Promise<{ outdated: string[]; silent: string[] }> {
+  const [outdated, silent]: [string[], string[]] = [[], []];
+  const ask = async ({ address }: Server): Promise<void> => {
+    const report = await reportIfSupported(address, deps.dial).catch(() => null);
+    // C dqlite has no report, and never reads an archive.
+    if (report === undefined) return;
+    const archiving = report?.member?.archiving;
+    if (archiving === undefined) silent.push(address);
+    else if (archiving.isOn && !archiving.erases) outdated.push(address);
+  };
+  await Promise.all(otherMembers(deps).map(ask));
+  return { outdated: outdated.sort(), silent: silent.sort() };
 }
 
 /** Asks the leader which members it no longer hears from. Returns none if it does not say. */

@@ -14,11 +14,11 @@ import {
   type DatabaseFiles,
   withDatabaseFiles,
 } from '../archive/restore/database-files.ts';
-import { type Boundary, boundaryKindOf } from '../archive/restore/lifetimes.ts';
 import { type Databases, Replay, type ReplayedCommit } from '../archive/restore/replay.ts';
 import { GapError, replayUpTo, restoreFromIntact } from '../archive/restore/restore.ts';
 import { planRestore, type RestorePlan } from '../archive/restore/restore-plan.ts';
 import { RestoreSpace } from '../archive/restore/restore-space.ts';
+import { type Boundary, boundaryKindOf } from '../archive/restore/timeline-scan.ts';
 import { assert } from '../base/assert.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
@@ -313,6 +313,8 @@ export class ArchivedCommits {
         observe: (commit, apply) => {
           if (commit.name !== only) return apply();
           const boundary = boundaryKindOf(commit, open().pageCount > 0);
+          // All that is left of an erased database is its drop.
+          if (commit.isDrop && boundary === undefined) return apply();
           observe({ ...commit, timeline, boundary }, apply, workspace);
         },
       };

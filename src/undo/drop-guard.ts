@@ -3,12 +3,8 @@ import type { LeaderAccess } from '../admin/leader-access.ts';
 import { LeaderLog } from '../admin/leader-log.ts';
 import { holderOf } from '../archive/format/holder.ts';
 import { textOf } from '../archive/format/names.ts';
-import {
-  type BlindSpot,
-  type Boundary,
-  Lifetimes,
-  type LifetimesSource,
-} from '../archive/restore/lifetimes.ts';
+import { type BlindSpot, Lifetimes, type LifetimesSource } from '../archive/restore/lifetimes.ts';
+import type { Boundary } from '../archive/restore/timeline-scan.ts';
 import { UsageError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import { nameOfText } from '../protocol/kinds.ts';

@@ -9,6 +9,7 @@ import type { Index, Term } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { addTime, encodeFrames } from '../../src/protocol/commands.ts';
 import type { Entry } from '../../src/protocol/log.ts';
+import { headOf } from '../../src/protocol/snapshot-content.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { reader, SimulatedBucket } from './simulated-bucket.ts';
@@ -135,6 +136,8 @@ t.test('a moment in a gap is refused, with the moments that can be restored', as
   await t.rejects(restoreGap(), /after 2026-01-01T00:01:00.001Z: choose an earlier time/);
 
   const snapshot = { index: 12 as Index, timeMs: firstMs + 7 * minute };
-  await timeline.writeSnapshot(snapshot, Readable.from([]), snapshot.timeMs, (put) => put());
+  await timeline.writeSnapshot(snapshot, Readable.from([headOf(0)]), snapshot.timeMs, (put) =>
+    put(),
+  );
   await t.rejects(restoreGap(), /between 2026-01-01T00:01:00.001Z and 2026-01-01T00:07:00.000Z/);
 });

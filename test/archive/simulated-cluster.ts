@@ -13,6 +13,8 @@ export const wallStartMs = Date.UTC(2026, 11, 1);
 /** The dependencies of an archive writer that most tests do not care about. */
 export const writerDefaults = {
   onDamage() {},
+  onErasure() {},
+  outdatedMembers: async () => ({ outdated: [], silent: [] }),
   obstacleToKey: async () => undefined,
   wasEncrypted: false,
   isVacant: async () => false,

@@ -23,8 +23,8 @@ import {
 } from '../../replica/settings-file.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { isInternalDatabase } from './internal-database.ts';
+import { type Findings, type ScanStart, scanForRevocations } from './revocation-scan.ts';
 import { SettingsPages } from './settings-pages.ts';
-import { type Findings, type ScanStart, TimelineScan } from './timeline-scan.ts';
 
 /** Where a cluster has been restored from. */
 interface RestoreSource {
@@ -105,7 +105,7 @@ async function scanLocation(
     const scan = async (timeline: Timeline, isRestored: boolean): Promise<void> => {
       const extent = await extentOf(timeline, timelines, holder);
       const from = isRestored ? { index: restored.index, settingsPages } : undefined;
-      await new TimelineScan({ timeline, extent }, start, findings).run(from);
+      await scanForRevocations({ timeline, extent }, start, findings, from);
     };
     const own = timelines.find(
       ({ name }) => one === archive && numberOf(name) === restored.timeline,

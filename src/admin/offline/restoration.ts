@@ -2,19 +2,21 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { Archive } from '../../archive/format/archive.ts';
 import type { ArchiveLocation } from '../../archive/format/archive-location.ts';
+import type { Tenure } from '../../archive/format/erasure.ts';
 import { findArchive } from '../../archive/format/find-archive.ts';
 import { markEncrypted } from '../../archive/format/known-archive.ts';
 import { numberOf, textOf } from '../../archive/format/names.ts';
+import { unlessInaccessible } from '../../archive/format/packing.ts';
 import {
   cacheBytesWithin,
   type DatabaseFiles,
   withDatabaseFiles,
 } from '../../archive/restore/database-files.ts';
-import type { LogPosition } from '../../archive/restore/lifetimes.ts';
 import type { Databases } from '../../archive/restore/replay.ts';
 import { beginsLater, type Restored, restore } from '../../archive/restore/restore.ts';
 import { catchUpTimeoutMs, type RestoreTarget } from '../../archive/restore/restore-plan.ts';
 import { RestoreSpace } from '../../archive/restore/restore-space.ts';
+import type { LogPosition } from '../../archive/restore/timeline-scan.ts';
 import { UsageError } from '../../base/errors.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { noKey } from '../../protocol/backup.ts';
@@ -104,6 +106,12 @@ async function finishedFile(result: Result, database: string): Promise<string> {
     found.finish();
     return found.path;
   }
+  const erased = await erasedTenures(result, name);
+  const erasure = new UsageError(`the database "${database}" has been erased from the archive`);
+  const isHidden = ({ from, timeline, until, untilMs = 0 }: (typeof erased)[number]): boolean =>
+    untilMs === result.lastCommitMs ||
+    (timeline === restored.timeline && from <= restored.index && restored.index < until);
+  if (erased.some(isHidden)) throw erasure;
   // The last commit of a database that is gone was its drop.
   if (result.lastCommitMs !== undefined && found === undefined) {
     const time = textOf(result.lastCommitMs);
@@ -118,12 +126,26 @@ async function finishedFile(result: Result, database: string): Promise<string> {
       `the database "${database}" was dropped after ${time}: pass that time as --at, or find the drop with \`dqlited history ${shellWord(database)} --since ${time}\``,
     );
   }
+  if (erased.length > 0) throw erasure;
   const others = files.skipped.filter((other) => !isInternalName(other));
   const listed = others.splice(0, maxListedNames).map(textOfName).join(', ') || 'none';
   const more = others.length > 0 ? ` and ${others.length} more` : '';
   throw new UsageError(
     `there was no database "${database}" at that time; the databases were: ${listed}${more}; if it was dropped, choose an earlier time with --at`,
   );
+}
+
+/** Returns the erased databases of a name, in the timelines that can be read. */
+async function erasedTenures(
+  { archive }: Result,
+  name: string,
+): Promise<(Tenure & { readonly timeline: number })[]> {
+  const found = [];
+  for (const one of await archive.timelines()) {
+    const tenures = (await one.filter().catch(unlessInaccessible))?.of(name) ?? [];
+    found.push(...tenures.map((tenure) => ({ ...tenure, timeline: numberOf(one.name) })));
+  }
+  return found;
 }
 
 /** Returns the time of the newest digests before the restored state that include a database. */

@@ -1,12 +1,12 @@
-import { createHash } from 'node:crypto';
 import type { Index } from '../../base/ids.ts';
 import { timeAt } from '../../protocol/commands.ts';
 import type { Entry } from '../../protocol/log.ts';
+import { digestOfEntry, stubIn } from './stub.ts';
 import type { Anchor, Timeline } from './timeline.ts';
 
 /** Returns true if an entry writes pages. Only such an entry tells one history from another. */
-export function isTransaction({ data, type }: Entry): boolean {
-  return type === 'command' && timeAt(data) !== undefined;
+export function isTransaction(entry: Entry): boolean {
+  return entry.type === 'command' && (timeAt(entry.data) ?? stubIn(entry)?.timeMs) !== undefined;
 }
 
 /** Finds the last transaction up to `last`. Returns undefined if the timeline does not tell. */
@@ -26,6 +26,6 @@ export async function archivedAnchor(timeline: Timeline, last: Index): Promise<A
 }
 
 /** Returns what identifies an entry. */
-export function anchorOf({ data, index }: Entry): Anchor {
-  return { index, digest: createHash('sha256').update(data).digest('hex') };
+export function anchorOf(entry: Entry): Anchor {
+  return { index: entry.index, digest: digestOfEntry(entry) };
 }

@@ -26,7 +26,7 @@ export class Archive {
 
   /** Returns true if there is nothing that a restore could start from. */
   async isEmpty(): Promise<boolean> {
-    for (const timeline of [this.timeline(firstTimeline), ...(await this.laterTimelines())]) {
+    for (const timeline of await this.allTimelines()) {
       if ((await timeline.snapshots()).length > 0 || (await timeline.hasFirstEntry())) return false;
     }
     return true;
@@ -80,6 +80,22 @@ export class Archive {
       if (name !== undefined) found.push(this.timeline(name));
     }
     return found;
+  }
+
+  /** Returns the latest index, up to `last`, before which any timeline has erased something. */
+  async erasedUntil(last: number): Promise<number> {
+    let found = 0;
+    for (const timeline of await this.allTimelines()) {
+      for (const { index } of await timeline.erasureNames()) {
+        if (index <= last) found = Math.max(found, index);
+      }
+    }
+    return found;
+  }
+
+  /** Returns every timeline that may have objects, oldest first, with a single request. */
+  async allTimelines(): Promise<Timeline[]> {
+    return [this.timeline(firstTimeline), ...(await this.laterTimelines())];
   }
 
   async #directories(): Promise<{ timeline: Timeline; isPublished: boolean }[]> {

@@ -2,6 +2,7 @@ import { loadHashing } from '../../base/hashing.ts';
 import { isDeltaCommand, timeAt } from '../../protocol/commands.ts';
 import type { Entry } from '../../protocol/log.ts';
 import { entryTypeNumbers } from '../../protocol/peer-codec.ts';
+import { stubIn } from './stub.ts';
 
 /**
  * A running hash of a timeline's entries up to some index. It is computed over entries rather than
@@ -26,6 +27,11 @@ export async function chainAfter(before: Chain, entries: readonly Entry[]): Prom
   const head = Buffer.alloc(24);
   let chain = before;
   for (const entry of entries) {
+    const stub = stubIn(entry);
+    if (stub !== undefined) {
+      chain ^= stub.chainStep;
+      continue;
+    }
     head.writeBigUInt64LE(BigInt(entry.index), 0);
     head.writeBigUInt64LE(BigInt(entry.term), 8);
     head.writeUInt32LE(entryTypeNumbers[entry.type], 16);

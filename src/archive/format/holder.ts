@@ -29,6 +29,8 @@ export interface ArchiveHealth {
   plaintext?: 'unexpected' | 'accepted' | undefined;
   /** The name of a neighboring archive that ended before this cluster's first write. */
   predecessor?: string | undefined;
+  /** Null once every member has been seen to read format 3. Otherwise, the member that may not. */
+  obstacleToErasure?: string | null | undefined;
 }
 
 /**
@@ -70,6 +72,8 @@ export interface Holder {
   /** The current name of the writer's cluster. Releases before 0.4.0 omit this and `health`. */
   readonly cluster?: string | undefined;
   readonly health?: ArchiveHealth;
+  /** Set if the writer respects erasures. Unlike `health`, an older writer does not inherit it. */
+  readonly erases?: true;
   /**
    * The built-in functions and collations that the writer's extensions replace, so that a
    * verification does not check indexes against them. See `labelOf`. Releases before 0.8.0 omit it.

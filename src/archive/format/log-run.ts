@@ -3,14 +3,15 @@ import type { Index, Term } from '../../base/ids.ts';
 import type { Entry } from '../../protocol/log.ts';
 import { entryTypeNumbers, entryTypeOf } from '../../protocol/peer-codec.ts';
 import type { Chain } from './chain.ts';
+import { stubIn } from './stub.ts';
 
 /**
  * The contents of a log object before compression and encryption. All integers are little-endian.
  *
- *   u64 format                   1 or 2
+ *   u64 format                   1, 2 or, if it has a stub (see stub.ts), 3
  *   u64 index of the first entry
  *   u64 number of entries
- *   in format 2                  see chain.ts
+ *   from format 2 on             see chain.ts
  *     u64 chain value before the first entry
  *     u64 chain value after the last entry
  *   for each entry
@@ -32,12 +33,12 @@ export interface Run {
 }
 
 /** The header size for each format. */
-const headSizes: Readonly<Record<string, number>> = { 1: 24, 2: 40 };
+const headSizes: Readonly<Record<string, number>> = { 1: 24, 2: 40, 3: 40 };
 const entryHeadBytes = 16;
 
 /** Encodes a run as a list of buffers. */
 export function encodeRun({ chain, entries }: Run): Buffer[] {
-  const format = chain === undefined ? 1 : 2;
+  const format = chain === undefined ? 1 : entries.some(stubIn) ? 3 : 2;
   const headBytes = headSizes[format] ?? 0;
   const head = Buffer.alloc(headBytes + entries.length * entryHeadBytes);
   head.writeBigUInt64LE(BigInt(format), 0);

@@ -14,6 +14,8 @@ import type { Index } from '../../base/ids.ts';
  *   DIR/snapshots/INDEX-TIME-ID     the manifest of a snapshot of all databases at INDEX
  *   DIR/parts/ID/NUMBER             one part of that snapshot
  *   DIR/digests/INDEX-TIME          digests of a server's databases at INDEX, taken before TIME
+ *   DIR/erased/INDEX-ID             databases that are erased, the last of which ends at INDEX
+ *   DIR/erased/INDEX-ID.STEP        empty; that erasure is `audited` or `done`
  *   DIR/jumps/INDEX-FROM-TO         empty; the leader's clock jumped just before entry INDEX
  *
  * Numbers are zero-padded, so that names sort numerically. TIME is the timestamp of the latest
@@ -137,6 +139,43 @@ export function precedes(one: SnapshotName, other: SnapshotName): boolean {
 /** Returns when a snapshot's upload began, which its id records. */
 export function uploadTimeOf(id: string): number {
   return Number.parseInt(id, 10);
+}
+
+/** Returns the id for a new snapshot. It tells the age and the contents of orphaned parts. */
+export function newSnapshotId(nowMs: number, index: Index): string {
+  return `${nowMs}_${randomBytes(4).toString('hex')}_${index}`;
+}
+
+/** Returns the log index that a snapshot's id records, or 0 for the id of a release before 0.9.0. */
+export function indexInId(id: string): number {
+  return Number(id.split('_')[2] ?? 0);
+}
+
+/** The steps that follow the acceptance of an erasure. */
+export type ErasureStep = 'audited' | 'done';
+
+/** What a listing shows of an erasure. */
+export interface ErasureName {
+  /** The name of its object. */
+  readonly id: string;
+  /** Nothing from this entry on is erased. */
+  readonly index: Index;
+  readonly steps: readonly string[];
+}
+
+export function newErasureId(index: Index): string {
+  return `${digits(index)}-${randomBytes(8).toString('hex')}`;
+}
+
+/** Parses the listing of the directory `erased`. */
+export function parseErasureNames(listed: readonly string[]): ErasureName[] {
+  const found = new Map<string, ErasureName & { steps: string[] }>();
+  for (const name of listed) {
+    const [, id = '', index, step] = /^((\d{16})-\w+)(?:\.(\w+))?$/.exec(name) ?? [];
+    if (step !== undefined) found.get(id)?.steps.push(step);
+    else if (index !== undefined) found.set(id, { id, index: Number(index) as Index, steps: [] });
+  }
+  return [...found.values()];
 }
 
 export function partName(directory: string, id: string, number: number): string {

@@ -1,11 +1,51 @@
 import { loadHashing } from '../../base/hashing.ts';
-import { type ArchiveKey, blockBytes, Packer } from './packing.ts';
+import { type ArchiveKey, blockBytes, Damage, Packer } from './packing.ts';
+import type { Place } from './snapshot-places.ts';
 
 /**
  * The uncompressed size of each part of a snapshot, except the last. It belongs to the format,
  * because a new writer recognizes an archived snapshot by the digests of its parts.
  */
-const partBytes = 16 * 1024 ** 2;
+export const partBytes = 16 * 1024 ** 2;
+
+/**
+ * A part in which a database has been blanked ends with this mark and a u64: the XXH64 of its new
+ * content, seeded with its original digest. Its manifest thus stays valid, and one write suffices.
+ */
+const blankedMark = Buffer.from('dqlited:blanked!');
+const trailerBytes = blankedMark.length + 8;
+
+/** Returns the trailer for a blanked part. A manifest in format 1 has no `digest`. */
+export async function trailerOf(content: Buffer, digest = '0'): Promise<Buffer> {
+  const trailer = Buffer.concat([blankedMark], trailerBytes);
+  const sum = (await loadHashing()).h64Raw(content, BigInt(`0x${digest}`));
+  trailer.writeBigUInt64LE(sum, blankedMark.length);
+  return trailer;
+}
+
+/**
+ * Returns the content of an unpacked part, without any trailer.
+ * @throws Damage if it is not the part with this digest
+ */
+export async function contentOfPart(
+  name: string,
+  part: Buffer,
+  digest: string | undefined,
+): Promise<Buffer> {
+  if (digest !== undefined && (await loadHashing()).h64Raw(part).toString(16) === digest)
+    return part;
+  const content = part.subarray(0, -trailerBytes);
+  if ((await trailerOf(content, digest)).equals(part.subarray(-trailerBytes))) return content;
+  if (digest === undefined) return part;
+  throw new Damage(name, 'it is not the part that its snapshot lists');
+}
+
+/** Returns the numbers of the parts that hold a database. */
+export function partsOf([, offset, imageBytes, walBytes]: Place): number[] {
+  const before = Math.floor(offset / partBytes);
+  const length = Math.ceil((offset + imageBytes + walBytes) / partBytes) - before;
+  return Array.from({ length }, (_, at) => before + at + 1);
+}
 
 export interface SnapshotPart {
   /** The object to store. */

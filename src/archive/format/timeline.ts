@@ -1,10 +1,10 @@
-import { randomBytes } from 'node:crypto';
 import { Failure } from '../../base/errors.ts';
-import { loadHashing } from '../../base/hashing.ts';
 import type { Index } from '../../base/ids.ts';
 import { unknownKey } from '../../protocol/backup.ts';
+import { headOf } from '../../protocol/snapshot-content.ts';
 import type { ObjectStore, StoredObject } from '../store/object-store.ts';
 import { type Chain, chainAfter } from './chain.ts';
+import { type Erasure, ErasureFilter } from './erasure.ts';
 import { getObject } from './get-object.ts';
 import { type Keyring, keyFingerprint } from './keyring.ts';
 import { decodeRun, encodeRun, type Run } from './log-run.ts';
@@ -21,7 +21,8 @@ import {
 } from './packing.ts';
 import type { ServerDigests } from './page-digests.ts';
 import { readAhead } from './read-ahead.ts';
-import { packedParts } from './snapshot-parts.ts';
+import { contentOfPart, packedParts, partBytes, partsOf } from './snapshot-parts.ts';
+import { headOfPlace, keptDatabases, notingPlaces, type Place } from './snapshot-places.ts';
 
 /**
  * The maximum number of entries in one archived log object (a piece). Pieces are listed by their
@@ -38,6 +39,7 @@ export const listingsToConfirm = 3;
 
 /** The number of parts to download concurrently. Each is held in memory. */
 const partsAtOnce = 3;
+const erasuresAtOnce = 16;
 
 /** How many objects of each kind are tried in order to tell a wrong key from corruption. */
 const keySamples = 4;
@@ -49,9 +51,12 @@ export interface Anchor {
   readonly digest: string;
 }
 
-/** The JSON manifest of a snapshot. `index`, `chain` and `digests` exist only in format 2. */
-interface SnapshotManifest {
-  readonly format: 1 | 2;
+/**
+ * The JSON manifest of a snapshot. Format 1 lacks `index`, `chain` and `digests`. Format 3 only says
+ * that parts may have been blanked.
+ */
+export interface SnapshotManifest {
+  readonly format: 1 | 2 | 3;
   readonly parts: number;
   readonly sizeBytes: number;
   readonly index?: Index;
@@ -61,6 +66,15 @@ interface SnapshotManifest {
   readonly digests?: readonly string[];
   /** Absent if the writer did not have that entry, or ran a release before 0.4.0. */
   readonly anchor?: Anchor | undefined;
+  /** The databases that exist. Releases before 0.9.0 omit this. */
+  readonly places?: readonly Place[];
+}
+
+/** The databases that a reader of a snapshot needs. It may get the others too. */
+export interface Selection {
+  wants(name: string): boolean;
+  /** Called for each database that exists, but is left out. */
+  onSkipped(name: string): void;
 }
 
 /** The reasons for starting a timeline. */
@@ -123,12 +137,17 @@ export class Timeline {
   readonly name: names.TimelineName;
   /** Called with the stored bytes of each object that is read. */
   onRead: ((bytes: Buffer) => void) | undefined;
+  /** Set once a piece has been read that still holds erased entries. */
+  hasErasedEntries = false;
   readonly #store: ObjectStore;
   readonly #cluster: string;
   readonly #directory: string;
   readonly #keyring: Keyring;
   /** The key for new objects. */
   #key: ArchiveKey;
+  #filter: Promise<ErasureFilter> | undefined;
+  /** The erasures that have been read, by id. They never change. */
+  readonly #erasures = new Map<string, Erasure>();
 
   constructor(store: ObjectStore, cluster: string, name: names.TimelineName, keyring: Keyring) {
     this.name = name;
@@ -322,15 +341,7 @@ export class Timeline {
    */
   async unpackLog(piece: names.LogName, bytes: Buffer): Promise<Run> {
     const name = names.logName(this.#directory, piece);
-    const run = decodeRun(name, (await this.#keyring.open(name, bytes)).content);
-    const { chain, entries } = run;
-    if (entries[0]?.index !== piece.first || entries.at(-1)?.index !== piece.last) {
-      throw new Damage(name, 'its entries do not match its name');
-    }
-    if (chain !== undefined && (await chainAfter(chain.before, entries)) !== chain.after) {
-      throw new Damage(name, 'its entries do not match their digest');
-    }
-    return run;
+    return checkedRun(name, piece, (await this.#keyring.open(name, bytes)).content);
   }
 
   writeLog(piece: names.LogName, bytes: Buffer): Promise<void> {
@@ -341,7 +352,11 @@ export class Timeline {
   async readLog(piece: names.LogName): Promise<Run | undefined> {
     const object = await this.#get(names.logName(this.#directory, piece));
     if (object !== undefined) this.onRead?.(object.bytes);
-    return object && this.unpackLog(piece, object.bytes);
+    if (object === undefined) return undefined;
+    const stored = await this.unpackLog(piece, object.bytes);
+    const run = await (await this.filter()).run(stored);
+    this.hasErasedEntries ||= run !== stored;
+    return run;
   }
 
   removeLog(piece: names.LogName): Promise<void> {
@@ -405,19 +420,20 @@ export class Timeline {
           throw new Failure(`${name} does not read back as it was written: check the storage`);
         }
       });
-    // Include a timestamp in the id, so that the age of orphaned parts can be determined later.
-    const id = `${nowMs}_${randomBytes(4).toString('hex')}`;
+    const id = names.newSnapshotId(nowMs, at.index);
+    const places: Place[] = [];
     const digests: string[] = [];
     let sizeBytes = 0;
     let storedBytes = 0;
-    for await (const { bytes, contentBytes, digest } of packedParts(chunks, this.#key)) {
+    const parts = packedParts(notingPlaces(chunks, places), this.#key);
+    for await (const { bytes, contentBytes, digest } of parts) {
       digests.push(digest);
       sizeBytes += contentBytes;
       storedBytes += bytes.length;
       await put(names.partName(this.#directory, id, digests.length), bytes);
     }
     const { anchor, chain, index } = at;
-    const sizes = { parts: digests.length, sizeBytes, anchor };
+    const sizes = { parts: digests.length, sizeBytes, anchor, places };
     const list: SnapshotManifest =
       chain === undefined
         ? { format: 1, ...sizes }
@@ -440,11 +456,50 @@ export class Timeline {
   }
 
   /** Yields the contents of a snapshot, in the format of src/replica/snapshot-writer.ts. */
-  async *readSnapshot(snapshot: names.SnapshotName): AsyncGenerator<Buffer> {
+  async *readSnapshot(snapshot: names.SnapshotName, selection?: Selection): AsyncGenerator<Buffer> {
+    const { digests, places } = await this.describeSnapshot(snapshot);
+    const filter = await this.filter();
+    const isVisible = ([name]: Place): boolean => !filter.hides(name, snapshot.index);
+    if (selection === undefined || places === undefined) {
+      return yield* keptDatabases(this.readStoredSnapshot(snapshot), isVisible);
+    }
+    const wanted: Place[] = [];
+    for (const place of places.filter(isVisible)) {
+      if (selection.wants(place[0])) wanted.push(place);
+      else selection.onSkipped(place[0]);
+    }
+    yield* keptDatabases(this.#readPlaces(snapshot, wanted, digests), isVisible);
+  }
+
+  /** Like `readSnapshot`, but includes the erased databases that have not been blanked yet. */
+  async *readStoredSnapshot(snapshot: names.SnapshotName): AsyncGenerator<Buffer> {
     const { digests, parts } = await this.describeSnapshot(snapshot);
     const numbers = Array.from({ length: parts }, (_, i) => i + 1);
     const read = (number: number): Promise<Buffer> => this.readPart(snapshot, number, digests);
     for await (const [, part] of readAhead(numbers, partsAtOnce, read)) yield part;
+  }
+
+  /** Yields a snapshot of only these databases, and reads only the parts that hold them. */
+  async *#readPlaces(
+    snapshot: names.SnapshotName,
+    places: readonly Place[],
+    digests: SnapshotManifest['digests'],
+  ): AsyncGenerator<Buffer> {
+    let last: { readonly number: number; readonly part: Promise<Buffer> } | undefined;
+    const read = (number: number): Promise<Buffer> => {
+      if (last?.number !== number)
+        last = { number, part: this.readPart(snapshot, number, digests) };
+      return last.part;
+    };
+    yield headOf(places.length);
+    for (const place of places) {
+      const [, offset, imageBytes, walBytes] = place;
+      yield headOfPlace(place);
+      for await (const [number, part] of readAhead(partsOf(place), partsAtOnce, read)) {
+        const start = offset - (number - 1) * partBytes;
+        yield part.subarray(Math.max(0, start), start + imageBytes + walBytes);
+      }
+    }
   }
 
   /** Reads one part of a snapshot, and checks it against the digests in the manifest. */
@@ -453,11 +508,8 @@ export class Timeline {
     number: number,
     digests: SnapshotManifest['digests'],
   ): Promise<Buffer> {
-    const { h64Raw } = await loadHashing();
     const name = names.partName(this.#directory, id, number);
-    const { content: part } = await this.#read(name);
-    if (digests === undefined || h64Raw(part).toString(16) === digests[number - 1]) return part;
-    throw new Damage(name, 'it is not the part that its snapshot lists');
+    return contentOfPart(name, (await this.#read(name)).content, digests?.[number - 1]);
   }
 
   /** Returns false if a snapshot's manifest is damaged, or one of its parts is missing. */
@@ -509,22 +561,81 @@ export class Timeline {
     return this.#named('digests', names.parseDigestsName);
   }
 
-  writeDigests(digests: ServerDigests, timeMs: number): Promise<void> {
+  async writeDigests(digests: ServerDigests, timeMs: number): Promise<void> {
     const name = names.digestsName(this.#directory, { index: digests.index, timeMs });
-    return this.#writeJson(name, { format: 2, ...digests });
+    await this.#writeJson(name, { format: 2, ...(await this.currentFilter()).digests(digests) });
   }
 
-  readDigests(mark: names.MarkName): Promise<ServerDigests> {
-    return this.#readJson(names.digestsName(this.#directory, mark));
+  async readDigests(mark: names.MarkName): Promise<ServerDigests> {
+    const stored = await this.#readJson<ServerDigests>(names.digestsName(this.#directory, mark));
+    return (await this.filter()).digests(stored);
   }
 
   removeDigests(mark: names.MarkName): Promise<void> {
     return this.#store.remove(names.digestsName(this.#directory, mark));
   }
 
-  /** Removes the database digests and clock jump records whose log index is below `index`. */
+  /** Lists the erasures in log order. This needs no key. */
+  async erasureNames(): Promise<names.ErasureName[]> {
+    return names.parseErasureNames(await this.#named('erased', (name) => name));
+  }
+
+  /** Returns the index from which on nothing is erased. */
+  async erasedUntil(): Promise<number> {
+    return (await this.erasureNames()).at(-1)?.index ?? 0;
+  }
+
+  /** Reads the erasures. A damaged one is left out, or it would block every restore. */
+  async erasures(): Promise<(Erasure & names.ErasureName)[]> {
+    const read = async ({ id, steps }: names.ErasureName): Promise<Erasure | undefined> =>
+      this.#erasures.get(id) ??
+      this.#readJson<Erasure>(`${this.#directory}/erased/${id}`).catch(async (error) => {
+        if (error instanceof Unreadable && !steps.includes('done')) throw error;
+        if (!(await this.isDamage(error))) throw error;
+        return undefined;
+      });
+    const found = [];
+    for await (const [name, erasure] of readAhead(
+      await this.erasureNames(),
+      erasuresAtOnce,
+      read,
+    )) {
+      if (erasure === undefined) continue;
+      this.#erasures.set(name.id, erasure);
+      found.push({ ...erasure, ...name });
+    }
+    return found;
+  }
+
+  /** Returns the filter through which this object reads. The first call determines it. */
+  filter(): Promise<ErasureFilter> {
+    return this.#filter ?? this.currentFilter();
+  }
+
+  /** Like `filter`, but looks for new erasures. */
+  currentFilter(): Promise<ErasureFilter> {
+    const filter = this.erasures().then((erasures) => new ErasureFilter(erasures));
+    this.#filter = filter;
+    filter.catch(() => {
+      this.#filter = undefined;
+    });
+    return filter;
+  }
+
+  /** Makes an erasure take effect. */
+  writeErasure(erasure: Erasure): Promise<void> {
+    const index = erasure.tenures.reduce((last, { until }) => Math.max(last, until), 0);
+    const name = `${this.#directory}/erased/${names.newErasureId(index as Index)}`;
+    return this.#writeJson(name, { format: 3, ...erasure });
+  }
+
+  writeErasureStep({ id }: names.ErasureName, step: names.ErasureStep): Promise<void> {
+    return this.#store.put(`${this.#directory}/erased/${id}.${step}`, Buffer.alloc(0));
+  }
+
+  /** Removes the digests, clock jumps and erasures whose log index is below `index`. */
   async removeMarksBefore(index: Index): Promise<void> {
-    for (const directory of ['digests', 'jumps']) {
+    for (const directory of ['digests', 'jumps', 'erased']) {
       await this.#removeBelow(directory, (name) => Number.parseInt(name, 10) < index);
     }
   }
@@ -582,7 +693,7 @@ export class Timeline {
   async #openJson<T>(name: string): Promise<{ value: T; key: ArchiveKey }> {
     const { content, key } = await this.#read(name);
     const value = JSON.parse(String(content)) as T & { readonly format: number };
-    if (value.format === 1 || value.format === 2) return { value, key };
+    if ([1, 2, 3].includes(value.format)) return { value, key };
     throw new Failure(`${name} in the archive has an unknown format: use a newer dqlited`);
   }
 
@@ -596,4 +707,21 @@ export class Timeline {
     this.onRead?.(object.bytes);
     return this.#keyring.open(name, object.bytes);
   }
+}
+
+/** Like `Timeline.unpackLog`, for content that is unpacked already. */
+export async function checkedRun(
+  name: string,
+  piece: names.LogName,
+  content: Buffer,
+): Promise<Run> {
+  const run = decodeRun(name, content);
+  const { chain, entries } = run;
+  if (entries[0]?.index !== piece.first || entries.at(-1)?.index !== piece.last) {
+    throw new Damage(name, 'its entries do not match its name');
+  }
+  if (chain !== undefined && (await chainAfter(chain.before, entries)) !== chain.after) {
+    throw new Damage(name, 'its entries do not match their digest');
+  }
+  return run;
 }

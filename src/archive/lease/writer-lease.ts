@@ -547,6 +547,7 @@ export class WriterLease {
       end: watermark && { timeline: watermark.timeline, index: watermark.index },
       begun: this.begun,
       health: { ...this.health },
+      erases: true,
     };
     const isFresh = ageMs !== undefined && ageMs < renewalMs + renewalSlackMs;
     const isIdle = isFresh && commitIndex <= (watermark?.index ?? 0);

@@ -306,6 +306,12 @@ export class DatabaseFiles {
     return database;
   }
 
+  /** See `Databases.skip`. */
+  skip(name: string): void {
+    const database = this.#obtain(name);
+    if (database instanceof SkippedDatabase) database.exists = true;
+  }
+
   /** See `Databases.batch`. */
   batch(apply: () => void): void {
     const batch: { file?: DatabaseFile } = {};

@@ -10,21 +10,9 @@ import type { Archive } from '../format/archive.ts';
 import { numberOf } from '../format/names.ts';
 import { Undecryptable } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
-import { type Databases, Replay, type ReplayedCommit } from './replay.ts';
-import { GapError, replayUpTo } from './restore.ts';
+import { GapError } from './restore.ts';
 import { planRestore } from './restore-plan.ts';
-
-/** An entry of the archived log. */
-export interface LogPosition {
-  readonly timeline: number;
-  readonly index: Index;
-}
-
-/** A commit with which a lifetime begins or ends. */
-export interface Boundary extends LogPosition {
-  readonly kind: 'created' | 'dropped';
-  readonly timeMs: number;
-}
+import { type Boundary, type LogPosition, TimelineScan } from './timeline-scan.ts';
 
 /** A part of the cluster's past that the archive does not show, and that may hide boundaries. */
 export interface BlindSpot {
@@ -32,31 +20,6 @@ export interface BlindSpot {
   /** A clause that can follow "because". */
   readonly cause: string;
 }
-
-/** Returns what a commit does to the lifetime of its database, which `existed` before it or not. */
-export function boundaryKindOf(
-  { isDrop }: ReplayedCommit,
-  existed: boolean,
-): Boundary['kind'] | undefined {
-  if (existed) return isDrop ? 'dropped' : undefined;
-  return isDrop ? undefined : 'created';
-}
-
-const discard = (): void => {};
-
-/** The commits are only looked at, so no page is decompressed or stored. */
-const noDatabases: Databases = {
-  open: () => ({
-    applyRemote: discard,
-    applyDelta: discard,
-    applyPart: discard,
-    applyParts: discard,
-    dropParts: discard,
-  }),
-  batch: (apply) => apply(),
-  clear: discard,
-  digests: async () => [],
-};
 
 export interface LifetimesSource {
   readonly archive: Archive;
@@ -142,21 +105,20 @@ export class Lifetimes {
     if (index >= last) return undefined;
     const plan = await planRestore(archive, { timeline }, clock);
     let boundary: Boundary | undefined;
-    const observe = (commit: ReplayedCommit): void => {
-      const kind = commit.name === name ? boundaryKindOf(commit, this.#exists) : undefined;
-      if (kind === undefined) return;
-      boundary = { kind, timeline, index: commit.index, timeMs: commit.timeMs };
-      this.#exists = kind === 'created';
-      replay.isAtTarget = true;
+    const onBoundary = (other: string, found: Boundary): void => {
+      if (other !== name) return;
+      boundary = found;
+      this.#exists = found.kind === 'created';
+      scan.stop();
     };
-    const start = { index, timeMs: 0, chain: undefined };
-    const replay: Replay = new Replay({ ...noDatabases, observe }, plan, start);
+    const start = { index, names: this.#exists ? [name] : [] };
+    const scan: TimelineScan = new TimelineScan(plan, start, { onBoundary }, clock);
     plan.timeline.onRead = ({ length }) => onRead?.(length);
-    await replayUpTo(last, plan, replay, []).finally(() => {
+    await scan.readLog(last).finally(() => {
       // A piece that was read ahead can still arrive.
       plan.timeline.onRead = undefined;
     });
-    this.#position = { timeline, index: boundary?.index ?? replay.index };
+    this.#position = { timeline, index: boundary?.index ?? scan.index };
     return boundary;
   }
 }

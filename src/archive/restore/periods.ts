@@ -1,9 +1,9 @@
 import type { Index } from '../../base/ids.ts';
-import { timeOf } from '../../protocol/commands.ts';
 import type { Archive } from '../format/archive.ts';
 import { holderOf } from '../format/holder.ts';
 import { numberOf, type SnapshotName } from '../format/names.ts';
 import { Undecryptable, unlessInaccessible } from '../format/packing.ts';
+import { timeOfEntry } from '../format/stub.ts';
 import type { Timeline, TimelineCause } from '../format/timeline.ts';
 import { extentOf } from './restore-plan.ts';
 
@@ -146,8 +146,8 @@ export async function firstWriteMs(
 ): Promise<number | undefined> {
   for await (const piece of timeline.log(1 as Index)) {
     if (piece.first > last) break;
-    for (const { data, type } of (await timeline.readLog(piece))?.entries ?? []) {
-      const timeMs = type === 'command' ? timeOf(data) : undefined;
+    for (const entry of (await timeline.readLog(piece))?.entries ?? []) {
+      const timeMs = timeOfEntry(entry);
       if (timeMs !== undefined) return timeMs;
     }
   }

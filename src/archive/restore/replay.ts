@@ -2,11 +2,15 @@ import { unreachable } from '../../base/assert.ts';
 import { Failure, WireError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import {
+  type Command,
   type CommandOf,
   type DeltaGroup,
+  databaseOf,
   decodeCommand,
   isAnnotatedCommand,
+  isDeltaCommand,
   type Page,
+  timeOf,
   transactionCountOf,
 } from '../../protocol/commands.ts';
 import { textOfName } from '../../protocol/kinds.ts';
@@ -17,6 +21,7 @@ import { type Chain, chainAfter } from '../format/chain.ts';
 import type { Run } from '../format/log-run.ts';
 import { textOf } from '../format/names.ts';
 import type { DatabaseDigest } from '../format/page-digests.ts';
+import { stubIn } from '../format/stub.ts';
 import type { RestorePlan } from './restore-plan.ts';
 import type { RestoreSpace } from './restore-space.ts';
 
@@ -52,6 +57,8 @@ export interface Databases {
   readonly space?: RestoreSpace | undefined;
   /** Returns the database with this name (decoded as Latin-1), creating it if necessary. */
   open(name: string): ReplayedDatabase;
+  /** Called instead of `open` for a database of a snapshot that is not stored. */
+  skip?(name: string): void;
   /** Runs `apply`, and may keep a file open until it returns. */
   batch(apply: () => void): void;
   /** If present, this must call `apply`, and can inspect the database before and after that. */
@@ -135,31 +142,47 @@ export class Replay {
 
   #applyOne(entry: Entry): void {
     if (entry.type !== 'command') return;
-    const command = decodeCommand(entry.data);
+    const command = this.#decode(entry.data);
     switch (command.kind) {
       case 'open':
         this.#note = entry;
         return;
-      case 'undo':
       case 'checkpoint':
         return;
+      case 'undo': {
+        // An erased transaction still marks a time, so that every restore ends where it did before.
+        const timeMs = stubIn(entry)?.timeMs;
+        if (timeMs !== undefined && !this.#stopsAt(entry, timeMs)) this.#reach(entry.index, timeMs);
+        return;
+      }
       case 'delta':
       case 'frames':
       case 'part': {
-        const { beforeMs = Number.POSITIVE_INFINITY, epoch } = this.#plan;
         const timeMs = Number(command.time);
         // It is safe to stop in the middle of a multi-part transaction, because its remaining parts
         // are also past the target time.
-        if (timeMs >= beforeMs && entry.index >= epoch.first) this.isAtTarget = true;
-        else {
-          this.#applyObserved(command, entry, timeMs);
-          this.#reach(entry.index, timeMs);
-        }
+        if (this.#stopsAt(entry, timeMs)) return;
+        this.#applyObserved(command, entry, timeMs);
+        this.#reach(entry.index, timeMs);
         return;
       }
       default:
         unreachable(command);
     }
+  }
+
+  /** Leaves out the pages of a delta that nobody stores. Most entries are deltas. */
+  #decode(data: Buffer): Command {
+    const name = isDeltaCommand(data) ? databaseOf(data) : undefined;
+    if (name === undefined || stores(this.#databases, name)) return decodeCommand(data);
+    return { kind: 'delta', name, time: BigInt(timeOf(data) ?? 0), groups: [] };
+  }
+
+  /** Ends the replay if a transaction is past the target time. */
+  #stopsAt({ index }: Entry, timeMs: number): boolean {
+    const { beforeMs = Number.POSITIVE_INFINITY, epoch } = this.#plan;
+    this.isAtTarget = timeMs >= beforeMs && index >= epoch.first;
+    return this.isAtTarget;
   }
 
   #applyObserved(

@@ -182,12 +182,23 @@ export async function restorePlanned(
   databases: Databases,
   clock: Clock,
 ): Promise<Restored> {
-  try {
-    return await replayPlanned(plan, databases, clock);
-  } catch (error) {
+  const before = await plan.timeline.filter();
+  const restored = await replayPlanned(plan, databases, clock).catch(async (error: unknown) => {
     if (!(error instanceof GapError && error.isAtStart)) throw error;
     throw (await gapBeforeTimeline(plan)) ?? error;
-  }
+  });
+  // Such a database may have been restored in part, or whole.
+  const after = await plan.timeline.currentFilter();
+  const erased = after.tenures.find(
+    ({ name }) =>
+      stores(databases, name) &&
+      !before.hides(name, restored.index) &&
+      after.hides(name, restored.index),
+  );
+  if (erased === undefined) return restored;
+  throw new Failure(
+    `the database "${textOfName(erased.name)}" was erased while the archive was being read: run the command again`,
+  );
 }
 
 /**
@@ -254,7 +265,14 @@ async function replayPlanned(
     ),
   );
   if (snapshot !== undefined) {
-    const chunks = timeline.readSnapshot(snapshot);
+    const selection = {
+      wants: (name: string) => stores(databases, name),
+      onSkipped: (name: string) => databases.skip?.(name),
+    };
+    const chunks = timeline.readSnapshot(
+      snapshot,
+      databases.only === undefined ? undefined : selection,
+    );
     await restoreDatabases(chunks, (name) => databases.open(name), clock).catch(blameSnapshot);
   }
   const intact = snapshots.filter(({ id }) => !plan.damagedIds?.includes(id));

@@ -14,6 +14,7 @@ const temporaryPrefix = '.unfinished-';
  * Stores objects as files under a directory, which several machines can share if they all mount it.
  */
 export class DirectoryStore implements ObjectStore {
+  readonly isFree = true;
   readonly #root: string;
 
   /** @param root an absolute path */
@@ -99,6 +100,19 @@ export class DirectoryStore implements ObjectStore {
       } catch {
         return;
       }
+    }
+  }
+
+  async removeUnfinished(directory: string, beforeMs: number): Promise<void> {
+    const found = await readdir(join(this.#root, directory), { withFileTypes: true }).catch(
+      ifMissing,
+    );
+    for (const one of found ?? []) {
+      const name = `${directory}/${one.name}`;
+      if (one.isDirectory()) await this.removeUnfinished(name, beforeMs);
+      if (!one.name.startsWith(temporaryPrefix)) continue;
+      const stats = await stat(join(this.#root, name)).catch(ifMissing);
+      if (stats !== undefined && stats.mtimeMs < beforeMs) await this.remove(name);
     }
   }
 }

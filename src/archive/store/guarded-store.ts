@@ -12,5 +12,7 @@ export function guardedStore(store: ObjectStore, guard: () => Promise<void>): Ob
     put: (name, bytes) => guard().then(() => store.put(name, bytes)),
     replace: (name, bytes, expected) => guard().then(() => store.replace(name, bytes, expected)),
     remove: (name) => guard().then(() => store.remove(name)),
+    removeUnfinished: (directory, beforeMs) =>
+      guard().then(() => store.removeUnfinished?.(directory, beforeMs)),
   };
 }

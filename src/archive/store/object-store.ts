@@ -14,6 +14,8 @@ export interface ObjectStore {
    * compare and write.
    */
   readonly lacksConditions?: boolean;
+  /** Set if requests cost nothing. */
+  readonly isFree?: boolean;
   /**
    * Lists, in lexicographic order, the names in the directory `directory` that sort after the name
    * `after`. Names of subdirectories end with `/`.
@@ -33,4 +35,11 @@ export interface ObjectStore {
   replace(name: string, bytes: Buffer, expected: string | undefined): Promise<string | undefined>;
   /** Removes an object, if it exists. */
   remove(name: string): Promise<void>;
+  /** Removes what unfinished writes from before a time have left below a directory. */
+  removeUnfinished?(directory: string, beforeMs: number): Promise<void>;
+  /**
+   * Returns true if the store may still keep a replaced or removed object that was written before a
+   * time, and whose name lies in `directory` and sorts before `end`.
+   */
+  keepsOldVersions?(directory: string, end: string, beforeMs: number): Promise<boolean>;
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
-import type { S3Client } from '@aws-sdk/client-s3';
+import type { ObjectVersion, S3Client } from '@aws-sdk/client-s3';
 import { Failure, UsageError } from '../../base/errors.ts';
 import type { AwsCredentials } from './aws-credentials.ts';
 import { type Amazon, loadAmazon } from './load-amazon.ts';
@@ -97,6 +97,8 @@ class BrokenDownload extends Error {}
  * Sends requests to a bucket through the AWS SDK, and translates failures into readable messages.
  */
 export class S3Requests {
+  /** Whether the store has given an object a version id. */
+  hasSeenVersion = false;
   readonly #bucket: Bucket;
   readonly #findCredentials: () => Promise<AwsCredentials>;
   readonly #transport: S3Transport;
@@ -128,7 +130,12 @@ export class S3Requests {
     const object = { Bucket: this.#bucket.name, Key: key };
     return this.#withRetries(async (client, amazon) => {
       if (method === 'GET') {
-        const { Body, ETag } = await client.send(new amazon.GetObjectCommand(object));
+        const {
+          Body,
+          ETag,
+          VersionId = 'null',
+        } = await client.send(new amazon.GetObjectCommand(object));
+        this.hasSeenVersion ||= VersionId !== 'null';
         const bytes = await Body?.transformToByteArray().catch(() => undefined);
         if (bytes === undefined) throw new BrokenDownload(`the download of ${key} was interrupted`);
         return { tag: ETag, body: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length) };
@@ -140,7 +147,9 @@ export class S3Requests {
       // Object Lock requires a checksum, and MD5 is the only one that all stores support.
       const ContentMD5 = createHash('md5').update(body).digest('base64');
       const put = new amazon.PutObjectCommand({ ...object, ...condition, Body: body, ContentMD5 });
-      return { tag: (await client.send(put)).ETag, body };
+      const { ETag, VersionId = 'null' } = await client.send(put);
+      this.hasSeenVersion ||= VersionId !== 'null';
+      return { tag: ETag, body };
     });
   }
 
@@ -166,6 +175,19 @@ export class S3Requests {
       const sizes = new Map(Contents.map(({ Key, Size }) => [Key, Size]));
       return { keys, sizes, isTruncated: IsTruncated === true, token: token || undefined };
     });
+  }
+
+  /** Lists all versions of the objects below `prefix`. Throws the same errors as `send`. */
+  async *versions(prefix: string): AsyncGenerator<ObjectVersion> {
+    for (let position = {}; ; ) {
+      const input = { Bucket: this.#bucket.name, Prefix: prefix, ...position };
+      const page = await this.#withRetries((client, amazon) =>
+        client.send(new amazon.ListObjectVersionsCommand(input)),
+      );
+      yield* page.Versions ?? [];
+      if (!page.IsTruncated || page.NextKeyMarker === undefined) return;
+      position = { KeyMarker: page.NextKeyMarker, VersionIdMarker: page.NextVersionIdMarker };
+    }
   }
 
   /** Returns the error for a "200 OK" response that did not come from an S3 server. */

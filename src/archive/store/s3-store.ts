@@ -110,6 +110,23 @@ export class S3Store implements ObjectStore {
     await unlessRefused([404], this.#requests.send({ method: 'DELETE', key: this.#prefix + name }));
   }
 
+  async keepsOldVersions(directory: string, end: string, beforeMs: number): Promise<boolean> {
+    let isListed = false;
+    try {
+      for await (const one of this.#requests.versions(`${this.#prefix}${directory}/`)) {
+        if ((one.Key ?? '') >= this.#prefix + end) return false;
+        if (one.IsLatest === false && (one.LastModified?.getTime() ?? 0) < beforeMs) return true;
+        isListed = true;
+      }
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+      if (error.status === 501) return false;
+      isListed = false;
+    }
+    // The credentials need not allow that listing.
+    return !isListed && this.#requests.hasSeenVersion;
+  }
+
   async #put(request: Omit<S3Request, 'method'>): Promise<string> {
     const { tag } = await this.#requests.send({ ...request, method: 'PUT' });
     if (tag === undefined) throw this.#requests.notABucket();

@@ -42,6 +42,8 @@ export type MainThreadQueries = Pick<
   ArchiveWriterDependencies,
   | 'newestEntry'
   | 'obstacleToKey'
+  | 'outdatedMembers'
+  | 'onErasure'
   | 'digestDatabases'
   | 'rememberArchive'
   | 'recordLoss'

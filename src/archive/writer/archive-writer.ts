@@ -12,6 +12,7 @@ import { Undecryptable } from '../format/packing.ts';
 import type { Heartbeat } from '../lease/heartbeat.ts';
 import { type Candidate, renewalMs, type Watermark, WriterLease } from '../lease/writer-lease.ts';
 import { guardedStore } from '../store/guarded-store.ts';
+import { ErasureWatch } from './erasure-watch.ts';
 import { KeyMonitor } from './key-monitor.ts';
 import { KeyRotation } from './key-rotation.ts';
 import type { CollectorPace } from './log-collector.ts';
@@ -119,6 +120,7 @@ export class ArchiveWriter {
   #currentMaintenance: Maintenance | undefined;
   readonly #requests: SnapshotRequests;
   readonly #keys: KeyMonitor;
+  readonly #erasures: ErasureWatch;
   /** Set while the current timeline has another key than the first. */
   #rotation: KeyRotation | undefined;
   /** The outcome of a rotation, until the next plan has used it. */
@@ -140,6 +142,7 @@ export class ArchiveWriter {
     this.#deps = { ...deps, archive: deps.archive.through(store) };
     this.#planner = new TimelinePlanner(this.#deps);
     this.#keys = new KeyMonitor(deps);
+    this.#erasures = new ErasureWatch(this.#deps, this.#lease, deps.archive);
     this.#firstOffsetMs = wallClockMs() - clock.now();
     const waitMs = intervalMs - Math.min(partForStoring * intervalMs, maxStoringMs);
     const pauseMs = Math.min(readingMs, waitMs);
@@ -176,6 +179,8 @@ export class ArchiveWriter {
       repeat(rotationCheckMs, () => this.#rotate()),
       repeat(readingMs, async () => this.#maintenance()?.check()),
       repeat(readingMs, async () => this.#maintenance()?.verify()),
+      repeat(readingMs, () => this.#erasures.checkMembers()),
+      repeat(readingMs, () => this.#erasures.finishErasures()),
     ];
   }
 
@@ -362,6 +367,7 @@ export class ArchiveWriter {
         lease: this.#lease,
         timelineWriter: () => this.#timelineWriter(),
         abandon: (timelineWriter, damage) => this.#abandon(timelineWriter, damage),
+        eraseAgain: () => this.#erasures.repeatAll(),
         // A forward jump of the wall clock must not make the whole archive look expired.
         cautiousNowMs: () => Math.min(wallClockMs(), this.#firstOffsetMs + clock.now()),
       });

@@ -56,7 +56,7 @@ export class KeyRotation {
     const plan = emptyPlan(archive.timeline(newTimelineName(numberOf(last) + 1)));
     this.#upload = await SnapshotUpload.begin(this.#deps, plan);
     if (this.#isOver) return;
-    const snapshot = await this.#upload.uploadFirst(this.neededFrom);
+    const snapshot = await this.#upload.uploadFirst(this.neededFrom, this.#old.plan.timeline);
     if (snapshot === undefined) return;
     const after = { index: snapshot.index, timeMs: snapshot.timeMs };
     this.#uploaded = { successor: { plan: { ...plan, after }, previous }, at: clock.now() };

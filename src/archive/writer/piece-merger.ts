@@ -74,11 +74,13 @@ export class PieceMerger {
     const runs = await Promise.all(run.map((piece) => timeline.unpackLog(piece, piece.bytes)));
     const [firstChain, lastChain] = [runs[0]?.chain, runs.at(-1)?.chain];
     const chain = firstChain && lastChain && { before: firstChain.before, after: lastChain.after };
-    const bytes = await timeline.packLog({
-      entries: runs.flatMap(({ entries }) => entries),
-      chain,
-    });
+    // The pieces in memory still hold what has been erased since their upload.
+    const filter = await timeline.currentFilter();
+    const entries = runs.flatMap((one) => one.entries);
+    const bytes = await timeline.packLog(await filter.run({ entries, chain }));
     await timeline.writeLog({ first: first.first, last: last.last, timeMs: last.timeMs }, bytes);
+    if ((await timeline.currentFilter()).tenures.length > filter.tenures.length)
+      return this.#mergeRun(run);
     for (let at = 0; at < run.length; at += removalsAtOnce) {
       const some = run.slice(at, at + removalsAtOnce);
       await Promise.all(some.map((piece) => timeline.removeLog(piece)));

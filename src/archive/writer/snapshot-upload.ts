@@ -4,8 +4,15 @@ import { sleep } from '../../base/sleep.ts';
 import type { Snapshot } from '../../raft/types.ts';
 import type { Archive } from '../format/archive.ts';
 import type { Chain } from '../format/chain.ts';
-import { firstTimeline, type SnapshotName, uploadTimeOf, writerName } from '../format/names.ts';
+import {
+  firstTimeline,
+  indexInId,
+  type SnapshotName,
+  uploadTimeOf,
+  writerName,
+} from '../format/names.ts';
 import { MissingObject } from '../format/packing.ts';
+import type { Timeline } from '../format/timeline.ts';
 import { findAnchor } from './continuity.ts';
 import type { PackedPiece } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
@@ -54,6 +61,9 @@ const uploadPauseMs = 5000;
 export function snapshotIntervalMs(keepMs: number): number {
   return Math.min(maxIntervalMs, keepMs * partOfKeep);
 }
+
+/** Thrown when a snapshot turns out to hold a database that has been erased. */
+class ErasedSnapshot extends Error {}
 
 /** How much of a snapshot has been uploaded, before compression. */
 export interface UploadProgress {
@@ -141,14 +151,17 @@ export class SnapshotUpload {
    * server still has the whole log.
    */
   async closeGap(): Promise<Index> {
-    const { source } = this.#deps;
+    const { archive, source } = this.#deps;
     // A repair starts from a fresh snapshot, because an old one may hold data that has expired.
     const isRepair = this.#plan.start?.damage !== undefined;
-    const snapshot = await this.#open(
-      isRepair ? (await source.read(0 as Index, 0)).commitIndex : 0,
-    );
+    const { commitIndex } = await source.read(0 as Index, 0);
+    // An older snapshot, and the log after it, would bring erased databases back.
+    const erasedUntil = await archive.erasedUntil(commitIndex);
+    const snapshot = await this.#open(isRepair ? commitIndex : erasedUntil);
+    snapshot?.data.release();
+    if ((snapshot?.meta.index ?? 0) < erasedUntil)
+      throw new Error('the server has yet to take a snapshot without the erased databases');
     if (snapshot === undefined) return 0 as Index;
-    snapshot.data.release();
     this.#gapEnd = snapshot.meta.index;
     this.timeMs = (await findAnchor(source, snapshot.meta.index))?.timeMs;
     return snapshot.meta.index;
@@ -156,16 +169,18 @@ export class SnapshotUpload {
 
   /**
    * Uploads the snapshot that an empty timeline starts from, and returns its name. Returns undefined
-   * if the server has not taken one that reaches `minIndex` yet.
+   * if the server has not taken one that reaches `neededIndex` yet.
+   * @param previous the timeline that this one repeats, and whose erasures it must respect
    */
-  async uploadFirst(minIndex: Index): Promise<SnapshotName | undefined> {
+  async uploadFirst(neededIndex: Index, previous: Timeline): Promise<SnapshotName | undefined> {
+    const minIndex = Math.max(neededIndex, await previous.erasedUntil());
     const snapshot = await this.#open(minIndex);
     try {
       if (snapshot === undefined || snapshot.meta.index < minIndex) return undefined;
       this.#gapEnd = snapshot.meta.index;
-      await this.#store(snapshot, false);
+      await this.#store(snapshot, false, previous);
     } catch (error) {
-      if (!this.#isOver) throw error;
+      if (!this.#isOver && !(error instanceof ErasedSnapshot)) throw error;
     } finally {
       snapshot?.data.release();
     }
@@ -198,7 +213,7 @@ export class SnapshotUpload {
         // Storage that has just lost data is not trusted with the repair.
         const isRepair = !this.complete && this.#plan.start?.damage !== undefined;
         const readsBack = this.#isRequested || isRepair;
-        await this.#store(snapshot, readsBack);
+        await this.#store(snapshot, readsBack, this.#plan.timeline);
         if (readsBack) this.coversUntil = due?.since ?? this.coversUntil;
         this.#isRequested = false;
         this.#due = undefined;
@@ -210,7 +225,8 @@ export class SnapshotUpload {
         );
       }
     } catch (error) {
-      if (!this.#isOver) throw error;
+      if (error instanceof ErasedSnapshot) this.#due &&= { ...this.#due, index: this.#logEnd };
+      else if (!this.#isOver) throw error;
     } finally {
       this.progress = undefined;
       this.problem = undefined;
@@ -271,17 +287,27 @@ export class SnapshotUpload {
     return this.#logBytes >= enoughBytes || this.#deps.wallClockMs() >= this.#dueMs;
   }
 
-  async #store({ data, meta }: Snapshot, readsBack: boolean): Promise<void> {
+  /** @throws ErasedSnapshot if `origin` erases something after the snapshot, even during the upload */
+  async #store({ data, meta }: Snapshot, readsBack: boolean, origin: Timeline): Promise<void> {
     const { source, wallClockMs } = this.#deps;
     this.progress = { doneBytes: 0, totalBytes: data.sizeBytes };
     const { anchor, timeMs = wallClockMs() } = (await findAnchor(source, meta.index)) ?? {};
     const before = this.#logBytes;
     const at = { index: meta.index, timeMs, anchor, chain: await this.#chainAt(meta.index) };
-    const { name, storedBytes } = await this.#plan.timeline.writeSnapshot(
+    const { timeline } = this.#plan;
+    const refuseIfErased = async (): Promise<void> => {
+      if ((await origin.erasedUntil()) <= meta.index) return;
+      const complete = new Set((await timeline.snapshots()).map(({ id }) => id));
+      for (const id of await timeline.idsOfParts()) {
+        if (indexInId(id) === meta.index && !complete.has(id)) await timeline.removeParts(id);
+      }
+      throw new ErasedSnapshot();
+    };
+    const { name, storedBytes } = await timeline.writeSnapshot(
       at,
       this.#counted(data),
       wallClockMs(),
-      (upload) => this.#persist(upload),
+      (upload) => this.#persist(() => refuseIfErased().then(upload)),
       readsBack,
     );
     this.newest = name;
@@ -341,7 +367,7 @@ export class SnapshotUpload {
         this.problem = undefined;
         return;
       } catch (error) {
-        if (attempt >= uploadAttempts) throw error;
+        if (attempt >= uploadAttempts || error instanceof ErasedSnapshot) throw error;
         this.problem = (error as Error).message;
       }
       await sleep(this.#deps.clock, uploadPauseMs);

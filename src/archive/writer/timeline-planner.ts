@@ -176,6 +176,7 @@ export class TimelinePlanner {
     try {
       const [snapshot] = await timeline.snapshots();
       if (snapshot === undefined || snapshot.index > oldEnd.index) return undefined;
+      if (snapshot.index < (await archive.erasedUntil(oldEnd.index))) return undefined;
       const key = await timeline.keyInUse();
       if (key === oldKey || key !== timeline.fingerprint) return undefined;
       const end = await timeline.end();

@@ -25,6 +25,10 @@ export interface ArchiveWriterDependencies
    * reason why not, or to undefined if all have it.
    */
   readonly obstacleToKey: () => Promise<string | undefined>;
+  /** Returns the members that archive with a release that cannot read format 3, or do not say. */
+  readonly outdatedMembers: () => Promise<{ outdated: string[]; silent: string[] }>;
+  /** Called once for each erasure in each timeline. The names are decoded as Latin-1. */
+  readonly onErasure: (timeline: number, names: string[], acceptedMs: number) => void;
   /** Whether this server's data has been in an encrypted archive. */
   readonly wasEncrypted: boolean;
   /** Called when this server starts a timeline other than the first. */

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { Verification, VerifyRequest } from '../../admin/offline/verification.ts';
+import { pendingErasures } from '../../archive/erasure/erasure-pass.ts';
 import { findArchives } from '../../archive/format/find-archive.ts';
 import { holderOf } from '../../archive/format/holder.ts';
 import { numberOf, textOf } from '../../archive/format/names.ts';
@@ -10,6 +11,7 @@ import { unfinishedWarning } from '../../archive/format/unfinished-timeline.ts';
 import { restorableRanges } from '../../archive/restore/periods.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
+import { escaped } from '../../base/terminal-text.ts';
 import { encryptionText, noKey, unknownKey } from '../../protocol/backup.ts';
 import {
   type ArchiveOptions,
@@ -21,6 +23,7 @@ import { type ArchiveKeys, keyRemarks, unusedKeyRemarks } from '../output/key-te
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { withJson } from '../shared-options.ts';
+import { addEraseCommand } from './backup-erase.ts';
 import { addSnapshotCommand } from './backup-snapshot.ts';
 
 interface VerifyOptions extends ArchiveOptions {
@@ -33,7 +36,7 @@ interface VerifyOptions extends ArchiveOptions {
 export function addBackupCommands(program: Command, terminal: Terminal): void {
   const backup = program
     .command('backup')
-    .description('inspect and verify the archive of a cluster, or add a snapshot');
+    .description('inspect and verify the archive of a cluster, add a snapshot, or erase databases');
   const list = backup
     .command('list')
     .description('list the time ranges available for point-in-time restore')
@@ -73,6 +76,7 @@ Example:
     if (problem !== undefined) throw new Failure(problem);
   });
   addSnapshotCommand(backup, terminal);
+  addEraseCommand(backup, terminal);
 }
 
 async function printPeriods(
@@ -90,11 +94,18 @@ async function printPeriods(
     const timelines = await keysOf(archive, await archive.timelines());
     keys.push({ archive, timelines });
     const ranges = await restorableRanges(archive);
+    const erasing = await pendingErasures(archive);
+    if (erasing.length > 0) {
+      remarks.push(
+        `the erasure of ${escaped(erasing.join(', '))} is pending in cluster ${archive.cluster}: a running cluster finishes it, and so does \`dqlited backup erase\``,
+      );
+    }
     if (ranges.length === 0) remarks.push(`no time can be restored for cluster ${archive.cluster}`);
     for (const { cause, fromMs, snapshots, timeline, untilMs } of ranges) {
       const [from, until] = [textOf(fromMs), textOf(untilMs)];
       const key = timelines.findLast((one) => one.timeline === timeline)?.key ?? unknownKey;
-      rows.push({ cluster: archive.cluster, from, until, snapshots, timeline, cause, key });
+      const row = { cluster: archive.cluster, from, until, snapshots, timeline, cause, key };
+      rows.push({ ...row, ...(erasing.length > 0 && { erasing }) });
     }
     const { completeMs, idleUntilMs } = (await holderOf(archive)) ?? {};
     if (idleUntilMs !== undefined && ranges.at(-1)?.untilMs === completeMs) {

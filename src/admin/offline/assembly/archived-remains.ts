@@ -1,4 +1,5 @@
 import type { Archive } from '../../../archive/format/archive.ts';
+import { digestOfEntry } from '../../../archive/format/stub.ts';
 import type { Timeline } from '../../../archive/format/timeline.ts';
 import type { Index } from '../../../base/ids.ts';
 import type { Entry } from '../../../protocol/log.ts';
@@ -65,7 +66,7 @@ async function hasDiverged(
     if (ours === undefined) continue;
     const [theirs] = await archived.read(index);
     if (theirs === undefined) return false;
-    if (theirs.term !== ours.term || !theirs.data.equals(ours.data)) return true;
+    if (theirs.term !== ours.term || digestOfEntry(theirs) !== digestOfEntry(ours)) return true;
     if (ours.type === 'command') return false;
   }
   return false;

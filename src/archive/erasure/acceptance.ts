@@ -1,0 +1,94 @@
+import type { Clock } from '../../base/clock.ts';
+import { Failure } from '../../base/errors.ts';
+import type { Index } from '../../base/ids.ts';
+import { sleep } from '../../base/sleep.ts';
+import type { Archive } from '../format/archive.ts';
+import { type Holder, holderOf } from '../format/holder.ts';
+import { indexInId, numberOf } from '../format/names.ts';
+import type { Timeline } from '../format/timeline.ts';
+import { renewalMs } from '../lease/writer-lease.ts';
+import type { FoundTenure } from './archived-databases.ts';
+
+/** By this time after a lease's last renewal or the end of its rest, a member would have taken it. */
+const takeoverMs = 30_000;
+const pollMs = 500;
+
+/**
+ * Waits until no member would misread an erasure or miss it, which is also so if none is running.
+ * @param onWait called with what is being waited for
+ * @throws Failure if a running cluster is not ready
+ */
+export async function untilErasable(
+  archive: Archive,
+  clock: Clock,
+  onWait: (obstacle: string) => void,
+): Promise<void> {
+  const first = await holderOf(archive);
+  const { ageMs = 0, completeMs = Date.now(), released = true, restMs = 0 } = first ?? {};
+  // Watch the lease for a moment even if it looks old, because its writer's clock may be wrong.
+  const dueInMs = completeMs + ageMs + takeoverMs + (released ? 0 : restMs) - Date.now();
+  const stoppedAt =
+    clock.now() + Math.max(renewalMs + pollMs, Math.min(dueInMs, takeoverMs + restMs));
+  for (let renewedAt: number | undefined; ; await sleep(clock, pollMs)) {
+    const holder = await holderOf(archive);
+    const obstacle = await obstacleIn(archive, holder);
+    if (obstacle === undefined) return;
+    if (holder?.run !== first?.run || holder?.renewal !== first?.renewal) renewedAt ??= clock.now();
+    if (renewedAt === undefined && clock.now() >= stoppedAt) return;
+    // A writer that has just started needs a moment to ask the members.
+    if (renewedAt !== undefined && clock.now() - renewedAt > 2 * renewalMs)
+      throw new Failure(`nothing was erased, because ${obstacle}`);
+    onWait(obstacle);
+  }
+}
+
+async function obstacleIn(
+  archive: Archive,
+  holder: Holder | undefined,
+): Promise<string | undefined> {
+  if (holder === undefined) return 'the archive names no writer';
+  if (!holder.erases) return `${holder.address} runs a release before 0.9.0: upgrade all members`;
+  const { obstacleToErasure = `${holder.address} has yet to ask the other members: try again` } =
+    holder.health ?? {};
+  if (obstacleToErasure !== null) return obstacleToErasure;
+  const newest = (await archive.newestTimeline()).name;
+  let begun = holder.begun ?? newest;
+  for (const one of await archive.unpublishedTimelines()) {
+    if (one.name > begun && (await one.snapshots()).length > 0) begun = one.name;
+  }
+  if (begun <= newest) return undefined;
+  return `the cluster is starting timeline ${numberOf(begun)}: try again once \`dqlited backup list\` shows it`;
+}
+
+/** Makes the erasure of these tenures take effect. */
+export async function acceptErasure(
+  archive: Archive,
+  timelines: readonly Timeline[],
+  found: readonly FoundTenure[],
+): Promise<void> {
+  const acceptedMs = Date.now();
+  // If this stops halfway, the newest timeline still shows the drop to the next attempt.
+  for (const timeline of timelines) {
+    const own = found.filter((one) => one.timeline === timeline && !one.isErased);
+    const tenures = [...new Set(own)].map(({ tenure }) => tenure);
+    if (tenures.length === 0) continue;
+    const abandoned = [];
+    for (const one of await archive.unpublishedTimelines()) {
+      // A later one repeats the newest timeline, and may be in use unless it begins too early.
+      const start = timeline === timelines.at(-1) ? await startOf(one) : Number.POSITIVE_INFINITY;
+      const isOvertaken = timelines.some(({ name }) => name > one.name);
+      if (isOvertaken || tenures.some(({ until }) => start < until)) abandoned.push(one.name);
+    }
+    const key = archive.keyring.find(await timeline.keyInUse());
+    await timeline.withKey(key).writeErasure({ acceptedMs, tenures, abandoned });
+  }
+}
+
+/** Returns the lowest log index of which a timeline holds anything. */
+export async function startOf(timeline: Timeline): Promise<number> {
+  const indexes = new Map((await timeline.idsOfParts()).map((id) => [id, indexInId(id)]));
+  for (const { id, index } of await timeline.snapshots()) indexes.set(id, index);
+  for await (const { first } of timeline.log(0 as Index))
+    return Math.min(first, ...indexes.values());
+  return Math.min(...indexes.values());
+}

@@ -1,0 +1,232 @@
+// Plan: long
+
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { pendingErasures } from '../../src/archive/erasure/erasure-pass.ts';
+import { holderOf } from '../../src/archive/format/holder.ts';
+import { pack, unpack } from '../../src/archive/format/packing.ts';
+import { dqlited } from '../support/command-line.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
+import { ErasureStore, filesIn } from './erasure-store.ts';
+import { keyA, keyFileOf, untilArchived } from './key-files.ts';
+import { sqlite3 } from './restored.ts';
+
+t.setTimeout(900_000);
+
+async function siteFor(t: Test, isBucket: boolean) {
+  const store = await ErasureStore.create(t, isBucket);
+  const cluster = await TestCluster.of(t, 1, store.serverFlags);
+  const must = async (...args: string[]): Promise<string> => {
+    const { code, err, out } = await dqlited([...args, '--servers', cluster.addresses[0]]);
+    if (code !== 0) throw new Error(`dqlited ${args.join(' ')}: ${err}`);
+    return out;
+  };
+  /** Creates a database, and returns the marker in it, and the flags that restore it. */
+  const create = async (name: string) => {
+    const marker = randomBytes(12).toString('hex');
+    await must('sql', name, `CREATE TABLE t AS SELECT '${marker}' AS x`);
+    const ms = Date.now() + 1;
+    await until(
+      () => Date.now() > ms,
+      () => 'the moment has passed',
+    );
+    return { marker, flags: ['--database', name, '--at', new Date(ms).toISOString()] };
+  };
+  const drop = (name: string) => must('database', 'drop', name, '--yes');
+  const file = join(await temporaryDirectory(t), 'restored.db');
+  const restored = async (from: ErasureStore, ...flags: string[]): Promise<string> => {
+    const { code, err } = await from.run('restore', ...flags, file);
+    return code === 0 ? sqlite3(file, 'SELECT x FROM t') : err;
+  };
+  return { cluster, create, drop, must, restored, store };
+}
+
+t.test('in a directory', async (t) => {
+  const { cluster, create, drop, must, restored, store } = await siteFor(t, false);
+  const [node] = cluster.nodes;
+  const erase = (...args: string[]) => store.run('backup', 'erase', ...args);
+
+  await t.test('the user says which database of a name is meant', async (t) => {
+    const first = await create('app');
+    await drop('app');
+    const second = await create('app');
+    await must('backup', 'snapshot');
+    await drop('app');
+    const third = await create('app');
+    const { code, err, out } = await erase('app', '--yes');
+    t.match({ code, err }, { code: 2, err: /has had 3 databases: choose with --id/ });
+    const ids = [...out.matchAll(/dropped +(\d+)/g)].map(([, id]) => id);
+    t.match(await erase('app', '--id', ids[1]), { code: 2, err: /add --yes/ });
+    t.match(await erase('app', '--id', '1', '--yes'), { code: 2, err: /has the ID "1"/ });
+    t.match(await erase('app', 'typo', '--all-dropped', '--yes'), {
+      code: 2,
+      err: /no database "typo"/,
+    });
+    t.equal(await restored(store, ...second.flags), second.marker);
+    t.match(await erase('app', '--id', ids[1], '--yes'), {
+      code: 0,
+      err: /what remains: the names/,
+    });
+    t.strictSame(await store.holdersOf(second.marker), []);
+    t.match(await restored(store, ...second.flags), /has been erased/);
+    t.equal(await restored(store, ...first.flags), first.marker);
+    t.match(await erase('app', '--all-dropped', '--yes'), { code: 0 });
+    t.strictSame(await store.holdersOf(first.marker), []);
+    t.equal(await restored(store, '--database', 'app'), third.marker);
+    t.match(await store.run('history', 'app'), { code: 0 });
+  });
+
+  await t.test('a renamed database is erased under its former name only', async (t) => {
+    const { flags, marker } = await create('before');
+    await must('database', 'rename', 'before', 'after');
+    t.match(await erase('before', '--yes'), { code: 0 });
+    t.match(await restored(store, ...flags), /has been erased/);
+    t.equal(await restored(store, '--database', 'after'), marker);
+  });
+
+  await t.test('a database that spans parts is blanked, and damage is still found', async (t) => {
+    const { marker } = await create('large');
+    await must('sql', 'large', `INSERT INTO t SELECT x || zeroblob(18e6) || x FROM t`);
+    const next = await create('next');
+    await must('backup', 'snapshot');
+    await drop('large');
+    t.match(await erase('large', '--yes'), { code: 0 });
+    t.strictSame(await store.holdersOf(marker), []);
+    t.equal(await restored(store, '--database', 'next'), next.marker);
+    t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
+    for (const kind of ['/parts/', '/log/']) {
+      const copy = await store.copy(t);
+      const name = (await copy.holdersOf(next.marker)).findLast((one) => one.includes(kind));
+      const content = await unpack(name, copy.objects().get(name), undefined);
+      content[content.indexOf(next.marker)] ^= 1;
+      copy.put(name, await pack([content], undefined));
+      t.match(await copy.run('backup', 'verify', '--all'), { code: 1, err: /is damaged/ }, kind);
+    }
+  });
+
+  await t.test('a damaged object that may hold the data is removed', async (t) => {
+    const { marker } = await create('torn');
+    await must('backup', 'snapshot');
+    await drop('torn');
+    await must('backup', 'snapshot');
+    const copy = await store.copy(t);
+    const name = (await copy.holdersOf(marker)).find((one) => one.includes('/log/'));
+    copy.put(name, copy.objects().get(name).subarray(0, -5));
+    t.match(await copy.run('backup', 'erase', 'torn', '--yes'), {
+      code: 0,
+      err: /removed a damaged/,
+    });
+    t.strictSame(await copy.holdersOf(marker), []);
+  });
+
+  await t.test('the next writer finishes an erasure, and no timeline brings it back', async (t) => {
+    const { marker } = await create('late');
+    await must('backup', 'snapshot');
+    await drop('late');
+    await untilArchived(cluster, node, undefined);
+    await cluster.kill();
+    t.match(await store.runUntilChange(1, 'backup', 'erase', 'late', '--yes'), { err: /accepted/ });
+    t.not((await store.holdersOf(marker)).length, 0);
+    // The key begins a timeline, and the server's own snapshot still holds the database.
+    const key = await keyFileOf(t, keyA);
+    await cluster.start(node, key.flags);
+    await untilArchived(cluster, node, keyA);
+    store.location.keyFile = key.path;
+    await until(
+      async () => (await pendingErasures(await store.archive())).length === 0,
+      () => 'the erasure is done',
+    );
+    t.strictSame(await store.holdersOf(marker), []);
+    const keyless = ['backup', 'erase', 'torn', '--yes', '--from', store.location.to];
+    t.match(await dqlited(keyless), { code: 2, err: /timeline 2 needs another key/ });
+  });
+});
+
+t.test('in a bucket', async (t) => {
+  const { cluster, create, drop, must, store } = await siteFor(t, true);
+  const { bucket } = store;
+
+  await t.test('neither an upload nor a merge brings the data back', async (t) => {
+    const { marker } = await create('app');
+    let proceed: () => void;
+    const erased = new Promise<void>((resolve) => {
+      proceed = resolve;
+    });
+    let isHeld = false;
+    bucket.intercept = async ({ key, method }) => {
+      if (method !== 'PUT' || !key.includes('/parts/')) return;
+      isHeld = true;
+      await erased;
+    };
+    const snapshot = must('backup', 'snapshot');
+    await until(
+      () => isHeld,
+      () => 'a part is on its way',
+    );
+    await drop('app');
+    t.match(await store.run('backup', 'erase', 'app', '--yes'), { code: 0 });
+    proceed();
+    await snapshot;
+    t.strictSame(await store.holdersOf(marker), []);
+    // A large piece ends the run of small ones that the writer holds in memory.
+    const [piece] = [...store.objects().keys()].filter((name) => name.includes('/log/')).sort();
+    await must('sql', 'other', 'CREATE TABLE t AS SELECT randomblob(200000)');
+    await until(
+      () => !store.objects().has(piece),
+      () => 'the pieces are merged',
+    );
+    t.strictSame(await store.holdersOf(marker), []);
+    t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
+  });
+
+  await t.test('old versions keep the command from claiming success', async (t) => {
+    await cluster.stop();
+    const { cluster: name } = await store.archive();
+    t.ok((await holderOf(await store.archive())).released);
+    const version = (key: string, isLatest: boolean) =>
+      `<Version><Key>path/${name}/${key}</Key><IsLatest>${isLatest}</IsLatest><LastModified>${new Date().toISOString()}</LastModified></Version>`;
+    const eraseWith = (versions: string | undefined) => {
+      bucket.intercept = ({ fail, response }) => {
+        response.setHeader('x-amz-version-id', '7');
+        if (!response.req.url.includes('versions')) return false;
+        if (versions === undefined) return fail(403, 'AccessDenied');
+        return response.end(`<ListVersionsResult>${versions}</ListVersionsResult>`);
+      };
+      return store.run('backup', 'erase', 'app', '--yes');
+    };
+    const remains = { code: 1, err: /remains in old versions/ };
+    t.match(await eraseWith(version('log/1', true) + version('log/1', false)), remains);
+    t.match(await eraseWith(undefined), remains, 'even if they cannot be listed');
+    t.match(await eraseWith(version('log/1', true) + version('writer', false)), { code: 0 });
+  });
+});
+
+t.test('an archive in format 3 opens', async (t) => {
+  // Never change this fixture. The erasure of `gone` is done, and that of `going` only accepted.
+  const fixture = join(import.meta.dirname, '../fixtures/archive/format-3.tar.gz');
+  const directory = await temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', fixture, '--no-same-owner', '-C', directory]);
+  const store = await (await ErasureStore.create(t, false)).copy(
+    t,
+    filesIn(join(directory, 'archive')),
+  );
+  const file = join(directory, 'app.db');
+  for (const line of readFileSync(join(directory, 'moments'), 'utf8').trim().split('\n')) {
+    const [moment, rows] = line.split(' ');
+    const restore = (name: string) =>
+      store.run('restore', '--at', moment, '--database', name, file);
+    t.match(await restore('app'), { code: 0 });
+    t.equal(sqlite3(file, 'SELECT count(*) FROM t'), rows);
+    for (const name of ['gone', 'going']) t.match(await restore(name), { err: /has been erased/ });
+  }
+  t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
+  t.match((await store.run('backup', 'list')).err, /the erasure of going is pending/);
+  t.not((await store.holdersOf('secret of going')).length, 0);
+  t.match(await store.run('backup', 'erase', 'going'), { code: 0 });
+  t.strictSame(await store.holdersOf('secret of'), []);
+});
