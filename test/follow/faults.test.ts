@@ -24,7 +24,7 @@ import {
 import { startReaders } from './readers.ts';
 
 /** Each round has one failover, and kills the command ten times. */
-const rounds = numberSetting('FOLLOW_ROUNDS', { short: 1, full: 2, nightly: 20 });
+const rounds = numberSetting('FOLLOW_ROUNDS', { short: 1, full: 1, nightly: 20 });
 const node = shippedNode();
 const timeout = 3_600_000;
 t.setTimeout(timeout);

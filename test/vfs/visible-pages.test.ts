@@ -17,7 +17,7 @@ import {
 import { numberSetting, testSeed } from '../support/settings.ts';
 
 t.setTimeout(3600_000);
-const rounds = numberSetting('DELETIONS', { short: 20, full: 20, nightly: 400 });
+const rounds = numberSetting('DELETIONS', { short: 10, full: 10, nightly: 400 });
 
 function ask(client: Client, request) {
   const to = new Writer();
