@@ -137,7 +137,7 @@ async function measure(servers: string[]): Promise<void> {
 }
 
 async function measureAgainst(commit: string, servers: string[]): Promise<void> {
-  const oldProgram = builtRelease(commit, { withAddon: true });
+  const oldProgram = builtRelease(commit, { isComplete: true });
   const kind = ourKind({ checkout: join(oldProgram, '../..') });
   const oldSurroundings = await surroundingsFor(noDelays, tmpdir());
   const oldCluster = await ThreeServers.start(kind, oldSurroundings);

@@ -88,7 +88,7 @@ export function checkoutOf(before: string): string {
   ];
   const { status, stdout } = spawnSync('git', args, { encoding: 'utf8' });
   if (status !== 0) throw new Error(`${before} is neither a checkout nor a commit`);
-  return join(builtRelease(stdout.trim(), { withAddon: true }), '../..');
+  return join(builtRelease(stdout.trim(), { isComplete: true }), '../..');
 }
 
 /** Returns the TLS flags for a directory of certificates (see `Kind`). */

@@ -21,10 +21,11 @@ const { lock } = (await import(join(root, 'scripts/build/lock.mjs'))) as {
 };
 
 /**
- * Builds an earlier release from the git history, by default without its addon, and returns the path
- * of its `dqlited` executable. The build is cached across tests.
+ * Builds an earlier release from the git history, and returns the path of its `dqlited` executable.
+ * Only a complete build has the addon, and the engine `sqlite-full` if this checkout has it. The
+ * build is cached across tests.
  */
-export function builtRelease(commit: string, { withAddon = false } = {}): string {
+export function builtRelease(commit: string, { isComplete = false } = {}): string {
   // Include a hash of this checkout's npm packages in the cache directory's name. A release may
   // share those packages, so it must be rebuilt when they change.
   const packages = createHash('sha256')
@@ -32,19 +33,23 @@ export function builtRelease(commit: string, { withAddon = false } = {}): string
     .digest('hex');
   const checkout = join(
     toolCache,
-    `release-${commit}-${packages.slice(0, 8)}${withAddon ? '-addon' : ''}`,
+    `release-${commit}-${packages.slice(0, 8)}${isComplete ? '-complete' : ''}`,
   );
   mkdirSync(toolCache, { recursive: true });
   const { release } = lock(`${checkout}.lock`);
   try {
-    if (!existsSync(join(checkout, 'compiled-src'))) build(commit, checkout, withAddon);
+    // `node_modules` may be a link into a checkout that has since been removed.
+    const isBuilt = ['compiled-src', 'node_modules'].every((one) =>
+      existsSync(join(checkout, one)),
+    );
+    if (!isBuilt) build(commit, checkout, isComplete);
   } finally {
     release();
   }
   return join(checkout, 'bin/dqlited');
 }
 
-function build(commit: string, checkout: string, withAddon: boolean): void {
+function build(commit: string, checkout: string, isComplete: boolean): void {
   rmSync(checkout, { recursive: true, force: true });
   mkdirSync(checkout);
   const archive = join(checkout, 'archive.tar');
@@ -52,7 +57,7 @@ function build(commit: string, checkout: string, withAddon: boolean): void {
   run('tar', '-xf', archive, '-C', checkout);
   for (const unused of [archive, join(checkout, 'test')]) rmSync(unused, { recursive: true });
   const addonBuild = join(checkout, 'native-aio/build.mjs');
-  if (withAddon) run(process.execPath, addonBuild);
+  if (isComplete) run(process.execPath, addonBuild);
   // Remove this file so that the release does not run cargo, which takes a minute.
   rmSync(addonBuild);
   const program = join(checkout, 'bin/dqlited');
@@ -67,6 +72,10 @@ function build(commit: string, checkout: string, withAddon: boolean): void {
     removeTestTools(realpathSync(checkout));
     run('env', 'npm_config_prefer_offline=true', program, '--version');
   }
+  // The object files are cached in node_modules, so this is fast unless SQLite has changed.
+  const engineBuild = join(checkout, 'scripts/sqlite.mjs');
+  const hasEngine = [engineBuild, join(root, 'sqlite-full/sqlite-full.wasm')].every(existsSync);
+  if (isComplete && hasEngine) run(process.execPath, engineBuild);
   // Without its sources, the release behaves as if installed, and skips the build check at startup.
   renameSync(join(checkout, 'src'), join(checkout, 'compiled-src'));
 }
