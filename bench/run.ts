@@ -162,6 +162,7 @@ program
   .command('regress')
   .description('lists the workloads that take more CPU time or memory than in the last release')
   .option('--before <commit>', 'compare with this commit, or with this built checkout')
+  .option('--checkout <commit>', 'measure this commit or built checkout, instead of this checkout')
   .option('--only <names...>', 'the workloads to compare')
   .option('--rounds <n>', 'the number of rounds; long operations get half as many', positive, 5)
   .option('--seconds <n>', 'the length of a round of short operations', positive, 0.2)

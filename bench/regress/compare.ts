@@ -25,6 +25,9 @@ interface Side {
   readonly job: Job;
 }
 
+/** Measures each side once. */
+type Round = (sides: readonly Side[]) => Promise<(readonly [keyof Rounds, Cost])[]>;
+
 /** The lengths of the unmeasured rounds, relative to a measured one. */
 const warmUps = [3, 1];
 
@@ -70,23 +73,50 @@ export async function compare(workload: Workload, comparing: Comparing): Promise
 }
 
 async function inRounds(sides: readonly Side[], { rounds, seconds }: Comparing): Promise<Costs> {
-  // While it warms up, the first side decides how many operations all sides run.
+  const isLong = sides.some(({ job }) => job.prepare !== undefined);
+  const runRound = isLong ? atOnce : inTurns(await warmUp(sides, seconds));
+  if (isLong) await runRound(sides);
+  const costs: Record<keyof Rounds, Cost[]> = { before: [], checkout: [], control: [] };
+  // Long operations take most of the time, so they get fewer rounds.
+  for (let round = 0; round < (isLong ? rounds / 2 : rounds); round++) {
+    const ordered = round % 2 === 0 ? sides : sides.toReversed();
+    for (const [name, cost] of await runRound(ordered)) costs[name].push(cost);
+  }
+  return costs;
+}
+
+/** Returns how many operations the first side completes in a round, after all sides have warmed up. */
+async function warmUp(sides: readonly Side[], seconds: number): Promise<number> {
   let count = 1;
   for (const length of warmUps) {
     for (const side of sides) {
-      if (side === sides[0]) count = (await turn(side, lasting(length * seconds))).count;
-      else await turn(side, (done) => done < count);
-    }
-    if (count === 1) break;
-  }
-  const costs: Record<keyof Rounds, Cost[]> = { before: [], checkout: [], control: [] };
-  // Operations that fill a round by themselves take most of the time, so they get fewer rounds.
-  for (let round = 0; round < (count === 1 ? rounds / 2 : rounds); round++) {
-    for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
-      costs[side.name].push((await turn(side, (done) => done < count)).cost);
+      if (side === sides[0]) count = await operate(side, lasting(length * seconds));
+      else await operate(side, (done) => done < count);
     }
   }
-  return costs;
+  return count;
+}
+
+/** Returns a round in which one side after another runs `count` short operations. */
+function inTurns(count: number): Round {
+  return async (sides) => {
+    const costs = [];
+    for (const side of sides) costs.push(...(await atOnce([side], count)));
+    return costs;
+  };
+}
+
+/**
+ * Runs operations on several sides at the same time. A machine's speed changes within seconds, so
+ * long operations that took turns would not be comparable.
+ */
+async function atOnce(sides: readonly Side[], count = 1): ReturnType<Round> {
+  await Promise.all(sides.map(({ name, job }) => blaming(name, async () => job.prepare?.())));
+  const meters = await Promise.all(
+    sides.map(async ({ name, site }) => ({ name, read: await site.measure() })),
+  );
+  await Promise.all(sides.map((side) => operate(side, (done) => done < count)));
+  return Promise.all(meters.map(async ({ name, read }) => [name, await blaming(name, read)]));
 }
 
 /** Returns a condition that holds for `seconds` from its first use. */
@@ -98,24 +128,17 @@ function lasting(seconds: number): () => boolean {
   };
 }
 
-/** Starts operations while `continues` holds. Returns their number, and the cost of all. */
-function turn(
-  { name, site, job }: Side,
-  continues: (done: number) => boolean,
-): Promise<{ count: number; cost: Cost }> {
+/** Starts at least one operation, and more while `continues` holds. Returns their number. */
+async function operate({ name, job }: Side, continues: (done: number) => boolean): Promise<number> {
   let count = 0;
-  const goesOn = (): boolean => (job.prepare ? count === 0 : continues(count) || count === 0);
-  const repeat = async (operate: () => Promise<unknown>): Promise<void> => {
-    while (goesOn()) {
+  const repeat = async (client: () => Promise<unknown>): Promise<void> => {
+    while (continues(count) || count === 0) {
       count++;
-      await operate();
+      await client();
     }
   };
-  return blaming(name, async () => {
-    await job.prepare?.();
-    const cost = await site.measure(() => Promise.all(job.clients.map(repeat)));
-    return { count, cost };
-  });
+  await blaming(name, () => Promise.all(job.clients.map(repeat)));
+  return count;
 }
 
 /** Adds the name of the build to an error. */

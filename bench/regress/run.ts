@@ -15,6 +15,7 @@ import { workloads } from './workloads.ts';
 
 interface Options extends Pick<Comparing, 'rounds' | 'seconds' | 'timeoutSeconds'> {
   readonly before?: string;
+  readonly checkout?: string;
   readonly only?: readonly string[];
   readonly scale: number;
 }
@@ -22,8 +23,9 @@ interface Options extends Pick<Comparing, 'rounds' | 'seconds' | 'timeoutSeconds
 type Verdicts = Readonly<Record<keyof Cost, Verdict>>;
 
 const titles: Readonly<Record<keyof Cost, string>> = {
-  cpuMs: 'CPU ms',
+  serverCpuMs: 'server CPU ms',
   serverMegabytes: 'server MB',
+  commandCpuMs: 'command CPU ms',
   commandMegabytes: 'command MB',
 };
 const figures = Object.keys(titles) as (keyof Cost)[];
@@ -32,16 +34,18 @@ const root = join(import.meta.dirname, '../..');
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 /** Compares the workloads, prints the results, and returns the exit code. */
-export async function findRegressions({ before, only, scale, ...rest }: Options): Promise<number> {
+export async function findRegressions(options: Options): Promise<number> {
+  const { before, checkout, only, scale, ...rest } = options;
   const names = Object.keys(workloads);
   const unknown = only?.find((name) => !names.includes(name));
   if (unknown !== undefined) throw new Error(`no workload ${unknown}: ${names.join(', ')}`);
   execFileSync(process.execPath, [join(root, 'scripts/setup.mjs')], { stdio: 'inherit' });
+  const later = checkout === undefined ? root : checkoutOf(checkout);
   const earlier = before ?? lastRelease().commit;
   print(
     `Comparing with ${earlier}. A cell has the checkout's figure, its ratio and the control's.`,
   );
-  const builds = { before: buildIn(checkoutOf(earlier)), checkout: buildIn(root) };
+  const builds = { before: buildIn(checkoutOf(earlier)), checkout: buildIn(later) };
   const comparing = { ...rest, ...builds, inputs: new Inputs(scale) };
   printRow('', Object.values(titles));
   const findings: string[] = [];

@@ -35,9 +35,9 @@ export interface Route {
 
 /** What a piece of work has cost. */
 export interface Cost {
-  /** The servers' and the commands' together. */
-  readonly cpuMs: number;
+  readonly serverCpuMs: number;
   readonly serverMegabytes: number;
+  readonly commandCpuMs: number;
   readonly commandMegabytes: number;
 }
 
@@ -144,24 +144,26 @@ export class Site {
     return { ...environment, DQLITED_SERVERS: this.cluster.addresses.join() };
   }
 
-  /** Runs `work`, and returns what it has cost the servers and the commands. */
-  async measure(work: () => Promise<unknown>): Promise<Cost> {
+  /** Starts to measure, and returns a function that reports the cost since then. */
+  async measure(): Promise<() => Promise<Cost>> {
     const runningServers = () => this.cluster.running.map((node) => node.process);
     await new Meter(runningServers).untilQuiet();
     const servers = new Meter(runningServers);
     const launched = new Meter(() => this.#launched.filter(({ running }) => running));
     this.#finished.length = 0;
     const alive = runningServers();
-    await work();
-    await servers.untilQuiet();
-    const dead = alive.find(({ running }) => !running);
-    if (dead !== undefined) throw new Error(`a server ${dead.ending}: ${dead.log().slice(-500)}`);
-    const { cpuMs, megabytes } = servers.usage();
-    const commands = [launched.usage(), ...this.#finished];
-    return {
-      cpuMs: commands.reduce((sum, one) => sum + one.cpuMs, cpuMs),
-      serverMegabytes: megabytes,
-      commandMegabytes: Math.max(...commands.map((one) => one.megabytes)),
+    return async () => {
+      await servers.untilQuiet();
+      const dead = alive.find(({ running }) => !running);
+      if (dead !== undefined) throw new Error(`a server ${dead.ending}: ${dead.log().slice(-500)}`);
+      const { cpuMs, megabytes } = servers.usage();
+      const commands = [launched.usage(), ...this.#finished];
+      return {
+        serverCpuMs: cpuMs,
+        serverMegabytes: megabytes,
+        commandCpuMs: commands.reduce((sum, one) => sum + one.cpuMs, 0),
+        commandMegabytes: Math.max(...commands.map((one) => one.megabytes)),
+      };
     };
   }
 

@@ -147,7 +147,11 @@ export const workloads: Readonly<Record<string, Workload>> = {
   ...writes('16k', 16_384, 300, 1000),
   'shop-page': statements(page, { data: shop }),
   'shop-report': statements(report, { data: shop, clients: 2 }),
-  'small-cache': statements(page, { data: shop, flags: ['--memory', '8MiB'] }),
+  // How many threads these reads start depends on timing, and each one takes some 15 MB.
+  'small-cache': statements(page, {
+    data: shop,
+    flags: ['--memory', '8MiB', '--sql-threads', '1'],
+  }),
 
   // Transactions
   'begin-immediate': transactions('BEGIN IMMEDIATE', transfer, { clients: 4 }),
