@@ -1,14 +1,19 @@
 // Plan: nightly "boots a Debian machine", downloads
 
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import t from 'tap';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { ciOnly } from '../../support/settings.ts';
+import { until } from '../../support/until.ts';
+import { blocksOf } from '../docs/page.ts';
 import { buildPackage, debianTree } from './debian.ts';
 import { command, Machine } from './machine.ts';
 
 /** This test downloads Debian and builds a 50 MB package twice. */
 t.setTimeout(900_000);
+
+const execStart =
+  'ExecStart=/usr/bin/dqlited start --config /etc/dqlited/dqlited.yaml --data-dir /var/lib/dqlited';
 
 const debian = ciOnly.skip ? { missing: ciOnly.skip } : await debianTree();
 
@@ -33,6 +38,16 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
   const install = (version: string) =>
     machine.run(`apt-get install --yes ./dqlited_${version}_*.deb`);
   const rows = 'dqlited sql app "SELECT * FROM notes" --format csv';
+  const pid = 'systemctl show --value --property=MainPID dqlited';
+  const write = (path: string, text: string) =>
+    machine.must(`mkdir -p ${dirname(path)}; cat >${path} <<'END'\n${text}\nEND`);
+  const dropIn = (lines: string) =>
+    write('/run/systemd/system/dqlited.service.d/local.conf', `[Service]\n${lines}`);
+  /** Runs the last step of an upgrade, without unpacking the package again. */
+  const configureAgain = () =>
+    machine.run(
+      'DPKG_MAINTSCRIPT_PACKAGE=dqlited /var/lib/dpkg/info/dqlited.postinst configure 1.0.0',
+    );
 
   await t.test('brings a server that runs at once, without Node.js and npm', async (t) => {
     t.equal((await run('apt-get update')).includes('Err:'), false);
@@ -85,7 +100,6 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
   );
 
   await t.test('leaves the old server running if the new one would not start', async (t) => {
-    const pid = 'systemctl show --value --property=MainPID dqlited';
     const before = await run(pid);
     await run('echo "listen: 0.0.0.0:9001" >> /etc/dqlited/dqlited.yaml');
     const refused = await machine.run('dpkg --install dqlited_1.0.1_*.deb 2>&1');
@@ -93,14 +107,84 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
     t.equal(await run(pid), before);
     t.equal(await run(rows), 'text\nkept');
 
-    const dropIn = '/run/systemd/system/dqlited.service.d';
-    await run(
-      `mkdir -p ${dropIn}; printf '[Service]\\nEnvironment=DQLITED_LISTEN=127.0.0.1:9001\\n' > ${dropIn}/local.conf`,
-    );
+    t.equal(await run('systemctl list-units --all --plain --no-legend "dqlited-*"'), '');
+
+    await dropIn('Environment=DQLITED_LISTEN=127.0.0.1:9001');
     t.match(await machine.run('dpkg --configure dqlited'), { code: 0 });
     t.not(await run(pid), before);
     t.equal(await run(rows), 'text\nkept');
-    await run(`rm -r ${dropIn}; sed -i /^listen:/d /etc/dqlited/dqlited.yaml`);
+    await run('sed -i /^listen:/d /etc/dqlited/dqlited.yaml');
+  });
+
+  await t.test(
+    "checks the settings as systemd reads them, and as the service's user",
+    async (t) => {
+      const before = await run(pid);
+      const refuses = async (reason: string): Promise<void> => {
+        const { code, output } = await configureAgain();
+        t.equal(code, 1);
+        t.match(output, new RegExp(`${reason}.*old server keeps running`, 's'));
+        t.equal(await run(pid), before);
+      };
+      await run(
+        `printf '\\0asm\\1\\0\\0\\0' >/opt/old.wasm; install -m 0600 /dev/null /opt/access`,
+      );
+      await dropIn(`ExecStart=\n${execStart} --engine /opt/old.wasm`);
+      await refuses('old.wasm');
+      await dropIn('Environment=DQLITED_ACCESS=/opt/access');
+      await refuses('EACCES');
+
+      const variables =
+        '; a comment\nDQLITED_BACKUP_INTERVAL=2 seconds\nNOTE=a touch /opt/executed\n';
+      await write('/opt/variables', variables);
+      await dropIn(`EnvironmentFile=/opt/variables
+ExecStart=
+${execStart} --backup-to /var/lib/dqlited-archive --backup-keep "7 days"
+StateDirectory=dqlited-archive
+ExecStartPost=+/bin/sh -c 'echo started >>/opt/starts'`);
+      t.match(await configureAgain(), { code: 0 });
+      t.not(await run(pid), before);
+      t.equal(
+        await run('cat /opt/starts; ls /opt'),
+        'started\naccess\nold.wasm\nstarts\nvariables',
+      );
+    },
+  );
+
+  await t.test('fails to install if the restart fails', async (t) => {
+    await dropIn('ExecStartPre=/bin/false');
+    t.match(await configureAgain(), { code: 1, output: /the server has not started/ });
+    await run('rm -r /run/systemd/system/dqlited.service.d /var/lib/dqlited-archive');
+    t.match(await configureAgain(), { code: 0 });
+    t.equal(await run(rows), 'text\nkept');
+  });
+
+  await t.test("runs the guide's unit for a followed file", async (t) => {
+    const [unit] = blocksOf('docs/guides/follow.md', 'As a service', 'ini');
+    const local = unit.replace(/--servers \S+ --tls-dir \S+/, '--servers 127.0.0.1:9001');
+    await write('/run/systemd/system/app-copy.service', local);
+    const state = 'systemctl is-active app-copy';
+    await machine.must(`useradd --user-group app
+      systemctl stop dqlited
+      systemctl start --no-block app-copy`);
+    await until(
+      async () => (await run('journalctl --unit app-copy')).includes('waiting: '),
+      () => 'the unit waits for the cluster',
+    );
+    t.equal(await run(state), 'activating');
+    await machine.must('systemctl start dqlited app-copy');
+
+    const open =
+      "new (require('node:sqlite').DatabaseSync)('/var/lib/app-copy/app.db', { readOnly: true })";
+    const script = `${open}.prepare('SELECT text FROM notes').get().text`;
+    const readAs = (user: string) =>
+      run(`runuser -u ${user} -- /usr/lib/dqlited/node -p "${script}"`);
+    t.equal(await readAs('app'), 'kept');
+    t.match(await readAs('nobody'), 'unable to open database file');
+
+    await machine.must('systemctl stop dqlited; timeout 120 systemctl restart app-copy');
+    t.equal(await readAs('app'), 'kept', 'a file that lags holds nobody back');
+    await machine.must('systemctl stop app-copy; systemctl start dqlited');
   });
 
   await t.test(
