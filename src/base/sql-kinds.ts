@@ -3,6 +3,7 @@
  * input.
  */
 import { mayContain, SqlLexer, type SqlText } from './sql-lexer.ts';
+import { pragmaTraits } from './sql-pragmas.ts';
 import { atFirstToken, isSingle } from './sql-statements.ts';
 
 /**
@@ -30,9 +31,72 @@ export function mainKeyword(sql: SqlText, offset = 0): string {
   return '';
 }
 
+/**
+ * What a statement does to the database, as far as its text tells. Where SQLite has prepared the
+ * statement, use its verdict instead.
+ * - `query`: SELECT or VALUES.
+ * - `explain`: it describes another statement.
+ * - `session`: it writes nothing, but may change the connection's transaction or settings.
+ * - `rows`: INSERT, REPLACE, UPDATE or DELETE.
+ * - `schema`: CREATE, DROP or ALTER.
+ * - `storedValue`: a PRAGMA that stores its argument as part of the transaction.
+ * - `unknown`: anything else, such as COMMIT or VACUUM. It may write.
+ */
+export type StatementKind =
+  'query' | 'explain' | 'session' | 'rows' | 'schema' | 'storedValue' | 'unknown';
+
+/** Classifies a statement. Every other judgment of whether SQL text writes derives from this one. */
+export function statementKindOf(sql: SqlText, offset = 0): StatementKind {
+  switch (mainKeyword(sql, offset)) {
+    case 'SELECT':
+    case 'VALUES':
+      return 'query';
+    case 'INSERT':
+    case 'REPLACE':
+    case 'UPDATE':
+    case 'DELETE':
+      return 'rows';
+    case 'CREATE':
+    case 'DROP':
+    case 'ALTER':
+      return 'schema';
+    case 'BEGIN':
+    case 'ROLLBACK':
+    case 'SAVEPOINT':
+      return 'session';
+    case 'EXPLAIN':
+      // SQLite applies many PRAGMAs at prepare time, even under EXPLAIN.
+      return skipExplain(sql, offset).is('PRAGMA') ? 'unknown' : 'explain';
+    case 'PRAGMA':
+      return kindOfPragma(pragmaOf(sql, offset));
+    default:
+      return 'unknown';
+  }
+}
+
+function kindOfPragma(pragma: Pragma | undefined): StatementKind {
+  if (pragma === undefined) return 'unknown';
+  const { changes, writes } = pragmaTraits(pragma.name);
+  if (pragma.argument === undefined) return writes === 'always' ? 'unknown' : 'session';
+  if (changes === 'database') return 'storedValue';
+  return writes === undefined ? 'session' : 'unknown';
+}
+
+/** Returns true if the statement is definitely read-only, and leaves its connection as it is. */
+export function onlyReads(sql: SqlText, offset = 0): boolean {
+  const kind = statementKindOf(sql, offset);
+  return kind === 'query' || kind === 'explain';
+}
+
+/** Returns true unless the text rules out that the statement modifies the database. */
+export function mayWrite(sql: SqlText, offset = 0): boolean {
+  const kind = statementKindOf(sql, offset);
+  return kind !== 'query' && kind !== 'explain' && kind !== 'session';
+}
+
 /** Returns true for INSERT, REPLACE, UPDATE and DELETE. */
 export function changesRows(sql: SqlText): boolean {
-  return ['INSERT', 'REPLACE', 'UPDATE', 'DELETE'].includes(mainKeyword(sql));
+  return statementKindOf(sql) === 'rows';
 }
 
 /**
@@ -41,22 +105,11 @@ export function changesRows(sql: SqlText): boolean {
  */
 export function effectInTransaction(sql: SqlText): 'reads' | 'writes' | 'savepoint' | undefined {
   if (!isSingle(sql)) return undefined;
-  const keyword = mainKeyword(sql);
-  if (keyword === 'SELECT' || keyword === 'VALUES') return 'reads';
-  if (writingKeywords.includes(keyword)) return 'writes';
+  const kind = statementKindOf(sql);
+  if (kind === 'query') return 'reads';
+  if (kind === 'rows' || kind === 'schema') return 'writes';
   const control = transactionControlOf(sql);
   return control !== undefined && 'name' in control ? 'savepoint' : undefined;
-}
-
-const writingKeywords = ['INSERT', 'REPLACE', 'UPDATE', 'DELETE', 'CREATE', 'DROP', 'ALTER'];
-
-/** Returns true if the statement is definitely read-only. */
-export function onlyReads(sql: SqlText, offset = 0): boolean {
-  const keyword = mainKeyword(sql, offset);
-  // EXPLAIN is read-only unless it explains a PRAGMA, because SQLite applies many PRAGMAs at
-  // prepare time, even under EXPLAIN.
-  if (keyword === 'EXPLAIN') return !skipExplain(sql, offset).is('PRAGMA');
-  return keyword === 'SELECT' || keyword === 'VALUES';
 }
 
 /**
@@ -270,4 +323,33 @@ export function endOfBeginConcurrent(sql: SqlText, offset: number): number | und
   if (!lexer.is('BEGIN') || !lexer.next() || !lexer.is('CONCURRENT')) return undefined;
   const hasMore = nextInStatement(lexer) && (!lexer.is('TRANSACTION') || nextInStatement(lexer));
   return hasMore ? undefined : lexer.end;
+}
+
+/**
+ * How many tokens to examine. The longest form, BEGIN TRANSACTION READONLY, has three, and reading
+ * a fourth detects any trailing text.
+ */
+const maxTokensOfBegin = 4;
+
+/**
+ * Returns true if a statement begins a libSQL read-only transaction. SQLite itself would treat
+ * READONLY as a transaction name or a syntax error.
+ */
+export function beginsReadOnly(sql: string): boolean {
+  if (firstKeyword(sql) !== 'BEGIN') return false;
+  const words = leadingTokens(sql, maxTokensOfBegin).slice(1);
+  return words.filter((word) => word !== 'TRANSACTION').join() === 'READONLY';
+}
+
+/** Returns true if a statement may take the write lock for the rest of its transaction. */
+export function takesLock(sql: string): boolean {
+  if (firstKeyword(sql) !== 'BEGIN') return mayWrite(sql);
+  const [, mode] = leadingTokens(sql, 2);
+  return mode === 'IMMEDIATE' || mode === 'EXCLUSIVE';
+}
+
+/** Returns true for a statement that begins a transaction if none is open. */
+export function mayBegin(sql: string): boolean {
+  const keyword = firstKeyword(sql);
+  return keyword === 'BEGIN' || keyword === 'SAVEPOINT';
 }

@@ -7,6 +7,7 @@ import {
   mainKeyword,
   onlyReads,
   pragmaOf,
+  statementKindOf,
   transactionControlOf,
 } from '../../src/base/sql-kinds.ts';
 import { isSingle, statementSpans, statementsOf } from '../../src/base/sql-statements.ts';
@@ -34,6 +35,21 @@ check('the main keyword is found behind a WITH clause', mainKeyword, [
   ['WITH replace(a) AS (SELECT (1)), b AS NOT MATERIALIZED (VALUES (2)) SELECT 1', 'SELECT'],
   ["with a as (select ')') delete from t", 'DELETE'],
   ['WITH a AS (SELECT 1', ''],
+]);
+
+check('the text tells what a statement does to the database', statementKindOf, [
+  ['VALUES (1)', 'query'],
+  ['EXPLAIN DELETE FROM t', 'explain'],
+  ['WITH a AS (SELECT 1) REPLACE INTO t SELECT * FROM a', 'rows'],
+  ['DROP TABLE t', 'schema'],
+  ['BEGIN IMMEDIATE', 'session'],
+  ['PRAGMA foreign_keys = OFF', 'session'],
+  ['PRAGMA user_version', 'session'],
+  ['PRAGMA user_version = 2', 'storedValue'],
+  ['PRAGMA auto_vacuum = 1', 'unknown'],
+  ['PRAGMA incremental_vacuum', 'unknown'],
+  ['EXPLAIN PRAGMA user_version = 2', 'unknown'],
+  ['RELEASE a', 'unknown'],
 ]);
 
 check('names and strings do not make a query a write', onlyReads, [

@@ -8,6 +8,7 @@ import {
   type Pragma,
   pragmaOf,
   skipExplain,
+  statementKindOf,
   type TransactionControl,
   transactionControlOf,
 } from '../../../src/base/sql-kinds.ts';
@@ -65,40 +66,28 @@ export function effectsOfText(sql: string): readonly Effects[] {
   return effects;
 }
 
-const inserting = new Set(['INSERT', 'REPLACE']);
-const changingRows = new Set([...inserting, 'UPDATE', 'DELETE']);
-const changingSchema = new Set(['CREATE', 'DROP', 'ALTER']);
-
 export function effectsOf(statement: SqlText): Effects {
   const keyword = mainKeyword(statement);
-  const changesRows = changingRows.has(keyword);
-  const isQuery = ['SELECT', 'VALUES', 'EXPLAIN', 'PRAGMA'].includes(keyword);
+  const kind = statementKindOf(statement);
+  const changesRows = kind === 'rows';
+  const isQuery = kind === 'query' || keyword === 'EXPLAIN' || keyword === 'PRAGMA';
   const returnsChanged = changesRows && hasKeyword(statement, 'RETURNING');
   const creation = creationOf(statement);
   // Determine whether the statement actually calls the functions, such as `changes()`, that appear
   // in its text. A statement that defines a trigger, a view or a column default does not: those
   // functions are called later, by other statements.
-  const evaluates =
-    changesRows || keyword === 'SELECT' || keyword === 'VALUES' || creation?.runsQuery === true;
+  const evaluates = changesRows || kind === 'query' || creation?.runsQuery === true;
   return {
     onlyReads: isQuery && onlyReads(statement),
-    writes:
-      changesRows ||
-      changingSchema.has(keyword) ||
-      (keyword === 'PRAGMA' && storesValue(statement)),
+    writes: changesRows || kind === 'schema' || kind === 'storedValue',
     returns: isQuery ? 'found' : returnsChanged ? 'changed' : 'none',
     changesRows,
-    inserts: inserting.has(keyword),
+    inserts: keyword === 'INSERT' || keyword === 'REPLACE',
     counters: evaluates ? countersIn(statement) : [],
     control: changesRows || isQuery ? undefined : transactionControlOf(statement),
     setting: isQuery ? settingOf(statement) : undefined,
     temporary: creation?.isTemporary === true ? 'CREATE TEMP' : attachmentOf(keyword),
   };
-}
-
-function storesValue(statement: SqlText): boolean {
-  const pragma = pragmaOf(statement);
-  return pragma?.argument !== undefined && pragmaTraits(pragma.name).changes === 'database';
 }
 
 function countersIn(statement: SqlText): Counter[] {

@@ -3,7 +3,9 @@ import { type FailedTransaction, transitionAfterFailure } from '../../base/faile
 import { commits as isCommit, type Savepoints, savepointsAfter } from '../../base/savepoints.ts';
 import { internalHint, keepChildRowsHint } from '../../base/sql-hints.ts';
 import {
+  beginsReadOnly,
   effectInTransaction,
+  mayWrite,
   onlyReads,
   pragmaOf,
   type TransactionControl,
@@ -27,9 +29,22 @@ import {
   TransactionLost,
 } from './outcomes.ts';
 import type { RunAhead } from './run-ahead.ts';
+import {
+  failedTransactionOf,
+  halted,
+  hasLostTables,
+  obstacleOf,
+  resumed,
+  type SessionPhase,
+  sound,
+  type TransactionPhase,
+  transactionPhaseOf,
+  withLasting,
+  withLostTables,
+  withTransaction,
+} from './session-phase.ts';
 import { newState, type SessionState } from './session-state.ts';
 import type { Sessions } from './sessions.ts';
-import { beginsReadOnly, mayWrite } from './statement-effects.ts';
 import {
   noReader,
   type Ran,
@@ -71,22 +86,7 @@ export class ClientSession {
   #reader: WireSession | undefined;
   /** The session state after the last statement whose response arrived. */
   #state = newState;
-  /**
-   * Set when the temporary tables have been lost. All later statements fail, since they might
-   * depend on them.
-   */
-  #lost: TransactionLost | undefined;
-  /**
-   * A transaction that was lost with its session, or whose COMMIT failed. The leader cannot handle
-   * the next statement, which may go to a session that knows nothing of the failure.
-   */
-  #failed: FailedTransaction<unknown> | undefined;
-  /**
-   * Set after an error that plain SQLite would never return, such as a lost leader. Clients are not
-   * prepared to handle such errors, so all remaining statements of the current request fail with
-   * the same error instead of running.
-   */
-  #halted: Error | undefined;
+  #phase: SessionPhase = sound;
   /**
    * The savepoints of the client's transaction, used to tell whether a RELEASE commits. Meaningless
    * outside a transaction.
@@ -96,8 +96,6 @@ export class ClientSession {
   #onlyReads = false;
   /** Whether the next statement, if it is a BEGIN, takes the write lock. */
   #beginsExclusive = false;
-  /** The error of the last statement, if it made SQLite roll back the transaction. */
-  #rollbackCause: DqliteError | undefined;
   /** The value that the client gave `PRAGMA foreign_keys`, if it has run only pragmas since. */
   #unusedForeignKeys: boolean | undefined;
   #closed = false;
@@ -148,9 +146,17 @@ export class ClientSession {
     return this.#opening;
   }
 
+  #failed(): FailedTransaction<unknown> | undefined {
+    return failedTransactionOf(this.#phase);
+  }
+
+  #enter(next: TransactionPhase = sound): void {
+    this.#phase = withTransaction(this.#phase, next);
+  }
+
   /** Whether the client has a transaction to end, even one that has already been lost. */
   get inTransaction(): boolean {
-    return this.#failed?.kind === 'aborted' || this.#session?.inTransaction === true;
+    return this.#failed()?.kind === 'aborted' || this.#session?.inTransaction === true;
   }
 
   /**
@@ -159,9 +165,9 @@ export class ClientSession {
    */
   get portableState(): SessionState | undefined {
     const isPortable =
-      this.#lost === undefined && !this.inTransaction && this.#state.irreplaceable === 0;
+      !hasLostTables(this.#phase) && !this.inTransaction && this.#state.irreplaceable === 0;
     if (!isPortable) return undefined;
-    const failedCommit = this.#failed && failedCommitOf(this.#failed.error);
+    const failedCommit = failedCommitOf(this.#failed()?.error);
     return failedCommit === undefined ? this.#state : { ...this.#state, failedCommit };
   }
 
@@ -172,7 +178,7 @@ export class ClientSession {
    * on a new stream, where it would run outside any transaction.
    */
   get lost(): boolean {
-    return this.#lost !== undefined && this.#failed?.kind !== 'aborted';
+    return hasLostTables(this.#phase) && this.#failed()?.kind !== 'aborted';
   }
 
   /**
@@ -181,7 +187,7 @@ export class ClientSession {
    */
   beginRequest(accepted: Freshness): void {
     this.#accepted = accepted;
-    this.#halted = undefined;
+    this.#phase = resumed(this.#phase);
   }
 
   /**
@@ -191,11 +197,12 @@ export class ClientSession {
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
     if (!this.hasSentNext) this.dropStepsAhead();
     this.#checkLength(given);
-    this.#rollbackCause = undefined;
+    if (transactionPhaseOf(this.#phase).kind === 'rolledBack') this.#enter(sound);
     const isReadOnly = beginsReadOnly(given);
     const control = controlOf(isReadOnly ? 'BEGIN' : given);
     const action = control?.action;
-    const abandoned = this.#failed && (await this.#admitAfterFailure(this.#failed, control));
+    const earlier = this.#failed();
+    const abandoned = earlier && (await this.#admitAfterFailure(earlier, control));
     const { inTransaction } = this;
     const isExclusive = this.#beginsExclusive && action === 'begin';
     this.#beginsExclusive = false;
@@ -233,15 +240,15 @@ export class ClientSession {
       if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
       if (isConflict(error)) this.conflicts++;
       // A statement that finds its transaction lost is the first to follow that failure.
-      if (this.#failed !== undefined)
-        this.#failed = transitionAfterFailure(this.#failed, control).next;
-      else if (this.#lost === undefined) this.#failed = abandoned;
+      const failed = this.#failed();
+      if (failed !== undefined) this.#enter(transitionAfterFailure(failed, control).next);
+      else if (!hasLostTables(this.#phase)) this.#enter(abandoned);
       const hasEnded = inTransaction && !this.inTransaction && !this.#closed;
       if (hasEnded && (action === 'commit' || action === 'release')) {
-        this.#failed = { kind: 'commitFailed', error };
+        this.#enter({ kind: 'commitFailed', error });
       }
       if (hasEnded && control === undefined && error instanceof DqliteError)
-        this.#rollbackCause = error;
+        this.#enter({ kind: 'rolledBack', error });
       if (!hasEnded || action !== 'rollback' || !(await this.#replaceLostTransaction()))
         throw error;
       return this.#runOwn('ROLLBACK', reader);
@@ -254,9 +261,10 @@ export class ClientSession {
    * statements, which would otherwise commit one by one.
    */
   abortIfRollbackUnnoticed(): void {
-    if (!this.isEarlyHrana || this.#rollbackCause === undefined) return;
-    const error = DqliteError.of('transactionAborted', this.#rollbackCause.message);
-    this.#failed ??= { kind: 'aborted', savepoints: this.#savepoints, error };
+    const transaction = transactionPhaseOf(this.#phase);
+    if (!this.isEarlyHrana || transaction.kind !== 'rolledBack') return;
+    const error = DqliteError.of('transactionAborted', transaction.error.message);
+    this.#enter({ kind: 'aborted', savepoints: this.#savepoints, error });
   }
 
   #startsBatch(session: WireSession, sql: string): boolean {
@@ -316,11 +324,12 @@ export class ClientSession {
     control: TransactionControl | undefined,
   ): Promise<FailedTransaction<unknown> | undefined> {
     const { next, verdict } = transitionAfterFailure(failed, control);
-    this.#failed = verdict === 'run' ? undefined : next;
+    this.#enter(verdict === 'run' ? sound : next);
     // Only the leader produces results, and nothing is sent to it while the failure lasts.
-    if (this.#failed !== undefined) throw failed.error;
+    if (this.#failed() !== undefined) throw failed.error;
     if (verdict === 'acknowledge') {
-      if (isRollbackByServer(this.#halted)) this.#halted = undefined;
+      const phase = this.#phase;
+      if (phase.kind === 'halted' && isRollbackByServer(phase.error)) this.#phase = resumed(phase);
       await this.#replaceLostTransaction();
     }
     return next;
@@ -363,13 +372,9 @@ export class ClientSession {
   resetTo(state: SessionState, withLock = false): void {
     this.#giveBack();
     this.#beginsExclusive = withLock;
-    this.#rollbackCause = undefined;
-    this.#lost = undefined;
     const { failedCommit, ...rest } = state;
-    this.#failed = failedCommit && {
-      kind: 'commitFailed',
-      error: errorOfFailedCommit(failedCommit),
-    };
+    const error = failedCommit && errorOfFailedCommit(failedCommit);
+    this.#phase = withLasting(this.#phase, error ? { kind: 'commitFailed', error } : sound);
     // Use `state` itself rather than a copy where possible. Reads are served on a follower only if
     // the session's state is the `newState` object, which is compared by identity.
     this.#state = failedCommit === undefined ? state : rest;
@@ -380,7 +385,7 @@ export class ClientSession {
    * until the client ends the transaction.
    */
   markTransactionLost(): void {
-    if (this.#failed?.kind === 'aborted') return;
+    if (this.#failed()?.kind === 'aborted') return;
     this.#recordLoss('the transaction was rolled back, run it again from its start', true);
   }
 
@@ -462,9 +467,8 @@ export class ClientSession {
 
   async #ask<T>(sql: string, request: SessionRequest<T>): Promise<T> {
     if (this.#closed) throw clientHasLeft();
-    const ended =
-      this.#halted ?? (this.#failed?.kind === 'aborted' ? this.#failed.error : this.#lost);
-    if (ended !== undefined) throw ended;
+    const obstacle = obstacleOf(this.#phase);
+    if (obstacle !== undefined) throw obstacle;
     const isNew = this.#session === undefined && this.#state === newState;
     const mayFollow = (): boolean => isNew && this.#sessions.follower.available && onlyReads(sql);
     if (mayFollow()) {
@@ -480,7 +484,7 @@ export class ClientSession {
       // those statements itself, and a ROLLBACK must still get through.
       const isRolledBack = isRollbackByServer(error) && !this.inTransaction;
       const halts = error instanceof OutcomeUnknown || isRefusal(error) || isRolledBack;
-      if (halts) this.#halted = error as Error;
+      if (halts) this.#phase = halted(this.#phase, error as Error);
       throw error;
     }
   }
@@ -604,8 +608,8 @@ export class ClientSession {
 
   #recordLoss(message: string, inTransaction: boolean): TransactionLost {
     const error = new TransactionLost(message);
-    if (inTransaction) this.#failed = { kind: 'aborted', savepoints: this.#savepoints, error };
-    if (this.#state.irreplaceable === 1) this.#lost ??= error;
+    if (inTransaction) this.#enter({ kind: 'aborted', savepoints: this.#savepoints, error });
+    if (this.#state.irreplaceable === 1) this.#phase = withLostTables(this.#phase, error);
     return error;
   }
 

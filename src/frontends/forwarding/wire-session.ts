@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import { internalHint } from '../../base/sql-hints.ts';
+import { takesLock } from '../../base/sql-kinds.ts';
 import { type Freshness, newest } from '../../gateway/ports/freshness.ts';
 import { type Frame, Framer } from '../../protocol/framer.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
@@ -12,7 +13,6 @@ import { inSlices } from '../../runtime/slices/time-slice.ts';
 import type { Link, LinkUser, OpenLink } from './link.ts';
 import { decodeLong, longBytes } from './long-values.ts';
 import { haveSameCounts, newState, type SessionState } from './session-state.ts';
-import { takesLock } from './statement-effects.ts';
 
 /** One batch of result rows. */
 export type Rows = ResponseOf<'describedRows'>['batch'];

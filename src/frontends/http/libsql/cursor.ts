@@ -1,9 +1,8 @@
 import type { Writable } from 'node:stream';
-import { onlyReads } from '../../../base/sql-kinds.ts';
+import { mayWrite, onlyReads } from '../../../base/sql-kinds.ts';
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
-import { mayWrite } from '../../forwarding/statement-effects.ts';
 import type { Rows, RowsReader } from '../../forwarding/wire-session.ts';
 import { toClientError } from '../sql/client-error.ts';
 import { type ResponseSize, responseTooLarge } from '../sql/response-size.ts';

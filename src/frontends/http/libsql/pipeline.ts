@@ -1,3 +1,4 @@
+import { mayBegin } from '../../../base/sql-kinds.ts';
 import { isSingle } from '../../../base/sql-statements.ts';
 import { enclosed, joined, type Text } from '../../../formats/long-text.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
@@ -6,7 +7,6 @@ import { memoryOf } from '../../forwarding/bound-statement.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
 import { TransactionLost } from '../../forwarding/outcomes.ts';
 import { runSteps } from '../../forwarding/run-steps.ts';
-import { mayBegin } from '../../forwarding/statement-effects.ts';
 import { noReader } from '../../forwarding/wire-session.ts';
 import { shown, sqlText } from '../body/values.ts';
 import type { HeldMemory } from '../held-memory.ts';

@@ -1,14 +1,13 @@
 import { DqliteError } from '../../../base/errors.ts';
 import { dispensableTableOf } from '../../../base/internal-tables.ts';
 import { internalHint } from '../../../base/sql-hints.ts';
-import { transactionControlOf } from '../../../base/sql-kinds.ts';
+import { mayWrite, transactionControlOf } from '../../../base/sql-kinds.ts';
 import type { Text } from '../../../formats/long-text.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
 import { inSlices, stepWork, yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import { runBound } from '../../forwarding/bound-statement.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
 import { runSteps } from '../../forwarding/run-steps.ts';
-import { mayWrite } from '../../forwarding/statement-effects.ts';
 import { noReader, type Ran, type Rows, type RowsReader } from '../../forwarding/wire-session.ts';
 import type { ResponseSize } from '../sql/response-size.ts';
 import { failureAfterCommits, failureOfStatement, missingCommit } from './failure.ts';

@@ -1,9 +1,8 @@
 import { type Savepoints, savepointsAfter } from '../../../base/savepoints.ts';
 import { refuseLostRowsHint } from '../../../base/sql-hints.ts';
-import { firstKeyword, pragmaOf, transactionControlOf } from '../../../base/sql-kinds.ts';
+import { firstKeyword, mayWrite, pragmaOf, transactionControlOf } from '../../../base/sql-kinds.ts';
 import { isOn, pragmaTraits } from '../../../base/sql-pragmas.ts';
 import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
-import { mayWrite } from '../../forwarding/statement-effects.ts';
 import type { Statements } from './statements.ts';
 
 const guardedCommit = `${refuseLostRowsHint}COMMIT` as const;

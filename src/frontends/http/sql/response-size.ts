@@ -1,7 +1,11 @@
-import { hasKeyword, transactionControlOf } from '../../../base/sql-kinds.ts';
+import {
+  beginsReadOnly,
+  hasKeyword,
+  mayWrite,
+  transactionControlOf,
+} from '../../../base/sql-kinds.ts';
 import { lengthOf } from '../../../formats/cells.ts';
 import type { Text } from '../../../formats/long-text.ts';
-import { beginsReadOnly, mayWrite } from '../../forwarding/statement-effects.ts';
 import type { Rows } from '../../forwarding/wire-session.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
