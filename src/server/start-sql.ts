@@ -86,7 +86,7 @@ export function startSql(
         logger,
         loaded?.loadTimeoutMs,
       ),
-      lanes: foreign && (foreign.hasState ? 'sessions' : 'transactions'),
+      foreignCode: foreign && (foreign.hasState ? 'stateful' : 'stateless'),
       clock: nodeClock,
       store,
       // Even with `--sql-threads 0`, a statement that would stall the server needs a thread.

@@ -3,7 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { UsageError } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { system } from '../runtime/native/system.ts';
-import type { Job } from '../sql/thread/messages.ts';
+import { transferListOf } from '../sql/thread/messages.ts';
 import type { CreateSqlThread } from '../sql/thread/thread-pool.ts';
 import { endUse, newUse } from '../vfs/files/temporary-space.ts';
 import type { CompiledEngine } from './engine-loader.ts';
@@ -129,10 +129,7 @@ export function sqlThreadCreator(
     };
     let worker = start(data.extensions);
     return {
-      // Parameter values may be large, so transfer them rather than copy them again.
-      post: (message) => {
-        worker.postMessage(message, message.type === 'run' ? [valuesOf(message.job)] : []);
-      },
+      post: (message) => worker.postMessage(message, transferListOf(message)),
       terminate: () => {
         isLoading = false;
         void worker.terminate();
@@ -141,12 +138,4 @@ export function sqlThreadCreator(
       lastCFile: () => (Atomics.load(running, 1) === 1 ? cFile : undefined),
     };
   };
-}
-
-/**
- * Returns the buffer to transfer. Nothing else references it, because the main thread copied the
- * values for this job.
- */
-function valuesOf({ values }: Pick<Job, 'values'>): ArrayBuffer {
-  return values.buffer as ArrayBuffer;
 }

@@ -8,8 +8,7 @@ import { headroomWaiter, type SharedHeadroom } from '../runtime/process/shared-h
 import type { EngineLimits } from '../sql/engines/limits.ts';
 import { sqlThreadLimits } from '../sql/engines/limits.ts';
 import { Lanes } from '../sql/thread/lanes.ts';
-import type { FromSqlThread, ToSqlThread } from '../sql/thread/messages.ts';
-import { transferListOf } from '../sql/thread/running-statement.ts';
+import { type FromSqlThread, type ToSqlThread, transferListOf } from '../sql/thread/messages.ts';
 import { CEntries } from '../sql-extensions/foreign/c-extensions.ts';
 import type { Definition } from '../sql-extensions/user/definitions.ts';
 import { messageOf } from '../sql-extensions/user/user-code.ts';

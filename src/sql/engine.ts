@@ -320,7 +320,7 @@ export interface Connection {
    * catches statements that decide only at run time to write, such as PRAGMA optimize.
    */
   guardWrites(isLockedOut: () => boolean): void;
-  /** Set once an SQL thread keeps a connection for the same session. See `SqlThreads.keepsSessions`. */
+  /** Set once an SQL thread keeps a connection for the same session. See `ForeignCodeKind`. */
   hasExtensionState: boolean;
   /** Set when a stand-in for foreign code stops a statement. The executor resets it. */
   hasReachedForeignCode: boolean;
@@ -438,6 +438,8 @@ export interface Prepared {
 export interface Statement extends ParameterSink {
   /** How many runs in a row have been too long for the main thread. The executor counts them. */
   overruns?: number;
+  /** Likewise, how many have reached foreign code. */
+  foreignStops?: number;
   /** The memory that the compiled statement uses. */
   readonly memoryBytes: number;
   /** The SQL text, without parameter values. The caller must not modify it. */

@@ -1,7 +1,7 @@
 import type { Statement } from './engine.ts';
+import type { KeptStatements } from './replay.ts';
 import { StatementCache, type StatementCaches } from './statement-cache.ts';
 import { keyOf } from './statement-text.ts';
-import type { KeptStatements } from './thread/replay.ts';
 
 /**
  * Caches the statements that a session uses to replay its concurrent transactions, since compiling

@@ -62,6 +62,7 @@ export class SqliteStatement implements Statement {
   connectionBound: boolean;
   plannedTables: readonly string[] = [];
   overruns = 0;
+  foreignStops = 0;
   #takenVmSteps = 0;
   readonly controls: boolean;
   readonly control: TransactionControl | undefined;

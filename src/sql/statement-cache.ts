@@ -1,12 +1,14 @@
 import { LRUCache } from 'lru-cache';
+import type { SqlText } from '../base/sql-lexer.ts';
 import { atFirstToken } from '../base/sql-statements.ts';
 import type { Statement } from './engine.ts';
 
 /**
- * Only statements that start with one of these keywords are cached. The rest are either rare, or
- * are pragmas that dqlited implements outside SQLite.
+ * Statements that start with one of these keywords leave nothing in a connection once their
+ * transaction has ended. Only they are cached. The rest are either rare, or are pragmas that dqlited
+ * implements outside SQLite.
  */
-const keptWords =
+const tracelessWords =
   'SELECT INSERT UPDATE DELETE REPLACE WITH VALUES BEGIN COMMIT END ROLLBACK SAVEPOINT RELEASE'.split(
     ' ',
   );
@@ -167,7 +169,7 @@ export class StatementCache {
 
   #keep(text: string, statement: Statement): boolean {
     // The caller may have compiled a second copy of a statement that is already cached.
-    if (this.#closed || this.#entries.has(text) || !isKeptKind(text)) return false;
+    if (this.#closed || this.#entries.has(text) || !isTraceless(text)) return false;
     const isFree = this.#bytes < freeBytes && this.#caches.isHalfFree;
     if (!isFree && !this.#caches.isRepeated(this.#id, text)) return false;
     // The SQL is held as the key, and again as `Statement.sql`.
@@ -180,9 +182,10 @@ export class StatementCache {
   }
 }
 
-function isKeptKind(text: string): boolean {
-  const first = atFirstToken(text);
-  return keptWords.some((word) => first.is(word));
+/** See `tracelessWords`. */
+export function isTraceless(sql: SqlText, offset = 0): boolean {
+  const first = atFirstToken(sql, offset);
+  return tracelessWords.some((word) => first.is(word));
 }
 
 /**

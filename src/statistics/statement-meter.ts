@@ -2,7 +2,7 @@ import type { Clock } from '../base/clock.ts';
 import type { Outcome, StatementObserver } from '../gateway/statements/statement-observer.ts';
 import type { Connection, Statement } from '../sql/engine.ts';
 import { type StatementFingerprint, uncounted } from '../sql/statement-fingerprint.ts';
-import { type Executions, succeededAt } from '../sql/thread/executions.ts';
+import { type Executions, type Packed, succeededAt } from '../sql/thread/executions.ts';
 import { rejected } from './normalize/fingerprint.ts';
 import type { Call, StatementStatistics, StatementTable } from './statement-statistics.ts';
 
@@ -60,6 +60,14 @@ export class StatementMeter implements Call, StatementObserver {
   }
 
   ranOnThread({ earlier, last }: Executions): void {
+    if (earlier !== undefined) this.#recordEarlier(earlier);
+    if (last === undefined) return;
+    Object.assign(this, last.work);
+    // The thread may have run the server's rewrite of the client's statement.
+    this.#fingerprint ??= last.fingerprint;
+  }
+
+  #recordEarlier(earlier: Packed): void {
     const now = this.#deps.clock.now();
     for (const position of earlier.fingerprints.keys()) {
       const one = succeededAt(earlier, position);
@@ -72,10 +80,6 @@ export class StatementMeter implements Call, StatementObserver {
       this.#startedAt += one.durationMs;
       this.#record(one.fingerprint, one.durationMs, now, false);
     }
-    if (last === undefined) return;
-    Object.assign(this, last.work);
-    // The thread may have run the server's rewrite of the client's statement.
-    this.#fingerprint ??= last.fingerprint;
   }
 
   startNext(): void {

@@ -172,7 +172,7 @@ export class Harness {
       clock: this.clock,
       store: this.store,
       maxThreads: options.maxThreads ?? 4,
-      lanes: foreign?.lanes,
+      foreignCode: foreign?.kind,
     });
     this.pageServer = new PageServer(this.machine, this.clock);
     const maxBytes = options.statisticsBytes ?? 8 << 20;

@@ -3,7 +3,7 @@
 /** A long statement takes to its SQL thread only what it needs, and leaves the rest behind. */
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import type { LongStatement } from '../../src/sql/thread/sql-threads.ts';
+import type { Job } from '../../src/sql/thread/messages.ts';
 import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { Harness, type HarnessOptions } from './harness.ts';
@@ -19,7 +19,7 @@ async function open(t: Test, schema: string, options: HarnessOptions = {}) {
   const { pool } = harness;
   const calls = t.capture(pool, 'run', pool.run);
   /** Returns the jobs that have started since the last call. */
-  const jobs = (): LongStatement[] => calls().map(({ args }) => args[0]);
+  const jobs = (): Job[] => calls().map(({ args }) => args[0].job);
   /** Returns what each of them has taken to its thread. */
   const moves = () => jobs().map((job) => (job.transaction ? 'transaction' : job.kind));
   return { a, b, harness, jobs, moves };
@@ -113,7 +113,10 @@ t.test('temporary tables are copied only for a statement that may use them', asy
   const check = async (sql: string, rows: string, isCopied: boolean): Promise<void> => {
     jobs();
     t.equal(await a.query(sql), rows, sql);
-    t.same([...new Set(jobs().map(({ state }) => state?.temporary.length))], [isCopied ? 2 : 0]);
+    t.same(
+      [...new Set(jobs().map(({ session }) => session.connection?.temporary.length))],
+      [isCopied ? 2 : 0],
+    );
   };
   await check(`SELECT v FROM t WHERE ${slow}`, '1', false);
   await check(`UPDATE t SET v = 1 WHERE ${slow} RETURNING v`, '1', false);

@@ -40,8 +40,8 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
   'a version is not kept while an SQL thread reads it': {
     file: 'src/sql/thread/thread-job.ts',
     patches: [
-      { find: '    next?.database.pin(next.version);\n', replace: '' },
-      { find: '    before?.database.unpin(before.version);\n', replace: '' },
+      { find: '    database.pin(next);\n', replace: '' },
+      { find: '    this.#isPinned = true;\n', replace: '' },
     ],
     why: 'a transaction on the thread finds pages of later writes',
     test: 'gateway/sql-threads.test.ts',
@@ -58,7 +58,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
   },
   'an SQL thread sends all rows of a read that has moved': {
     file: 'src/gateway/execution/thread-call.ts',
-    patches: [{ find: 'stopped?.sentRows : undefined', replace: 'undefined : undefined' }],
+    patches: [{ find: 'job.sent = stopped.sentRows;', replace: ';' }],
     why: 'the client gets the first rows twice',
     test: 'gateway/sql-threads.test.ts',
     fails: 'a read that moves after its first rows continues with the next one',
@@ -76,10 +76,10 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     fails: 'a transaction on an SQL thread sees one version while others write',
   },
   'temporary tables stay behind when a statement moves': {
-    file: 'src/sql/thread/statement-runner.ts',
+    file: 'src/sql/thread/session-state.ts',
     patches: [
       {
-        find: 'if (state !== undefined) finish(connection.writeState({ ...state, settings }));',
+        find: 'if (connection !== undefined) finish(to.writeState({ ...connection, settings }));',
         replace: '',
       },
     ],

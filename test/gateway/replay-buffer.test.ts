@@ -7,7 +7,7 @@ t.test('copies of parameters keep their bytes, also after the transaction has en
   const copies = sizes.map((size, i) => {
     const request = new Uint8Array(size).fill(i + 1);
     const copy = log.copyOf(request);
-    log.add({ sql: request, types: copy, values: copy }, true);
+    log.add({ sql: request, types: copy, values: copy });
     request.fill(0);
     // Clear the buffer halfway through. Earlier copies must stay intact, because an SQL thread may
     // still be replaying them.

@@ -183,7 +183,7 @@ function attempt(
   for (let number = 1; number <= pinned.pageCount; number++)
     pinned.copyPage(number, pages, (number - 1) * pageBytes);
   pinned.release();
-  // These are the rules of `MainThread.stopFor`.
+  // These are the rules of `MainThread.afterError`.
   const isStopped = kind === 'length limit' ? exceedsConfinement(error) : points >= point;
   const runsAgain =
     error !== undefined && (hasFaulted || (isStopped && !isFailedConstraint(error)));

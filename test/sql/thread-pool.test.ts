@@ -1,11 +1,6 @@
 import t from 'tap';
-import { Writer } from '../../src/protocol/words.ts';
-import type { FromSqlThread, ToSqlThread } from '../../src/sql/thread/messages.ts';
-import {
-  type RunningStatement,
-  sendWhole,
-  transferListOf,
-} from '../../src/sql/thread/running-statement.ts';
+import { JobOutput } from '../../src/sql/thread/job-output.ts';
+import { type ToSqlThread, transferListOf } from '../../src/sql/thread/messages.ts';
 import type { LongStatement, ThreadStatement } from '../../src/sql/thread/sql-threads.ts';
 import {
   type SqlThreadEvents,
@@ -47,20 +42,19 @@ class Bench {
       client,
       database,
       version: database.committed,
-      counts,
-      kind: 'read',
-      rows: true,
-      ...{
+      session: {},
+      isForeign: false,
+      holdsLock: false,
+      job: {
         sql: Buffer.from(client),
         types: none,
         values: none,
-        transaction: undefined,
-        state: undefined,
+        kind: 'read',
+        rows: true,
+        session: { counts },
+        format: 'declared',
+        maxRowsBytes: 0,
       },
-      format: 'declared',
-      readOnlyFor: undefined,
-      maxRowsBytes: 0,
-      seed: undefined,
     };
     return this.pool.run(statement);
   }
@@ -95,7 +89,7 @@ class FakeThread {
 
   post(message: ToSqlThread): void {
     if (message.type !== 'run') return;
-    this.job = message.job.id;
+    this.job = message.id;
     this.client = Buffer.from(message.job.sql).toString();
   }
 
@@ -111,23 +105,7 @@ class FakeThread {
     const { job: id } = this;
     if (id === undefined) throw new Error('the thread has no statement');
     this.job = undefined;
-    const taken = { sql: 0, types: 0, values: 0 };
-    const done: FromSqlThread = {
-      ...{
-        type: 'done',
-        id,
-        written: undefined,
-        counts,
-        taken,
-        open: false,
-        spent,
-        hasVersion: false,
-        writing: false,
-      },
-      details: undefined,
-      state: undefined,
-    };
-    this.events.heard(done);
+    this.events.heard({ type: 'done', id, spent });
   }
 }
 
@@ -298,15 +276,12 @@ t.test('no statement starts while earlier results are waiting for memory', (t) =
 
 t.test('large rows reach the main thread without being copied', (t) => {
   for (const bytes of [100, 2 * 1024 ** 2]) {
-    const writer = new Writer();
-    writer.take(bytes);
-    const { buffer } = writer.bytes;
-    const rows = { begin() {}, end() {}, rowCount: 1 };
-    const running = { job: { id: 1, maxRowsBytes: bytes }, rows, writer, more: false };
-    sendWhole(running as unknown as RunningStatement, (message) => {
-      const isOriginal = transferListOf(message).map((one) => one === buffer);
-      t.same(isOriginal, bytes > 100 ? [true] : [], 'only a shared slab is copied');
-    });
+    const output = new JobOutput();
+    output.rows.take(bytes);
+    const { buffer } = output.rows.bytes;
+    const transferred = transferListOf({ type: 'done', id: 1, rows: output.takeAll(1) });
+    const isOriginal = transferred.map((one) => one === buffer);
+    t.same(isOriginal, bytes > 100 ? [true] : [], 'only a shared slab is copied');
   }
   t.end();
 });

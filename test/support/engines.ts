@@ -30,7 +30,7 @@ export function foreignCode(name: EngineName, definitions: readonly Definition[]
     usual: main({}),
     impatient: main({ stepsPerCheck: 1 }),
     threads: loadEngine(compiled, {}, undefined, withForeignCode(definitions)),
-    lanes: foreign.hasState ? ('sessions' as const) : ('transactions' as const),
+    kind: foreign.hasState ? ('stateful' as const) : ('stateless' as const),
   };
 }
 

@@ -1,8 +1,12 @@
 import { nowhere, type ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import type { SeenRows } from '../../protocol/row-digest.ts';
 import { isWrite, type Statement } from '../../sql/engine.ts';
-import type { BoundText, Preconditions } from '../../sql/thread/messages.ts';
+import type { Run } from '../../sql/run.ts';
+import type { BoundText } from '../../sql/statement-source.ts';
+import type { Preconditions } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
+import type { ReadConnection } from '../reads/read-connection.ts';
+import type { Obstacle, StatementFacts } from './placement.ts';
 
 /**
  * A statement prepared on the session's own SQL connection, together with the source of its
@@ -54,11 +58,13 @@ export interface StatementResult {
 
 export const sent = { kind: 'done', isSent: true, rows: undefined } as const;
 export const withoutRows = { kind: 'done', isSent: false, rows: undefined } as const;
-export const refused = { kind: 'refused' } as const;
+/** The statement cannot run on a shared read connection, and needs the session's own. */
+export const refused = { kind: 'refused', isSent: false, rows: undefined } as const;
 
 /** A statement that was aborted on the main thread, with everything needed to run it again. */
 export interface Stopped {
   readonly text: BoundText;
+  readonly obstacle: Obstacle;
   /**
    * The connection state that the statement started with. Undefined for a plain read outside a
    * transaction, whose result does not depend on that state.
@@ -71,8 +77,6 @@ export interface Stopped {
    * the transaction back.
    */
   readonly version: Version | undefined;
-  /** True if the statement is known to use none of the session's temporary tables. */
-  readonly skipsTemporary?: boolean;
 }
 
 /**
@@ -99,14 +103,22 @@ export interface TooLongAttempt {
   readonly pinned?: Version | undefined;
 }
 
-/**
- * The outcome of an attempt to run a statement on the main thread. `refused` means that the
- * statement cannot run on a shared read connection and needs the session's own connection. Errors
- * are thrown, not returned.
- */
+/** A read that could not complete immediately. It holds its connection until it is finished. */
+export interface PausedRead {
+  readonly kind: 'paused';
+  readonly call: OwnCall;
+  /** Set if the statement runs on a shared read connection. */
+  readonly reader: ReadConnection | undefined;
+  readonly run: Run;
+  /** False if the response must first wait, such as for the confirmation of leadership. */
+  readonly hasRows: boolean;
+}
+
+/** The outcome of an attempt to run a statement on the main thread. Errors are thrown. */
 export type Attempt =
   | ({ readonly kind: 'done' } & StatementResult)
   | typeof refused
+  | PausedRead
   | PageFaultAttempt
   | TooLongAttempt;
 
@@ -117,6 +129,13 @@ export type Attempt =
 export function streams(call: Call): boolean {
   if ('text' in call) return true;
   return call.wantsRows && !isWrite(call.statement) && call.statement.columnCount > 0;
+}
+
+/** Classifies a statement that does not stream its rows. */
+export function workOf(statement: Statement): StatementFacts['work'] {
+  const action = statement.control?.action;
+  if (action === 'commit' || action === 'rollback') return 'end';
+  return isWrite(statement) && !statement.controls ? 'write' : 'other';
 }
 
 /**

@@ -4,7 +4,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
-import type { KeptStatements } from '../../sql/thread/replay.ts';
+import type { KeptStatements } from '../../sql/replay.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { SessionLimits } from '../ports/limits.ts';
@@ -15,6 +15,7 @@ import type { Steps, Task } from '../waiting/task.ts';
 import type { Commits } from '../writes/commits.ts';
 import type { WriteAccess } from '../writes/write-access.ts';
 import type { ReservedIds } from './concurrent/reserved-ids.ts';
+import type { SessionFacts } from './placement.ts';
 import type { Transaction } from './transaction.ts';
 import type { TransactionRecord } from './transaction-record.ts';
 
@@ -25,7 +26,7 @@ export interface Requester {
   readonly task: Task;
   /** `interrupted` is set once the client has sent an INTERRUPT. */
   readonly input: { readonly interrupted: boolean };
-  readonly responses: { readonly writer: Writer; send(bytes: Uint8Array): boolean };
+  readonly responses: { readonly writer: Writer; add(bytes: Uint8Array): void };
   /**
    * `ranBytes` is how many bytes of the request's SQL text have been executed so far. It is
    * undefined unless the request is a script (a sequence of statements).
@@ -65,8 +66,7 @@ export interface ExecutionContext {
   readonly requester: Requester;
   readonly clock: Clock;
   readonly limits: SessionLimits;
-  /** If undefined, every statement runs to completion on the main thread. */
-  readonly sqlThreads: SqlThreads | undefined;
+  readonly sqlThreads: SqlThreads;
   /** Identifies the client to the SQL thread pool. See `LongStatement.client`. */
   readonly client: string;
   readonly format: RowFormat;
@@ -79,6 +79,7 @@ export interface ExecutionContext {
   readonly running: RunningTime;
   readonly transaction: Transaction;
   readonly record: TransactionRecord;
+  readonly facts: SessionFacts;
   /** Cached prepared statements for replaying concurrent transactions, and for reserved ids. */
   readonly repeated: KeptStatements;
   readonly ids: ReservedIds;

@@ -1,75 +1,50 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { onlyReads, pragmaOf, transactionControlOf } from '../../base/sql-kinds.ts';
+import { pragmaOf, transactionControlOf } from '../../base/sql-kinds.ts';
 import { isBlankFrom } from '../../base/sql-statements.ts';
-import type { BatchReader } from '../../protocol/batch.ts';
-import type { Parameters } from '../../protocol/parameters.ts';
-import { noParameters, ParameterCursor } from '../../protocol/parameters.ts';
-import { type Engine, isWrite, type Prepared, type Statement } from '../../sql/engine.ts';
+import { noParameters, ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
+import type { Engine, Prepared, Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
-import { isFailedConstraint, needsLock } from '../../sql/sqlite-failures.ts';
+import { isFailedConstraint } from '../../sql/sqlite-failures.ts';
+import { StatementSource } from '../../sql/statement-source.ts';
 import { isLongerThan } from '../../sql/statement-text.ts';
-import type { Done, LastStep } from '../../sql/thread/messages.ts';
+import type { LastStep } from '../../sql/thread/messages.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { ReadConnections } from '../reads/read-connections.ts';
 import type { Steps } from '../waiting/task.ts';
 import type { LockRemedy } from '../writes/lock-waits.ts';
-import type {
-  Attempt,
-  Call,
-  OwnCall,
-  StatementResult,
-  Stopped,
-  TooLongAttempt,
-} from './attempt.ts';
-import { sent, streams, textOf, withoutRows } from './attempt.ts';
-import { ConcurrentTransaction } from './concurrent/concurrent-transaction.ts';
+import type { Attempt, Call, OwnCall, StatementResult } from './attempt.ts';
+import { refused, streams, textOf, withoutRows } from './attempt.ts';
 import { RemedyTracker } from './concurrent/remedy-tracker.ts';
-import type { ExecutionContext } from './context.ts';
-import { sessionSurvives } from './context.ts';
-import { needsValidation, validateReads } from './deferred-transaction.ts';
-import { compilesAlone, readAlone, viewForLoneRead } from './lone-read.ts';
-import { writeOnThread } from './long-write.ts';
+import { type ExecutionContext, sessionSurvives } from './context.ts';
+import { LockPlanner } from './lock-planner.ts';
 import { MainThread } from './main-thread.ts';
-import type { Wanted } from './moved-transaction.ts';
-import { MovedTransaction } from './moved-transaction.ts';
 import { PageFaults } from './page-faults.ts';
+import { finishRead } from './paused-read.ts';
+import { describeOnThread, move, runOnThread } from './routes.ts';
 import { admit, admitElsewhere, tryAdmit } from './statement-admission.ts';
-import type { PausedRead } from './streamed-reads.ts';
-import { StreamedReads } from './streamed-reads.ts';
-import { inspectOnThread, readOnThread } from './thread-call.ts';
 import type { Control } from './transaction.ts';
+import { conflict, upgrade } from './upgrade.ts';
 
 /** Why a statement is compiled: to `run` it in this request, or to `describe` it to the client. */
 export type Purpose = 'run' | 'describe';
 
-/** The state of a read that `readAtOnce` started but did not complete. */
-export type BegunRead = Attempt | PausedRead;
-
 /**
- * Decides where each statement of a session runs. Every statement starts on the main thread: plain
- * reads on a shared read connection, everything else on the session's own connection. A statement
- * that hits a page fault restarts once the page is loaded. A statement that runs too long restarts
- * on an SQL thread. Unless it is a read, its transaction moves with it until it ends. A
- * concurrent transaction runs on the main thread until it needs the write lock.
- *
- * Every statement that can affect a transaction reports its outcome to it, in `#statement` or in
- * `queryInTransaction`.
+ * Runs the statements of a session, wherever `place` puts them. Every statement that can affect a
+ * transaction reports its outcome to it, in `#statement` or in `queryInTransaction`.
  */
 export class Executor {
   readonly #context: ExecutionContext;
-  readonly #mainThread: MainThread;
+  readonly #main: MainThread;
   readonly #readers: ReadConnections;
-  readonly #reads: StreamedReads;
-  readonly #concurrent: ConcurrentTransaction;
+  readonly #planner: LockPlanner;
   readonly #remedies: RemedyTracker;
 
   constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
     this.#context = context;
-    this.#mainThread = new MainThread(context);
+    this.#main = new MainThread(context, readers, engine);
     this.#readers = readers;
-    this.#reads = new StreamedReads(context, this.#mainThread, readers, engine);
-    this.#concurrent = new ConcurrentTransaction(context);
+    this.#planner = new LockPlanner(context);
     this.#remedies = new RemedyTracker(context);
   }
 
@@ -84,10 +59,10 @@ export class Executor {
    * generator's overhead would account for a tenth of such a read's running time. If the read did
    * not complete, pass the result to `queryText` to finish it.
    */
-  readAtOnce(text: string, parameters: Parameters): BegunRead | undefined {
+  readAtOnce(text: string, parameters: Parameters): Attempt | undefined {
     const { conditions, transaction } = this.#context;
     const mayBegin = transaction.state.kind === 'none' && conditions.proven;
-    return mayBegin ? this.#reads.attemptShared(text, parameters, true) : undefined;
+    return mayBegin ? this.#main.attemptShared(text, parameters, true) : undefined;
   }
 
   /**
@@ -96,25 +71,26 @@ export class Executor {
    * otherwise the remaining steps, which the caller must start immediately.
    */
   queryInTransaction(call: OwnCall): Steps<StatementResult> | undefined {
-    const { conditions, connection, requester, transaction } = this.#context;
+    const { conditions, connection, observer, requester, transaction } = this.#context;
+    const { statement } = call;
     const mayBegin =
-      !mayControl(call.statement) &&
+      !(statement.controls || statement instanceof RemoteStatement) &&
       streams(call) &&
       conditions.proven &&
       !requester.lacksRoomForRows &&
       // SQLite may have rolled back between statements, which `run` reports.
       !connection.autocommit &&
-      this.#concurrent.planFor(call, undefined) === 'run';
+      this.#planner.planFor(call, undefined) === 'run';
     if (!mayBegin) return this.run(call);
-    this.#context.observer?.identify(call.statement);
-    let begun: BegunRead;
+    observer?.identify(statement);
+    let begun: Attempt;
     try {
-      begun = this.#reads.attempt(call, true);
+      begun = this.#main.attempt(call, true);
     } catch (error) {
       this.#reportFailure(undefined, error);
       throw error;
     }
-    if (begun.kind !== 'done') return this.#finishRead(call, begun);
+    if (begun.kind !== 'done') return this.#statement(undefined, this.#complete(call, begun));
     transaction.succeeded(undefined);
     return undefined;
   }
@@ -129,7 +105,7 @@ export class Executor {
     sqlOf: () => Uint8Array,
     text: string | undefined,
     parameters: Parameters,
-    begun: BegunRead | undefined,
+    begun: Attempt | undefined,
   ): Steps<StatementResult | undefined> {
     const { transaction } = this.#context;
     const thread = transaction.thread();
@@ -138,59 +114,33 @@ export class Executor {
       const steps = thread.query({ sql, ...parameters });
       return yield* this.#statement(transactionControlOf(sql), steps);
     }
-    if (text === undefined || transaction.state.kind !== 'none') return undefined;
-    return yield* this.#runToCompletion({ text, parameters }, begun);
+    if (text === undefined || transaction.state.kind !== 'none' || begun === refused) return;
+    const result = yield* this.#complete({ text, parameters }, begun);
+    return result === refused ? undefined : result;
   }
 
   /** Runs a statement returned by `compile`. */
   run(call: OwnCall): Steps<StatementResult> {
+    const { observer, transaction } = this.#context;
     const { control } = call.statement;
-    this.#context.observer?.identify(call.statement);
-    return this.#statement(control, this.#run(call, control));
+    observer?.identify(call.statement);
+    const isAlone = control === undefined && transaction.state.kind === 'none';
+    return this.#statement(control, isAlone ? this.#complete(call) : this.#run(call, control));
   }
 
   /**
-   * Runs the statement at `offset`, and returns the offset of the next one. If the transaction is
-   * on an SQL thread, this may run several statements.
-   * @param dispose called afterwards with the compiled statement and a flag that says whether it
-   * spanned all of `sql`
+   * If the transaction is on an SQL thread, runs one or more statements of the source's text there.
+   * Otherwise returns undefined.
    */
-  *runNext(
-    sql: Uint8Array,
-    offset: number,
-    cursor: ParameterCursor,
-    dispose: (statement: Statement, isWholeText: boolean) => void,
-  ): Steps<number> {
-    const { observer, transaction } = this.#context;
-    const thread = transaction.thread();
-    observer?.startNext();
-    if (thread !== undefined) {
-      const steps = thread.execute({
-        sql: sql.subarray(offset),
-        isRest: offset > 0,
-        ...cursor.rest,
-      });
-      const taken = yield* this.#statement(transactionControlOf(sql, offset), steps);
-      cursor.skip(taken.types, taken.values);
-      if (!isBlankFrom(sql, offset + taken.sql)) observer?.finishEarly();
-      return offset + taken.sql;
-    }
-    const { statement, tail } = yield* this.compile(sql, offset, 'run');
-    if (statement === undefined) return sql.length;
-    const isLast = isBlankFrom(sql, tail);
-    try {
-      yield* this.run({ statement, cursor, isLast, wantsRows: false });
-      if (!isLast) observer?.finishEarly();
-    } finally {
-      dispose(statement, offset === 0 && tail >= sql.length);
-    }
-    return tail;
+  runText(source: StatementSource): Steps | undefined {
+    const steps = this.#context.transaction.thread()?.execute(source);
+    return steps && this.#statement(transactionControlOf(source.sql, source.offset), steps);
   }
 
-  /** See `TransactionThread.runSteps`. Returns undefined if the transaction is on no thread. */
-  runSteps(steps: BatchReader, maxBytes: number): Steps<LastStep> | undefined {
-    const running = this.#context.transaction.thread()?.runSteps(steps, maxBytes);
-    return running && this.#statement(undefined, running);
+  /** See `MovedTransaction.runSteps`. Returns undefined if the transaction is on no thread. */
+  runSteps(source: StatementSource, maxBytes: number): Steps<LastStep> | undefined {
+    const steps = this.#context.transaction.thread()?.runSteps(source, maxBytes);
+    return steps && this.#statement(undefined, steps);
   }
 
   /**
@@ -198,13 +148,11 @@ export class Executor {
    * long or because its transaction is already there.
    */
   compilesElsewhere(sql: Uint8Array, offset: number): boolean {
-    const { limits, sqlThreads } = this.#context;
-    if (this.#context.transaction.thread() !== undefined) return true;
-    if (sqlThreads === undefined || !isLongerThan(sql, offset, limits.maxTextBytesHere))
-      return false;
+    const { limits, transaction } = this.#context;
+    if (transaction.thread() !== undefined) return true;
     // Transaction control statements such as BEGIN must be compiled on the session's own
     // connection, even if SQL comments make them exceed the length limit.
-    return transactionControlOf(sql, offset) === undefined;
+    return isLongerThan(sql, offset, limits.maxTextBytesHere) && !transactionControlOf(sql, offset);
   }
 
   /**
@@ -212,17 +160,30 @@ export class Executor {
    * @throws DqliteError
    */
   *compile(sql: Uint8Array, offset: number, purpose: Purpose): Steps<Prepared> {
-    const { record, transaction } = this.#context;
-    const { kind } = transaction.state;
-    if (kind === 'aborted') transaction.admitCompile(transactionControlOf(sql, offset));
+    const { connection, record, transaction } = this.#context;
+    if (transaction.state.kind === 'aborted')
+      transaction.admitCompile(transactionControlOf(sql, offset));
     // `PRAGMA delete_database` takes effect at compile time and needs the write lock. The client's
     // BEGIN IMMEDIATE would normally have taken the lock, but not if the server converted it to
     // BEGIN CONCURRENT.
-    if (kind === 'concurrent' && pragmaOf(sql, offset)?.name === 'delete_database') {
+    const isOptimistic = transaction.open?.phase === 'optimistic';
+    if (isOptimistic && pragmaOf(sql, offset)?.name === 'delete_database')
       yield* this.#statement(undefined, this.#lockAtOnce(sql.subarray(offset)));
-    }
     try {
-      return yield* this.#compile(sql, offset, purpose);
+      if (!this.compilesElsewhere(sql, offset) || isBlankFrom(sql, offset)) {
+        if (purpose === 'describe') this.#main.catchUp();
+        const prepared = connection.prepareBriefly(sql, offset);
+        // A statement that is about to run does not depend on the schema version seen at compile
+        // time, because SQLite rechecks the schema when the statement starts.
+        if (purpose === 'run') connection.takeDependency();
+        if (prepared !== undefined) return prepared;
+      }
+      const isForeign = connection.hasReachedForeignCode;
+      const describing = describeOnThread(this.#context, sql.subarray(offset));
+      const { details, taken } = yield* this.#statement(undefined, describing);
+      assertSession(details !== undefined && taken !== undefined, 'a description has details');
+      const tail = offset + taken.sql;
+      return { statement: new RemoteStatement(sql.slice(offset, tail), details, isForeign), tail };
     } catch (error) {
       if (sessionSurvives(this.#context, error))
         record.failedToCompile(sql.subarray(offset), error);
@@ -239,9 +200,16 @@ export class Executor {
     return this.#statement(undefined, this.#replaceContent(make));
   }
 
+  *#replaceContent(make: () => PublishSteps): Steps {
+    this.#context.transaction.admit(undefined);
+    yield* admitElsewhere(this.#context, true, undefined);
+    yield* this.#context.commits.publish(make());
+  }
+
   /** Runs the steps of one statement and reports the outcome to the transaction. */
   *#statement<Result>(control: Control, steps: Steps<Result>): Steps<Result> {
-    if (control?.action !== 'commit') this.#context.tally.runsMoreThanCommit = true;
+    const { connection, database, tally, transaction } = this.#context;
+    if (control?.action !== 'commit') tally.runsMoreThanCommit = true;
     let result: Result;
     try {
       result = yield* steps;
@@ -249,9 +217,8 @@ export class Executor {
       this.#reportFailure(control, error);
       throw error;
     } finally {
-      this.#context.connection.hasReachedForeignCode = false;
+      connection.hasReachedForeignCode = false;
     }
-    const { connection, database, transaction } = this.#context;
     transaction.succeeded(control);
     if (connection.history.hasAnalyzed && !transaction.isOpen) {
       connection.history.hasAnalyzed = false;
@@ -267,118 +234,51 @@ export class Executor {
     if (error instanceof DqliteError) transaction.failed(control, running.explain(error));
   }
 
-  *#finishRead(call: OwnCall, begun: BegunRead): Steps<StatementResult> {
-    return (yield* this.#statement(undefined, this.#runToCompletion(call, begun))) ?? withoutRows;
-  }
-
+  /** Runs a statement that begins a transaction, is part of one, or follows a failed one. */
   *#run(call: OwnCall, control: Control): Steps<StatementResult> {
-    if (!this.#context.transaction.admit(control)) return withoutRows;
-    const plan = this.#concurrent.planFor(call, control);
+    const { ids, transaction } = this.#context;
+    if (!transaction.admit(control)) return withoutRows;
+    const plan = this.#planner.planFor(call, control);
     this.#remedies.beforeStatement(call, control, plan);
     if (plan === 'begin') return yield* this.#beginConcurrent(call);
     if (plan === 'commit') return yield* this.#commitConcurrent(call);
-    const reserved = plan === 'reserve' ? this.#context.ids.reserve(call) : undefined;
-    if (reserved !== undefined) {
-      return (yield* this.#runToCompletion({ ...call, reserved }, undefined)) ?? withoutRows;
-    }
-    if (plan !== 'run') yield* this.#takeLock(call.statement.sql);
-    else if (needsValidation(this.#context, call.statement))
-      yield* validateReads(this.#context, call.statement);
-    const thread = this.#context.transaction.thread();
+    const reserved = plan === 'reserve' ? ids.reserve(call) : undefined;
+    if (reserved !== undefined) return yield* this.#complete({ ...call, reserved });
+    if (plan !== 'run') yield* this.#upgrade(call.statement.sql);
+    const thread = transaction.thread();
     if (thread === undefined) {
-      const result = yield* this.#runToCompletion(call, undefined);
+      const result = yield* this.#complete(call);
       this.#remedies.afterStatement(call.statement);
-      return result ?? withoutRows;
+      return result;
     }
     // The thread validates the parameters as it binds them, so they need no pass of their own here.
     const text = call.isLast ? { sql: call.statement.sql, ...call.cursor.rest } : textOf(call);
     if (call.wantsRows) return yield* thread.query(text);
-    yield* thread.execute(text);
+    yield* thread.execute(new StatementSource(text));
     return withoutRows;
-  }
-
-  *#lockAtOnce(sql: Uint8Array): Steps {
-    const { connection, transaction } = this.#context;
-    const isFirst = transaction.replay.texts.length <= 1;
-    yield* this.#takeLock(sql);
-    if (!isFirst || transaction.state.kind !== 'local') return;
-    // The transaction has run nothing but its BEGIN, so the client has not seen any results. It is
-    // therefore safe to restart it with BEGIN EXCLUSIVE, which takes SQLite's own lock in addition
-    // to the server's write lock.
-    for (const text of ['ROLLBACK', 'BEGIN EXCLUSIVE']) {
-      transaction.replay.clear();
-      const { statement } = connection.prepare(Buffer.from(text));
-      assertSession(statement !== undefined, `${text} is a statement`);
-      const cursor = new ParameterCursor(noParameters);
-      try {
-        yield* this.#runToCompletion(
-          { statement, cursor, isLast: true, wantsRows: false },
-          undefined,
-        );
-      } finally {
-        statement.finalize();
-      }
-    }
-  }
-
-  *#compile(sql: Uint8Array, offset: number, purpose: Purpose): Steps<Prepared> {
-    if (!this.compilesElsewhere(sql, offset) || isBlankFrom(sql, offset)) {
-      const prepared = this.#compileHere(sql, offset, purpose);
-      if (prepared !== undefined) return prepared;
-    }
-    const isForeign = this.#context.connection.hasReachedForeignCode;
-    const inspecting = this.#inspect(sql.subarray(offset));
-    const { details, taken } = yield* this.#statement(undefined, inspecting);
-    if (details === undefined) throw DqliteError.of('engineRestarted');
-    const tail = offset + taken.sql;
-    return { statement: new RemoteStatement(sql.slice(offset, tail), details, isForeign), tail };
-  }
-
-  /**
-   * Compiles a statement on the main thread. Returns undefined if the statement turns out to be too
-   * large to compile there, in which case an SQL thread has to compile it.
-   */
-  #compileHere(sql: Uint8Array, offset: number, purpose: Purpose): Prepared | undefined {
-    const { connection, sqlThreads } = this.#context;
-    if (purpose === 'describe') this.#reads.catchUp();
-    const prepared =
-      sqlThreads === undefined
-        ? connection.prepare(sql, offset)
-        : connection.prepareBriefly(sql, offset);
-    // A statement that is about to run does not depend on the schema version seen at compile time,
-    // because SQLite rechecks the schema when the statement starts.
-    if (purpose === 'run') connection.takeDependency();
-    return prepared;
-  }
-
-  *#replaceContent(make: () => PublishSteps): Steps {
-    this.#context.transaction.admit(undefined);
-    yield* admitElsewhere(this.#context, true, undefined);
-    yield* this.#context.commits.publish(make());
   }
 
   /**
    * Runs a statement to completion, retrying after page faults and moving it to an SQL thread if
-   * necessary. Returns undefined if the statement cannot run on a shared read connection.
+   * necessary.
    */
-  *#runToCompletion(first: Call, begun: BegunRead | undefined): Steps<StatementResult | undefined> {
+  *#complete(first: Call, begun?: Attempt): Steps<StatementResult> {
     const context = this.#context;
-    const isStream = streams(first);
     let call = first;
     let faults: PageFaults | undefined;
     for (let attempt = begun; ; attempt = undefined) {
       if (attempt === undefined) {
         if (!tryAdmit(context, call)) yield* admit(context, call);
-        const mayFault = faults?.mayFault ?? true;
-        if (isStream || 'text' in call) attempt = this.#reads.attempt(call, mayFault);
-        else attempt = this.#mainThread.attempt(call, mayFault);
+        attempt = this.#main.attempt(call, faults?.mayFault ?? true);
       }
-      if (attempt.kind === 'paused') attempt = yield* this.#reads.finish(attempt);
-      if (attempt.kind === 'done') return attempt;
-      if (attempt.kind === 'refused') return undefined;
-      if (attempt.kind === 'tooLong') return yield* this.#move(call, attempt);
+      while (attempt.kind === 'paused') attempt = yield* finishRead(context, this.#main, attempt);
+      if (!('stopped' in attempt)) return attempt;
       faults ??= new PageFaults(context);
-      if (!(yield* faults.fetch(attempt.slot))) return yield* this.#move(call, attempt);
+      if (attempt.kind === 'tooLong' || !(yield* faults.fetch(attempt.slot))) {
+        const steps = runOnThread(context, call, attempt);
+        // A read on a shared connection may turn into a write, and its end must release the lock.
+        return yield* 'text' in call ? this.#statement(undefined, steps) : steps;
+      }
       // The first attempt has already consumed this statement's parameters from the request, so
       // give the retry a new cursor over the parameters that the attempt saved.
       if ('cursor' in call)
@@ -386,178 +286,57 @@ export class Executor {
     }
   }
 
-  /** Restarts a statement on an SQL thread after the main thread has abandoned it. */
-  *#move(call: Call, attempt: Omit<TooLongAttempt, 'kind'>): Steps<StatementResult> {
-    const context = this.#context;
-    const { pinned } = attempt;
-    let { stopped } = attempt;
-    const { isOpen } = context.transaction;
-    const { kind } = context.transaction.state;
-    const wantsRows = 'text' in call || call.wantsRows;
-    if ('statement' in call && call.statement instanceof RemoteStatement)
-      context.connection.hasReachedForeignCode ||= call.statement.isForeign;
-    // PRAGMA optimize may look like a read, but an SQL thread keeps only the changes of a write.
-    const analyzes =
-      'statement' in call &&
-      call.statement.analyzes &&
-      stopped.sentRows === undefined &&
-      context.connection.readOnlyFor === undefined;
-    const wanted = streams(call) && !analyzes ? 'stream' : wantsRows ? 'rows' : 'counts';
-    try {
-      if ('statement' in call && (wanted === 'stream' || !isOpen)) {
-        const { connectionBound, sql } = call.statement;
-        stopped = { ...stopped, skipsTemporary: this.#skipsTemporary(sql, connectionBound) };
-      }
-      if ('statement' in call && isOpen) {
-        const { statement } = call;
-        const view = wanted === 'stream' && viewForLoneRead(context, stopped);
-        if (view && (yield* this.#onlyReads(readAlone(context, statement, stopped, view), stopped)))
-          return sent;
-        const writes = isWrite(statement) || Boolean(view);
-        if (kind === 'concurrent') return yield* this.#moveConcurrent(writes, stopped, wanted);
-      }
-      if (kind === 'local') {
-        const version = context.connection.version ?? stopped.version;
-        if (analyzes) yield* context.writeAccess.takeFor(version);
-        const moved = new MovedTransaction(context);
-        yield* moved.start(stopped.text.sql, version);
-        return yield* moved.resume(stopped, wanted);
-      }
-      if (wanted !== 'stream') return yield* writeOnThread(context, stopped, wantsRows);
-      const read = readOnThread(context, stopped, pinned ?? context.database.committed);
-      if (yield* this.#onlyReads(read, stopped)) return sent;
-      context.tally.writes = true;
-      const write = writeOnThread(context, stopped, true);
-      // Nothing else reports the end of a read on a shared connection, which releases the lock.
-      return yield* 'text' in call ? this.#statement(undefined, write) : write;
-    } finally {
-      if (pinned !== undefined) context.database.unpin(pinned);
-    }
+  /** @param sql the statement that will run next */
+  *#upgrade(sql: Uint8Array): Steps {
+    if (yield* upgrade(this.#context, sql)) yield* move(this.#context, sql, 'head');
   }
 
-  /** Returns true if a thread needs no copy of the session's temporary tables for a statement. */
-  #skipsTemporary(sql: Uint8Array, isConnectionBound = false): boolean {
-    const { connection, sqlThreads } = this.#context;
-    if (!connection.hasTemporary) return true;
-    // C extensions run queries of their own.
-    return !(isConnectionBound || sqlThreads?.keepsSessions || connection.mayUseTemporary(sql));
-  }
-
-  /**
-   * Waits for a read on an SQL thread. Returns false if it has to run again as a write, because it
-   * calls a function that writes, such as FTS4's `optimize`.
-   */
-  *#onlyReads(read: Steps<unknown>, { sentRows }: Stopped): Steps<boolean> {
-    const { connection, tally } = this.#context;
-    const { rowsSent } = tally;
-    try {
-      yield* read;
-      return true;
-    } catch (error) {
-      const isSeen = sentRows !== undefined || tally.rowsSent > rowsSent;
-      // A live query runs again after every commit, so it must not make one.
-      const isLive = connection.touched !== undefined && connection.concurrent === undefined;
-      if (isSeen || isLive || !needsLock(error)) throw error;
-      return false;
-    }
-  }
-
-  /**
-   * Compiles the first statement of `sql` on an SQL thread, without running it, and returns its
-   * description. This may move an open transaction to that thread.
-   */
-  *#inspect(sql: Uint8Array): Steps<Done> {
-    const context = this.#context;
-    const { connection, transaction } = context;
-    const text = { sql, ...noParameters };
-    const thread = transaction.thread();
-    if (thread !== undefined) return yield* thread.inspect(text);
-    const { kind } = transaction.state;
-    if (!transaction.isOpen)
-      return (yield* inspectOnThread(context, text, this.#skipsTemporary(sql))).done;
-    const isRead = onlyReads(sql);
-    // A transaction that has read stays here until its first write has validated it. A pragma
-    // may take effect when it is compiled.
-    const awaitsValidation = kind === 'local' && transaction.recordsChecks && !connection.idle;
-    if (isRead || (awaitsValidation && pragmaOf(sql) === undefined)) {
-      const skipsTemporary = this.#skipsTemporary(sql);
-      const snapshot = connection.concurrent?.version() ?? connection.version;
-      if (compilesAlone(context, !skipsTemporary))
-        return (yield* inspectOnThread(context, text, skipsTemporary, snapshot)).done;
-    }
-    if (kind === 'concurrent') {
-      const concurrent = this.#concurrent;
-      if ((isRead || pragmaOf(sql) !== undefined) && concurrent.prefersSnapshot) {
-        return yield* new MovedTransaction(context).start(sql, concurrent.giveUpValidation());
+  *#lockAtOnce(sql: Uint8Array): Steps {
+    const { connection, transaction } = this.#context;
+    const isFirst = transaction.replay.texts.length <= 1;
+    yield* this.#upgrade(sql);
+    if (!isFirst || transaction.open?.place !== 'main') return;
+    // The transaction has run nothing but its BEGIN, so the client has not seen any results. It is
+    // therefore safe to restart it with BEGIN EXCLUSIVE, which takes SQLite's own lock in addition
+    // to the server's write lock.
+    for (const text of ['ROLLBACK', 'BEGIN EXCLUSIVE']) {
+      transaction.replay.clear();
+      const { statement } = connection.prepare(Buffer.from(text));
+      assertSession(statement !== undefined, `${text} is a statement`);
+      try {
+        yield* this.#complete(plainCall(statement, noParameters));
+      } finally {
+        statement.finalize();
       }
-      yield* this.#takeLock(sql);
-      if (transaction.thread() !== undefined) return yield* this.#inspect(sql);
     }
-    return yield* new MovedTransaction(context).start(sql, connection.version);
   }
 
   *#beginConcurrent(call: OwnCall): Steps<StatementResult> {
     const context = this.#context;
     // Do everything that can fail first, so that a failed BEGIN does not leave a transaction open.
-    const statement = this.#concurrent.plainBegin;
-    const begin = { ...call, statement, cursor: new ParameterCursor(textOf(call)), isLast: true };
+    const begin = plainCall(this.#planner.plainBegin, textOf(call));
     if (!tryAdmit(context, begin)) yield* admit(context, begin);
     context.transaction.beginConcurrent();
-    return (yield* this.#runToCompletion(begin, undefined)) ?? withoutRows;
+    return yield* this.#complete(begin);
   }
 
   *#commitConcurrent(call: OwnCall): Steps<StatementResult> {
-    const { connection, transaction } = this.#context;
-    const wasViolated = connection.violatesForeignKeys;
-    const table = transaction.replay.texts.at(-1)?.table;
+    const context = this.#context;
+    const wasViolated = context.connection.violatesForeignKeys;
+    const table = context.transaction.replay.texts.at(-1)?.table;
     try {
-      yield* this.#takeLock(call.statement.sql);
+      yield* this.#upgrade(call.statement.sql);
       return yield* this.#run(call, { action: 'commit' });
     } catch (error) {
       // If the foreign key constraints held in the transaction's own snapshot but fail at COMMIT,
       // another transaction must have caused the violation, so report it as a conflict.
-      const isConflict =
-        sessionSurvives(this.#context, error) && isFailedConstraint(error) && !wasViolated;
-      throw isConflict ? this.#concurrent.conflict(table) : error;
-    }
-  }
-
-  /**
-   * Takes the write lock, which turns the concurrent transaction into an ordinary one. The
-   * transaction may move to an SQL thread in the process.
-   * @param sql the statement that will run next
-   */
-  *#takeLock(sql: Uint8Array): Steps {
-    if ((yield* this.#concurrent.takeLock(true)) !== 'needsThread') return;
-    const moved = new MovedTransaction(this.#context);
-    yield* this.#unlessConflict(moved, moved.start(sql, this.#context.database.head));
-  }
-
-  *#moveConcurrent(writes: boolean, stopped: Stopped, wanted: Wanted): Steps<StatementResult> {
-    const concurrent = this.#concurrent;
-    const moved = new MovedTransaction(this.#context);
-    if (!writes && concurrent.prefersSnapshot) {
-      yield* moved.start(stopped.text.sql, concurrent.giveUpValidation());
-      return yield* moved.resume(stopped, wanted);
-    }
-    yield* concurrent.takeLock(false);
-    yield* this.#unlessConflict(moved, moved.start(stopped.text.sql, this.#context.database.head));
-    return yield* this.#unlessConflict(moved, moved.resume(stopped, wanted));
-  }
-
-  /**
-   * Waits while an SQL thread replays a concurrent transaction on a newer version of the database.
-   * Any difference in the results is reported as a conflict.
-   */
-  *#unlessConflict<Result>(moved: MovedTransaction, steps: Steps<Result>): Steps<Result> {
-    try {
-      return yield* steps;
-    } catch (error) {
-      throw moved.differsIn === undefined ? error : this.#concurrent.conflict(moved.differsIn);
+      const isConflict = sessionSurvives(context, error) && isFailedConstraint(error);
+      throw isConflict && !wasViolated ? conflict(context, table) : error;
     }
   }
 }
 
-function mayControl(statement: Statement): boolean {
-  return statement.controls || statement instanceof RemoteStatement;
+/** Returns the call of a statement that takes all of these parameters, and whose rows are unwanted. */
+export function plainCall(statement: Statement, parameters: Parameters): OwnCall {
+  return { statement, cursor: new ParameterCursor(parameters), isLast: true, wantsRows: false };
 }

@@ -1,12 +1,11 @@
 import type { Timer } from '../../base/clock.ts';
 import { DqliteError } from '../../base/errors.ts';
+import type { Done } from '../../sql/thread/messages.ts';
 import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
-import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { Steps } from '../waiting/task.ts';
-import type { Stopped } from './attempt.ts';
+import type { StatementResult, Stopped } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
-import type { ThreadCall, ThreadResult } from './thread-call.ts';
-import { longStatement, restartOnThread } from './thread-call.ts';
+import { type Departure, submit, type ThreadCall } from './thread-call.ts';
 
 /*
  * A write that is too long for the main thread runs optimistically. It starts without the write
@@ -28,90 +27,49 @@ const maxAttempts = 3;
  */
 const maxOptimisticMs = 1000;
 
-interface Write {
-  readonly context: ExecutionContext;
+/** An autocommit write that the main thread has abandoned. */
+export interface Write extends Departure {
   readonly stopped: Stopped;
   readonly wantsRows: boolean;
 }
 
-/** Runs an autocommit write on an SQL thread. */
-export function* writeOnThread(
-  context: ExecutionContext,
-  stopped: Stopped,
-  wantsRows: boolean,
-): Steps<ThreadResult> {
-  const { running, sqlThreads, writeAccess } = context;
-  // A write that has only moved for foreign code is probably short, and so keeps the lock. So does one
-  // whose second attempt would find the state in which the first has left the session's C extensions.
-  const isShort = sqlThreads?.hasForeignCode === true && !running.overBudget;
-  if (isShort || sqlThreads?.keepsSessions === true)
-    return yield* writeLocked({ context, stopped, wantsRows });
-  writeAccess.release();
-  return yield* writeAccess.asOnlyLongWrite(() => writeLong({ context, stopped, wantsRows }));
-}
-
-function* writeLong(write: Write): Steps<ThreadResult> {
-  const { writeAccess } = write.context;
-  for (let attempts = 0; attempts < maxAttempts; attempts++) {
-    writeAccess.release();
-    const result = yield* writeOptimistically(write);
-    if (result === 'needs the lock') break;
-    if (result !== 'again') return result;
-  }
-  return yield* writeLocked(write);
-}
-
-function* writeLocked(write: Write): Steps<ThreadResult> {
-  yield* write.context.writeAccess.take();
-  const call = yield* start(write, false);
+export function* writeLocked(context: ExecutionContext, write: Write): Steps<StatementResult> {
+  yield* context.writeAccess.take();
+  const mode = { kind: 'write', rows: write.wantsRows } as const;
+  const call = yield* submit(context, write.stopped.text, 'head', mode, write);
   try {
-    return yield* call.finish();
+    return yield* call.accept(yield* call.result());
   } finally {
     call.running.interrupt();
   }
 }
 
-function start({ context, stopped, wantsRows }: Write, isOptimistic: boolean): Steps<ThreadCall> {
-  const how = { kind: 'write', rows: wantsRows, isOptimistic, notesPages: isOptimistic } as const;
-  return restartOnThread(context, stopped, () =>
-    longStatement(context, stopped.text, context.database.head, how, stopped),
-  );
-}
-
-/**
- * Runs a write without holding the write lock. An attempt that conflicts has no effect, and the
- * return value tells the caller whether to retry or to take the lock.
- */
-function* writeOptimistically(write: Write): Steps<ThreadResult | 'again' | 'needs the lock'> {
-  const { context } = write;
-  const { database, tally, writeAccess } = context;
-  const { rowsSent } = tally;
-  const call = yield* start(write, true);
-  const result = yield* resultInTime(context, call);
-  if (result === undefined) return 'needs the lock';
-  const { touched, written } = result.done;
-  if (written !== undefined) {
-    yield* writeAccess.take();
-    const since = call.running.version.number;
-    const changed = new TouchedPages(touched).firstChangedIn(database.store, database.head, since);
-    if (changed !== 0) {
-      written.spill?.close();
-      tally.rowsSent = rowsSent;
+export function writeOptimistically(
+  context: ExecutionContext,
+  write: Write,
+): Steps<StatementResult> {
+  const { writeAccess } = context;
+  writeAccess.release();
+  return writeAccess.asOnlyLongWrite(function* () {
+    const mode = { kind: 'write', rows: write.wantsRows, notesPages: true } as const;
+    for (let attempts = 0; attempts < maxAttempts; attempts++) {
+      writeAccess.release();
+      const call = yield* submit(context, write.stopped.text, 'head', mode, write);
+      const done = yield* resultInTime(context, call);
+      if (done === undefined) break;
+      const changed = yield* call.conflictOf(done);
+      if (changed === 0) return yield* call.accept(done);
       // A conflict on any page other than page 1 is likely to recur, because the session that wrote
       // to the same table will probably do so again.
-      return changed === 1 ? 'again' : 'needs the lock';
+      if (changed !== 1) break;
     }
-  }
-  yield* call.accept(result.done);
-  return result;
+    return yield* writeLocked(context, write);
+  });
 }
 
 /** Waits for the result. Returns undefined if the write was interrupted for taking too long. */
-function* resultInTime(
-  context: ExecutionContext,
-  call: ThreadCall,
-): Steps<ThreadResult | undefined> {
-  const { conditions, connection, requester } = context;
+function* resultInTime(context: ExecutionContext, call: ThreadCall): Steps<Done | undefined> {
+  const { connection, requester } = context;
   const { running } = call;
   const counts = connection.counts();
   const watch = new LockMonitor(context, running);
@@ -125,9 +83,6 @@ function* resultInTime(
   } finally {
     watch.cancel();
     running.interrupt();
-    // Even an error may have been caused by a row that is not committed yet, so the response must
-    // always wait until Raft has committed the database version that the write read.
-    conditions.dependOn(running.version.number);
   }
 }
 

@@ -1,10 +1,17 @@
+import { errorTable } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
-import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
-import { type Connection, isWrite, mayWrite, type Statement } from '../../sql/engine.ts';
+import { addPlanned } from '../../sql/connection-history.ts';
+import {
+  type Connection,
+  type Engine,
+  isWrite,
+  mayWrite,
+  type Statement,
+} from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
-import { Savepoint } from '../../sql/savepoint.ts';
+import { Run, undoably } from '../../sql/run.ts';
 import {
   exceedsConfinement,
   isBusy,
@@ -12,9 +19,12 @@ import {
   needsThread,
   unlessForeign,
 } from '../../sql/sqlite-failures.ts';
-import type { Attempt, OwnCall, PageFaultAttempt, Reserved, TooLongAttempt } from './attempt.ts';
-import { textOf, withoutRows } from './attempt.ts';
+import type { ReadConnection, ReadUser } from '../reads/read-connection.ts';
+import type { ReadConnections } from '../reads/read-connections.ts';
+import type { Attempt, Call, OwnCall, Reserved } from './attempt.ts';
+import { refused, sent, streams, textOf, withoutRows, workOf } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
+import { type Obstacle, place } from './placement.ts';
 
 /**
  * A statement with more parameter data than this goes straight to an SQL thread. For example, 8 MiB
@@ -36,53 +46,89 @@ const flushMs = 50;
  */
 const knownLong = { overruns: 2, budgetShare: 0.9 } as const;
 
-/** Runs statements on the main thread, as long as they are short and their pages are in memory. */
+/**
+ * Outside a transaction, a statement that has reached foreign code this many times in a row is tried
+ * only now and then, in case it no longer does.
+ */
+const knownForeign = { stops: 2, triedEvery: 64 } as const;
+
+/**
+ * Tries statements on the main thread, as long as they are short and their pages are in memory. Plain
+ * reads run on a shared read connection, and all else on the session's own.
+ */
 export class MainThread {
   readonly #context: ExecutionContext;
+  readonly #readers: ReadConnections;
+  readonly #user: ReadUser;
+  /**
+   * Set once the client has run a query on a shared read connection. The client may then have seen
+   * a newer schema than the one that the session's own connection has loaded.
+   */
+  #readElsewhere = false;
 
-  constructor(context: ExecutionContext) {
+  constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
     this.#context = context;
-  }
-
-  /** Returns whether the statement could be moved to an SQL thread. */
-  canMove(statement: Statement): boolean {
-    return this.#context.sqlThreads !== undefined && !statement.controls;
+    this.#readers = readers;
+    this.#user = {
+      engine,
+      connection: context.connection,
+      mustStop: (beforeLongStep) => context.running.mustStop(beforeLongStep),
+      dependOn: (version) => context.conditions.dependOn(version),
+    };
   }
 
   /**
-   * Tries to run a statement to completion, buffering its rows in memory.
+   * Runs a statement as far as possible without waiting.
    * @param mayFault if true, the statement stops when it needs a page that is not in memory. If
    * false, the main thread blocks until the page has been read from disk
    */
-  attempt(call: OwnCall, mayFault: boolean): Attempt {
+  attempt(call: Call, mayFault: boolean): Attempt {
+    if ('text' in call) return this.attemptShared(call.text, call.parameters, mayFault);
     const { ids, writeAccess } = this.#context;
     // A writer that holds the lock reserves its ids too, so that it does not take those of others.
     const reserved = call.reserved ?? (writeAccess.holdsLock ? ids.reserve(call) : undefined);
     return reserved === undefined
-      ? this.#attempt(call, mayFault)
+      ? this.#attempt(call, undefined, mayFault)
       : ids.insert(reserved, () => this.#attemptReserved(call, reserved, mayFault));
+  }
+
+  /** Like `attempt`, but on a shared read connection, outside any transaction. */
+  attemptShared(text: string, parameters: Parameters, mayFault: boolean): Attempt {
+    const { connection, observer } = this.#context;
+    // The session's settings or temporary tables could change the meaning of the query.
+    if (connection.customized || connection.defersForeignKeys || connection.touched) return refused;
+    this.#readElsewhere = true;
+    const reader = this.#readers.take(this.#user, text);
+    const statement = reader?.lent?.statement;
+    if (statement === undefined) return refused;
+    observer?.identify(statement);
+    const cursor = new ParameterCursor(parameters);
+    return this.#attempt({ statement, cursor, isLast: true, wantsRows: true }, reader, mayFault);
+  }
+
+  /**
+   * Reloads the schema on the session's own connection. Call this before describing a statement, so
+   * that the description is not based on an older schema than the client has already seen.
+   */
+  catchUp(): void {
+    if (this.#readElsewhere) this.#context.connection.catchUp();
+    this.#readElsewhere = false;
   }
 
   #attemptReserved(call: OwnCall, reserved: Reserved, mayFault: boolean): Attempt {
     const { connection, record, repeated } = this.#context;
     const { explicit, original, usedIds } = reserved;
-    const { wantsRows } = call;
     const statement =
       repeated.take(explicit.sql) ??
       unlessForeign(() => connection.prepare(explicit.sql).statement);
-    if (statement === undefined) {
-      // The schema has changed since the client's statement was compiled, which now has to move.
-      const cursor = new ParameterCursor(original);
-      return this.#attempt(
-        { statement: call.statement, cursor, isLast: true, wantsRows },
-        mayFault,
-      );
-    }
+    // Without a rewritten statement, the schema has changed, and the client's own now has to move.
+    const cursor = new ParameterCursor(statement === undefined ? original : explicit);
+    const actual = { ...call, statement: statement ?? call.statement, cursor, isLast: true };
+    if (statement === undefined) return this.#attempt(actual, undefined, mayFault);
     try {
       // In a replay, OR REPLACE, OR IGNORE or an upsert must never meet another writer's row.
       if (usedIds !== undefined) record.requireNoRow(usedIds, statement.table);
-      const cursor = new ParameterCursor(explicit);
-      const attempt = this.#attempt({ statement, cursor, isLast: true, wantsRows }, mayFault);
+      const attempt = this.#attempt(actual, undefined, mayFault);
       // The client has not seen the ids, and they may be taken by the time the statement restarts.
       return 'stopped' in attempt
         ? { ...attempt, stopped: { ...attempt.stopped, text: original } }
@@ -92,114 +138,121 @@ export class MainThread {
     }
   }
 
-  #attempt(call: OwnCall, mayFault: boolean): Attempt {
-    const { connection, record } = this.#context;
-    const { cursor, isLast, statement, wantsRows } = call;
-    this.start(connection, statement, mayFault);
+  #attempt(call: OwnCall, reader: ReadConnection | undefined, mayFault: boolean): Attempt {
+    const { connection, facts, record, transaction } = this.#context;
+    const { cursor, isLast, statement } = call;
+    const runsOn = reader?.connection ?? connection;
+    const work = reader !== undefined || streams(call) ? 'query' : workOf(statement);
+    let result: Attempt = withoutRows;
+    this.start(runsOn, statement, mayFault);
     try {
-      if (this.isTooLong(statement, cursor.remainingBytes)) {
-        return { kind: 'tooLong', stopped: record.stopped(textOf(call)) };
-      }
-      cursor.bind(statement, statement.parameterCount, isLast);
-      const rows = this.#run(statement, wantsRows);
-      record.ran(statement, cursor.bound, wantsRows);
-      return rows === undefined ? withoutRows : { ...withoutRows, rows };
+      const obstacle = this.#foresee(call, work === 'query');
+      if (place({ work, obstacle }, transaction.state, facts) === 'main') {
+        cursor.bind(statement, statement.parameterCount, isLast);
+        result = work === 'query' ? this.#firstRows(call, reader) : this.#complete(call);
+      } else
+        result = { kind: 'tooLong', stopped: record.stopped(textOf(call), obstacle ?? 'length') };
     } catch (error) {
-      const stop = this.stopFor(error, connection, statement, cursor.bound);
-      if (stop !== undefined) return stop;
-      record.failed(statement, cursor.bound, wantsRows, error);
-      throw error;
+      result = this.afterError(call, reader, error);
     } finally {
-      this.end(statement);
+      // Rows may be sent from here on, so the statement can no longer restart after a page fault.
+      runsOn.interruptsOnPageFault = false;
+      const isForeign = result.kind === 'tooLong' && result.stopped.obstacle === 'foreignCode';
+      statement.foreignStops = isForeign ? (statement.foreignStops ?? 0) + 1 : 0;
+      if (result.kind !== 'paused') this.end(statement, reader);
     }
+    return result;
   }
 
-  /**
-   * Prepares the connection `runsOn` to run the statement. A statement that can move to an SQL
-   * thread gets a short time budget.
-   */
+  /** Prepares the connection `runsOn` to run a statement, and starts its time budget. */
   start(runsOn: Connection, statement: Statement, mayFault: boolean): void {
     const { record, running, transaction } = this.#context;
-    const canMove = this.canMove(statement);
-    if (statement.controls && this.#flushes(statement)) running.start(true, flushMs);
+    const canMove = !statement.controls;
+    if (!canMove && this.#flushes(statement)) running.start(true, flushMs);
     else running.start(canMove);
     runsOn.confined = canMove;
     // Do not stop a write at a page fault inside an explicit transaction, because SQLite would roll
     // back the whole transaction.
     runsOn.interruptsOnPageFault =
-      canMove && mayFault && !(mayWrite(statement) && transaction.isOpen);
+      canMove && mayFault && !(transaction.state.kind === 'open' && mayWrite(statement));
     record.begin(statement, runsOn);
   }
 
-  /**
-   * Returns true if it is clear before the first step that the statement needs an SQL thread.
-   * Applies to statements on the session's own connection.
-   */
-  isTooLong(statement: Statement, valueBytes: number): boolean {
-    const { sqlThreads, transaction } = this.#context;
-    if (statement instanceof RemoteStatement) return true;
-    if (transaction.replay.isFull) return !endsTransaction(statement);
-    if (!this.canMove(statement)) return false;
-    if (valueBytes > maxParameterBytes || this.skips(statement)) return true;
-    if (!isWrite(statement)) return false;
-    if (transaction.movesEarly && transaction.isOpen) return true;
+  /** Returns what is known to keep a statement off the main thread, before its first step. */
+  #foresee({ cursor, statement }: OwnCall, isQuery: boolean): Obstacle | undefined {
+    const { running, sqlThreads, transaction } = this.#context;
+    if (statement instanceof RemoteStatement) return statement.isForeign ? 'foreignCode' : 'length';
+    if (statement.controls) return undefined;
+    const { foreignStops = 0, overruns = 0 } = statement;
+    const isForeign = foreignStops >= knownForeign.stops && foreignStops % knownForeign.triedEvery;
+    if (isForeign && !transaction.isOpen) return 'foreignCode';
+    const hasOverrun = overruns >= knownLong.overruns;
+    if (hasOverrun && sqlThreads.wasLong(statement, knownLong.budgetShare * running.budgetMs)) {
+      running.forfeit();
+      return 'length';
+    }
+    if (isQuery) return undefined;
+    if (cursor.remainingBytes > maxParameterBytes) return 'length';
     // VACUUM runs for milliseconds before SQLite first calls the progress handler, so the main
     // thread cannot stop it in time. Predict such writes instead, by checking whether the same
     // statement was slow the last time it ran.
-    return statement.parameterCount === 0 && sqlThreads?.wasLong(statement) === true;
+    const mayBeVacuum = statement.parameterCount === 0 && isWrite(statement);
+    return mayBeVacuum && sqlThreads.wasLong(statement) ? 'length' : undefined;
   }
 
-  /** Returns true if the statement that has just been started is known to need an SQL thread. */
-  skips(statement: Statement): boolean {
-    const { running, sqlThreads } = this.#context;
-    if ((statement.overruns ?? 0) < knownLong.overruns) return false;
-    if (sqlThreads?.wasLong(statement, knownLong.budgetShare * running.budgetMs) !== true)
-      return false;
-    running.forfeit();
-    return true;
+  /** Runs a statement whose rows, if any, are held back until it has committed. */
+  #complete({ cursor, statement, wantsRows }: OwnCall): Attempt {
+    const { connection, format, limits, record, tally, transaction } = this.#context;
+    const held = new Writer();
+    const run = new Run(statement, held, format, record);
+    const maxBytes = wantsRows ? limits.maxReturningBytes : undefined;
+    undoably(connection, statement, () => run.complete(maxBytes));
+    if (statement.controls || transaction.state.kind === 'open')
+      record.ran(statement, cursor.bound, wantsRows);
+    tally.rowsSent += run.rowCount;
+    return run.isDone ? { kind: 'done', isSent: false, rows: held.takeBytes() } : withoutRows;
   }
 
-  /** Stops timing a statement, and notes whether it was too long. */
-  stop(statement: Statement): void {
-    const { running } = this.#context;
-    running.stop();
-    statement.overruns = running.overBudget ? (statement.overruns ?? 0) + 1 : 0;
+  #firstRows(call: OwnCall, reader: ReadConnection | undefined): Attempt {
+    const { conditions, format, record, requester, tally } = this.#context;
+    const run = new Run(call.statement, requester.responses.writer, format, record);
+    if (reader === undefined) run.start();
+    else if (!reader.start(run)) return refused;
+    if (!conditions.mayRespond) return { kind: 'paused', call, reader, run, hasRows: false };
+    tally.rowsSent += run.encode();
+    if (!run.isDone) return { kind: 'paused', call, reader, run, hasRows: true };
+    if (reader === undefined) record.ran(call.statement, call.cursor.bound, true);
+    return sent;
   }
 
   /**
-   * Checks whether `error` merely means that a page fault or one of the main thread's limits
-   * stopped the statement. Returns undefined for a real failure, which would also occur on an SQL
-   * thread.
+   * Returns the outcome of an attempt if `error` merely means that a page fault or one of the main
+   * thread's limits stopped it. Rethrows a real failure, which would also occur on an SQL thread.
    */
-  stopFor(
-    error: unknown,
-    runsOn: Connection,
-    statement: Statement,
-    parameters: Parameters,
-  ): PageFaultAttempt | TooLongAttempt | undefined {
-    const { record, running, sqlThreads, transaction } = this.#context;
+  afterError(call: OwnCall, reader: ReadConnection | undefined, error: unknown): Attempt {
+    const { connection, record, requester, running, transaction } = this.#context;
+    const { cursor, statement, wantsRows } = call;
+    const runsOn = reader?.connection ?? connection;
     const slot = runsOn.takeFaultedSlot();
-    // SQLite can do without some allocations, so a statement may reach a violation after a stop.
-    // It must not run again, because ON CONFLICT FAIL may have committed part of it.
-    if (slot === 0 && isFailedConstraint(error)) return undefined;
-    const isTooLong =
-      running.overBudget ||
-      (runsOn.confined && exceedsConfinement(error)) ||
-      (sqlThreads !== undefined && needsThread(error));
+    const isLong = running.overBudget || (runsOn.confined && exceedsConfinement(error));
     // PRAGMA optimize starts without the write lock. An SQL thread reruns it as a write, which waits.
     const needsLock = statement.analyzes && runsOn.confined && !transaction.isOpen && isBusy(error);
-    if (slot === 0 && !isTooLong && !needsLock) return undefined;
-    const stopped = record.stopped({ sql: statement.sql, ...parameters });
-    const pinned = transaction.state.kind === 'local' ? runsOn.takeLostSnapshot() : undefined;
-    if (pinned !== undefined)
-      return { kind: 'tooLong', stopped: { ...stopped, version: pinned }, pinned };
-    return slot === 0 ? { kind: 'tooLong', stopped } : { kind: 'pageFault', stopped, slot };
-  }
-
-  /** Called when the running statement finishes or yields to other sessions. */
-  suspend(runsOn: Connection): void {
-    runsOn.interruptsOnPageFault = false;
-    this.#context.record.suspend(runsOn);
+    const isForeign = !isLong && needsThread(error);
+    // SQLite can do without some allocations, so a statement may reach a violation after a stop.
+    // It must not run again, because ON CONFLICT FAIL may have committed part of it.
+    if (slot !== 0 || ((isLong || needsLock || isForeign) && !isFailedConstraint(error))) {
+      const text = { sql: statement.sql, ...cursor.bound };
+      const stopped = record.stopped(text, isForeign ? 'foreignCode' : 'length');
+      const isOrdinary = transaction.isOpen && connection.concurrent === undefined;
+      const pinned = isOrdinary ? runsOn.takeLostSnapshot() : undefined;
+      if (pinned) return { kind: 'tooLong', stopped: { ...stopped, version: pinned }, pinned };
+      return slot === 0 ? { kind: 'tooLong', stopped } : { kind: 'pageFault', stopped, slot };
+    }
+    if (reader === undefined) record.failed(statement, cursor.bound, wantsRows, error);
+    // After an INTERRUPT of its query, the client expects only the acknowledgement.
+    const isInterrupt = error instanceof DqliteError && error.wire === errorTable.interrupted.wire;
+    if (isInterrupt && requester.input.interrupted && streams(call)) return sent;
+    throw error;
   }
 
   /**
@@ -207,102 +260,47 @@ export class MainThread {
    * response and all later writes depend on that transaction being proposed.
    */
   pause(runsOn: Connection): void {
-    if (runsOn === this.#context.connection) this.#context.commits.proposeCaptured();
-    this.suspend(runsOn);
+    const { commits, connection, record } = this.#context;
+    if (runsOn === connection) commits.proposeCaptured();
+    runsOn.interruptsOnPageFault = false;
+    record.suspend(runsOn);
   }
 
   /**
    * Resets the statement for reuse, and proposes any transaction that it committed to Raft. Must be
-   * called after every attempt on the session's own connection, including failed ones.
+   * called after every attempt, including failed ones.
    */
-  end(statement: Statement): void {
-    const { commits, connection, observer, onRan } = this.#context;
-    this.stop(statement);
+  end(statement: Statement, reader: ReadConnection | undefined): void {
+    const { commits, connection, observer, onRan, record, running } = this.#context;
+    const runsOn = reader?.connection ?? connection;
+    running.stop();
+    statement.overruns = running.overBudget ? (statement.overruns ?? 0) + 1 : 0;
     try {
       onRan?.(statement);
+      if (reader?.gone === true) return;
       observer?.attempted(statement);
+      if (reader !== undefined) {
+        if (statement.plannedTables?.length)
+          addPlanned(connection.history, statement.plannedTables);
+        return;
+      }
       statement.reset();
       if (statement.parameterCount > 0) statement.clearBindings();
     } finally {
-      // Propose to Raft any transactions that SQLite has committed locally. Do so even if the
-      // SQLite engine has since failed, because they are already part of the database's version
-      // history.
-      commits.proposeCaptured();
-      connection.confined = false;
-      this.suspend(connection);
+      // Propose even if the engine has since failed, because the transactions that SQLite has
+      // committed are already part of the database's version history.
+      if (reader === undefined) commits.proposeCaptured();
+      if (reader?.gone !== true) runsOn.confined = false;
+      runsOn.interruptsOnPageFault = false;
+      record.suspend(runsOn);
+      if (reader !== undefined) this.#readers.giveBack(reader);
     }
-  }
-
-  /**
-   * Encodes one message of rows. `more` says whether the statement's last step returned a row, and
-   * is undefined if the statement has to be stepped first.
-   */
-  writeBatch(rows: RowWriter, more: boolean | undefined): 'part' | 'done' {
-    const { record, tally } = this.#context;
-    rows.begin();
-    let end: 'part' | 'done' = 'done';
-    try {
-      if (more !== false) end = rows.rows(more === true);
-    } catch (error) {
-      rows.discard();
-      throw error;
-    }
-    tally.rowsSent += rows.rowCount;
-    rows.end(end, record.digestFor(end));
-    return end;
   }
 
   /** Returns true if a control statement may flush writes, and an SQL thread could take it over. */
   #flushes({ control }: Statement): boolean {
-    const { sqlThreads, transaction } = this.#context;
-    if (sqlThreads === undefined || transaction.state.kind !== 'local') return false;
-    const rollsBack = control?.action === 'rollback' || control?.action === 'rollback-to';
-    return transaction.replay.hasWritten && !rollsBack;
+    const { open } = this.#context.transaction;
+    if (open === undefined || open.phase === 'optimistic' || open.changes === 'none') return false;
+    return control?.action !== 'rollback' && control?.action !== 'rollback-to';
   }
-
-  #run(statement: Statement, wantsRows: boolean): Uint8Array | undefined {
-    const hasColumns = statement.columnCount > 0 || statement.mayGainColumn === true;
-    if (wantsRows && hasColumns)
-      return Savepoint.of(this.#context.connection).run(() => this.#heldRows(statement));
-    // PRAGMA incremental_vacuum returns no columns, but has to be stepped once for every page that
-    // it frees.
-    if (wantsRows) while (statement.step());
-    else if (hasColumns && isWrite(statement))
-      Savepoint.of(this.#context.connection).run(() => stepWithoutRows(statement));
-    else stepWithoutRows(statement);
-    return undefined;
-  }
-
-  #heldRows(statement: Statement): Uint8Array {
-    const { format, limits, tally } = this.#context;
-    const { rowsSent } = tally;
-    const held = new Writer();
-    try {
-      const more = statement.step();
-      const rows = new RowWriter(held, statement, format);
-      let end = this.writeBatch(rows, more);
-      while (end === 'part') {
-        if (held.length > limits.maxReturningBytes) throw DqliteError.of('returningTooLarge');
-        end = this.writeBatch(rows, undefined);
-      }
-      return held.takeBytes();
-    } catch (error) {
-      tally.rowsSent = rowsSent;
-      throw error;
-    } finally {
-      statement.reset();
-    }
-  }
-}
-
-function stepWithoutRows(statement: Statement): void {
-  try {
-    if (statement.step() && !statement.confirms) throw DqliteError.of('rowsYielded');
-  } finally {
-    statement.reset();
-  }
-}
-
-function endsTransaction({ control }: Statement): boolean {
-  return control?.action === 'commit' || control?.action === 'rollback';
 }

@@ -1,4 +1,4 @@
-import type { RepeatedText } from '../../sql/thread/messages.ts';
+import type { RecordedStatement } from '../../sql/thread/messages.ts';
 
 /**
  * Once the buffer exceeds this size, the transaction moves to an SQL thread before its next
@@ -27,19 +27,16 @@ export interface ReplayMemory {
 }
 
 /**
- * Records the statements of an open explicit transaction, so that they can be replayed on an SQL
- * thread if a later statement runs too long.
+ * Records the statements of an open explicit transaction, so that they can be replayed to move it
+ * to an SQL thread or to validate it.
  */
 export class ReplayBuffer {
-  /** True if the transaction may have changed more than rows, such as the schema or its statistics. */
-  hasChangedSchema = false;
   readonly #memory: ReplayMemory;
-  #texts: RepeatedText[] = [];
+  #texts: RecordedStatement[] = [];
   /** The last statement that `dropChecks` would keep. */
-  #lastKept: RepeatedText | undefined;
+  #lastKept: RecordedStatement | undefined;
   #bytes = 0;
   #isFull = false;
-  #hasWritten = false;
   /**
    * The block from which `copyOf` currently allocates its copies. The bytes from offset `#used`
    * onward are free.
@@ -55,13 +52,8 @@ export class ReplayBuffer {
    * The statements recorded so far. Reads that precede the first write depend only on the snapshot
    * and need no replay, so they are recorded only for validation.
    */
-  get texts(): readonly RepeatedText[] {
+  get texts(): readonly RecordedStatement[] {
     return this.#texts;
-  }
-
-  /** True if any statement in the transaction may have made a change. */
-  get hasWritten(): boolean {
-    return this.#hasWritten;
   }
 
   get isFull(): boolean {
@@ -73,7 +65,7 @@ export class ReplayBuffer {
    * the earlier a transaction moves, the less it has to replay.
    */
   expect(count: number, valueBytes: number): void {
-    this.#isFull ||= this.#hasWritten && !this.#hasRoomFor(count * overheadBytes + valueBytes);
+    this.#isFull ||= !this.#hasRoomFor(count * overheadBytes + valueBytes);
   }
 
   #hasRoomFor(moreBytes: number): boolean {
@@ -107,8 +99,7 @@ export class ReplayBuffer {
   }
 
   /** Records a statement of the transaction, including the statement that began it. */
-  add(text: RepeatedText, writes: boolean): void {
-    this.#hasWritten ||= writes;
+  add(text: RecordedStatement): void {
     this.#texts.push(text);
     if (!text.isCheck) this.#lastKept = text;
     this.#resize(this.#bytes + bytesOf(text));
@@ -125,10 +116,7 @@ export class ReplayBuffer {
     for (const table of tables) this.#lastKept.queriedNext.add(table);
   }
 
-  /**
-   * Drops the statements that were recorded only to validate a concurrent transaction against a
-   * newer version.
-   */
+  /** Drops the statements that were recorded only for validation. */
   dropChecks(): void {
     if (!this.#texts.some(({ isCheck }) => isCheck)) return;
     this.#texts = this.#texts.filter(({ isCheck }) => !isCheck);
@@ -141,8 +129,6 @@ export class ReplayBuffer {
     if (this.#bytes === 0) return;
     this.#texts = [];
     this.#lastKept = undefined;
-    this.#hasWritten = false;
-    this.hasChangedSchema = false;
     this.#resize(0);
     this.#isFull = false;
     this.#block = nothing;
@@ -150,6 +136,6 @@ export class ReplayBuffer {
   }
 }
 
-function bytesOf({ sql, values }: RepeatedText): number {
+function bytesOf({ sql, values }: RecordedStatement): number {
   return sql.length + values.length + overheadBytes;
 }

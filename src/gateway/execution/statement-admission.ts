@@ -21,7 +21,7 @@ export function tryAdmit(context: ExecutionContext, call: Call): boolean {
   if (!isWrite(call.statement))
     return !connection.writing && conditions.committed && conditions.proven;
   tally.writes = true;
-  if (transaction.state.kind !== 'concurrent') return writeAccess.tryTake();
+  if (transaction.open?.phase !== 'optimistic') return writeAccess.tryTake();
   writeAccess.checkWrites();
   return true;
 }

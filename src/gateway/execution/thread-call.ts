@@ -1,264 +1,178 @@
 import { assertSession, SessionBug } from '../../base/assert.ts';
 import type { ErrorName } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { addPlanned } from '../../sql/connection-history.ts';
 import type { ConnectionState, InSteps } from '../../sql/engine.ts';
-import type { BoundText, Done, Ended, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
+import type { BoundText } from '../../sql/statement-source.ts';
+import type {
+  Done,
+  Ended,
+  Failed,
+  FromSqlThread,
+  Job,
+  JobMode,
+  Reason,
+} from '../../sql/thread/messages.ts';
+import { adoptEffects, captureSession } from '../../sql/thread/session-state.ts';
 import type { LongStatement, ThreadStatement } from '../../sql/thread/sql-threads.ts';
-import type { UncommittedPages } from '../../vfs/versions/database-view.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot } from '../writes/write-access.ts';
-import type { StatementResult, Stopped } from './attempt.ts';
+import { type StatementResult, type Stopped, withoutRows } from './attempt.ts';
 import { type ExecutionContext, type Requester, sessionSurvives } from './context.ts';
 import { ThreadDeadline } from './thread-deadline.ts';
+import type { TransactionRecord } from './transaction-record.ts';
 
-/** The result of a statement that ran on an SQL thread. */
-export interface ThreadResult extends StatementResult {
-  readonly done: Done;
+/** What a statement takes from the main thread to an SQL thread. */
+export interface Departure {
+  /** The abandoned attempt, if there was one. */
+  readonly stopped?: Stopped | undefined;
+  /** False if the thread needs no copy of the session's temporary tables. */
+  readonly usesTemporary?: boolean;
 }
 
-/** The options that control how an SQL thread runs a statement. */
-export type ThreadRun = Pick<
-  LongStatement,
-  'kind' | 'rows' | 'runsFollowing' | 'steps' | 'isOptimistic' | 'notesPages' | 'keepsWrites'
->;
-
 /**
- * Builds the job for an SQL thread.
- * @param stopped the abandoned attempt on the main thread, if there was one
+ * Submits a job to the SQL threads, with the session's state. All routes to a thread start here.
+ * Copying large temporary tables takes several event loop turns.
+ * @param version by default, the one that a transaction would start on after that
  */
-export function longStatement(
+export function* submit(
   context: ExecutionContext,
   text: BoundText,
-  version: Version,
-  how: ThreadRun,
+  version: Version | 'head' | undefined,
+  mode: JobMode,
+  { stopped, usesTemporary = true }: Departure = {},
+): Steps<ThreadCall> {
+  const { connection, database, requester, sqlThreads } = context;
+  const pinned = typeof version === 'object' ? version : undefined;
+  if (pinned !== undefined) database.pin(pinned);
+  try {
+    let state = yield* inTurns(requester, connection.readState(!usesTemporary), 'notLeader');
+    // Stopping a statement has reset `defer_foreign_keys`.
+    const settings = stopped?.preconditions?.settings ?? state.settings;
+    if (settings !== state.settings) state = { ...state, settings };
+    connection.hasExtensionState = sqlThreads.foreignCode === 'stateful';
+    const on = version ?? database.startVersion;
+    const statement = longStatement(context, text, on, mode, stopped, state);
+    return new ThreadCall(context, sqlThreads.run(statement));
+  } finally {
+    if (pinned !== undefined) database.unpin(pinned);
+  }
+}
+
+/** @param state undefined if the thread already has the session's state */
+export function longStatement(
+  { client, connection, database, format, limits, transaction, writeAccess }: ExecutionContext,
+  text: BoundText,
+  version: Version | 'head',
+  mode: JobMode,
   stopped?: Stopped,
+  state?: ConnectionState,
 ): LongStatement {
-  const { client, connection, database, format, limits, transaction } = context;
-  const sent = how.kind === 'read' ? stopped?.sentRows : undefined;
-  const isCompared = sent !== undefined || ['local', 'concurrent'].includes(transaction.state.kind);
-  return {
-    ...how,
-    client,
-    session: connection,
+  const { counts = connection.counts(), seed } = stopped?.preconditions ?? {};
+  const job: Job = {
     // Copy the SQL and the parameters, because the main thread reuses request buffers.
     sql: new Uint8Array(text.sql),
     types: new Uint8Array(text.types),
     values: new Uint8Array(text.values),
-    isRest: text.isRest,
-    database,
-    version,
-    transaction: undefined,
-    readOnlyFor: connection.readOnlyFor,
-    state: undefined,
-    counts: stopped?.preconditions?.counts ?? connection.counts(),
-    sent,
-    seed: isCompared ? stopped?.preconditions?.seed : undefined,
+    session: state === undefined ? { counts } : captureSession(connection, state, counts),
     format,
     maxRowsBytes: limits.maxReturningBytes,
+    ...mode,
   };
-}
-
-/**
- * Submits a statement to an SQL thread, along with a copy of the session's connection state.
- * @param job builds the job for the thread from that copy. It is called once the copy is ready,
- * which takes several event loop turns if the session has large temporary tables
- */
-export function* startOnThread(
-  context: ExecutionContext,
-  job: (state: ConnectionState) => LongStatement,
-  onEnd?: (end: Ended) => void,
-  skipsTemporary = false,
-): Steps<ThreadCall> {
-  const { connection, requester, sqlThreads } = context;
-  assertSession(sqlThreads !== undefined, 'only statements that can move do');
-  const state = yield* inTurns(requester, connection.readState(skipsTemporary), 'notLeader');
-  connection.hasExtensionState = sqlThreads.keepsSessions;
-  const history = {
-    ...connection.history,
-    plannedTables: new Set(connection.history.plannedTables),
-  };
-  return new ThreadCall(context, sqlThreads.run({ ...job(state), history }), onEnd);
-}
-
-/**
- * Like `startOnThread`, for a statement that the main thread has abandoned. It gets the settings that
- * it started with, because stopping it has reset `defer_foreign_keys`.
- */
-export function restartOnThread(
-  context: ExecutionContext,
-  { preconditions, skipsTemporary }: Stopped,
-  job: () => LongStatement,
-  onEnd?: (end: Ended) => void,
-): Steps<ThreadCall> {
-  const withState = (state: ConnectionState): LongStatement => ({
-    ...job(),
-    state: { ...state, settings: preconditions?.settings ?? state.settings },
-  });
-  return startOnThread(context, withState, onEnd, skipsTemporary);
-}
-
-/** Called with each batch of complete row messages before it is sent. */
-type OnRows = (bytes: Uint8Array, rowCount: number) => void;
-
-/**
- * Streams a read from an SQL thread, resuming after the rows that the client already has. Returns
- * false if the client interrupted it.
- */
-export function* readOnThread(
-  context: ExecutionContext,
-  stopped: Stopped,
-  version: Version,
-  uncommitted?: UncommittedPages,
-  onRows?: OnRows,
-  onEnd?: (end: Ended) => void,
-): Steps<boolean> {
-  const { conditions, connection, database, writeAccess } = context;
-  const { touched } = connection;
-  // A second run, as a write, would find the state in which the first has left the session's C
-  // extensions. Live queries, which track their pages, and transactions must not commit here.
-  const mayCommit = touched === undefined && !context.transaction.isOpen;
-  const keepsWrites = mayCommit && context.sqlThreads?.keepsSessions === true;
-  const notesPages = keepsWrites || touched !== undefined;
-  const how = { kind: 'read', rows: true, notesPages, keepsWrites } as const;
-  let done: Done | undefined;
-  conditions.dependOn(version.number);
-  database.pin(version);
-  try {
-    const call = yield* restartOnThread(
-      context,
-      stopped,
-      () => ({
-        ...longStatement(context, stopped.text, version, how, stopped),
-        uncommitted,
-        holdsLock: writeAccess.holdsLock,
-      }),
-      onEnd,
-    );
-    done = yield* call.sendRows(onRows);
-    // The read may be replayed, and must then get the same results from the operator's functions.
-    const seed = stopped.preconditions?.seed;
-    if (seed !== undefined && done?.calls !== undefined) seed.calls = done.calls;
-    return done !== undefined;
-  } finally {
-    database.unpin(version);
-    touched?.addAll(done?.touched);
-  }
-}
-
-/**
- * Compiles the first statement of `text` on an SQL thread and returns its description. This is for
- * SQL that is too long to compile on the main thread. The thread sees `snapshot` but nothing else
- * of an open transaction, so the statement must not depend on the transaction's changes.
- */
-export function* inspectOnThread(
-  context: ExecutionContext,
-  text: BoundText,
-  skipsTemporary: boolean,
-  snapshot?: Version,
-): Steps<ThreadResult> {
-  const how = { kind: 'inspect', rows: false } as const;
-  const job = (state: ConnectionState): LongStatement => ({
-    ...longStatement(context, text, snapshot ?? context.database.startVersion, how),
-    state,
-    holdsLock: context.writeAccess.holdsLock,
-  });
-  const call = yield* startOnThread(context, job, undefined, skipsTemporary);
-  try {
-    // The description reveals the schema, so it must not be sent until this version of the schema
-    // is committed.
-    context.conditions.dependOn(call.running.version.number);
-    return yield* call.finish();
-  } finally {
-    call.running.interrupt();
-  }
+  if (mode.kind === 'read' && stopped?.sentRows !== undefined) job.sent = stopped.sentRows;
+  // Only a result that is compared with another run's needs the same time and random numbers.
+  if (seed !== undefined && (job.sent || transaction.open?.place === 'main')) job.seed = seed;
+  const { holdsLock } = writeAccess;
+  const isForeign = connection.hasReachedForeignCode;
+  return { job, client, session: connection, database, version, holdsLock, isForeign };
 }
 
 /**
  * The main thread's handle on a statement, or on a whole transaction, that runs on an SQL thread.
+ *
+ * A job's effects on the session apply as soon as it ends. If it has written, they wait for
+ * `accept`, because the write may yet be rejected.
  */
 export class ThreadCall {
   readonly running: ThreadStatement;
+  /** The final message of the latest statement. */
+  end: Ended | undefined;
+  /** Replaces the statement timeout. */
+  timeoutMs: number | undefined;
   readonly #context: ExecutionContext;
-  readonly #onEnd: ((end: Ended) => void) | undefined;
 
-  /** @param onEnd called when each statement finishes, before any error is thrown */
-  constructor(context: ExecutionContext, running: ThreadStatement, onEnd?: (end: Ended) => void) {
+  constructor(context: ExecutionContext, running: ThreadStatement) {
     this.#context = context;
     this.running = running;
-    this.#onEnd = onEnd;
+  }
+
+  /** Waits for the end of a statement that does not stream its rows. */
+  *result(honorsInterrupt = true): Steps<Done> {
+    const message = yield* this.next(honorsInterrupt);
+    assertSession(message.type === 'done', 'only a read streams its rows');
+    return message;
   }
 
   /**
-   * Waits for the result of a statement that does not stream its rows, and publishes any
-   * transactions that it committed.
+   * Takes the write lock for a statement that has written without it. Returns the first page that it
+   * used and that another writer has changed since, or 0 if there is none.
    */
-  *finish(): Steps<ThreadResult> {
-    const result = yield* this.result();
-    yield* this.accept(result.done);
-    return result;
+  *conflictOf({ touched, written }: Done): Steps<number> {
+    const { database, writeAccess } = this.#context;
+    if (written === undefined) return 0;
+    yield* writeAccess.take();
+    const since = this.running.version.number;
+    const changed = new TouchedPages(touched).firstChangedIn(database.store, database.head, since);
+    if (changed !== 0) written.spill?.close();
+    return changed;
   }
 
-  /** Like `finish`, but publishes nothing until `accept` is called. */
-  *result(): Steps<ThreadResult> {
-    let rows: Uint8Array | undefined;
-    let message = yield* this.next();
-    if (message.type === 'rows') {
-      rows = message.bytes;
-      this.#context.tally.rowsSent += message.rowCount;
-      message = yield* this.next();
-    }
-    if (message.type !== 'done') throw DqliteError.of('engineRestarted');
-    return { done: message, isSent: false, rows };
-  }
-
-  /**
-   * Publishes any transactions that the statement committed, and applies its changes to the
-   * session's connection state.
-   */
-  *accept(done: Done): Steps {
-    const { commits, connection, requester } = this.#context;
-    yield* commits.takeOver(done);
-    const { failure, history, state } = done;
-    if (history?.hasAnalyzed === true) {
-      connection.history.hasAnalyzed = true;
-      connection.expireStatistics();
-    }
-    try {
-      if (state !== undefined)
-        yield* inTurns(requester, connection.writeState(state), 'leadershipLost');
-    } catch (error) {
-      if (done.written === undefined || !sessionSurvives(this.#context, error)) throw error;
-      if (error.code === 'leadershipLost') throw error;
-      // The statement has already committed. Report an unknown outcome, because a definite failure
-      // would lead the client to retry it.
-      const cause = `the temporary tables could not be kept after the commit (${error.message})`;
-      throw DqliteError.of('leadershipLost', cause);
+  /** Publishes any transactions that the statement committed, and returns its result. */
+  *accept(done: Done): Steps<StatementResult> {
+    const { commits, tally } = this.#context;
+    const { failure, rows, written } = done;
+    if (written !== undefined) {
+      this.#noteInserts(done);
+      yield* commits.takeOver(written, done.touched !== undefined);
+      try {
+        yield* this.#adopt(done);
+      } catch (error) {
+        if (!sessionSurvives(this.#context, error) || error.code === 'leadershipLost') throw error;
+        // The statement has already committed. Report an unknown outcome, because a definite failure
+        // would lead the client to retry it.
+        const cause = `the temporary tables could not be kept after the commit (${error.message})`;
+        throw DqliteError.of('leadershipLost', cause);
+      }
     }
     if (failure !== undefined) throw this.#errorOf(failure);
+    if (rows === undefined) return withoutRows;
+    tally.rowsSent += rows.rowCount;
+    return { isSent: false, rows: rows.bytes };
   }
 
   /**
    * Streams the rows of a statement as the thread produces them. Returns undefined if the client
    * interrupted it.
    */
-  *sendRows(onRows?: OnRows): Steps<Done | undefined> {
+  *sendRows(record?: TransactionRecord): Steps<Done | undefined> {
     const { conditions, requester, tally } = this.#context;
     try {
       for (;;) {
         const message = yield* this.next();
-        if (message.type !== 'rows') return message;
+        const done = message.type === 'done' ? message : undefined;
+        const rows = message.type === 'done' ? message.rows : message;
         // The last rows end the request for the client, so they must end it for the session too.
         // Any wait after them could fail a statement that the client has seen succeed.
-        const end = message.isLast ? yield* this.next() : undefined;
-        if (end?.type === 'done') yield* this.#acceptRead(end);
-        tally.rowsSent += message.rowCount;
-        if (!conditions.mayRespond) yield* conditions.untilMet();
-        onRows?.(message.bytes, message.rowCount);
-        requester.responses.send(message.bytes);
-        if (end?.type === 'done') return end;
+        if (done?.written !== undefined) yield* this.#acceptRead(done);
+        if (rows !== undefined) {
+          if (!conditions.mayRespond) yield* conditions.untilMet();
+          tally.rowsSent += rows.rowCount;
+          record?.addRows(rows, done !== undefined);
+          requester.responses.add(rows.bytes);
+        }
+        if (done?.failure !== undefined) throw this.#errorOf(done.failure);
+        if (done !== undefined) return done;
         yield* requester.sendSlice('interrupted');
         if (requester.input.interrupted) return undefined;
         this.running.more();
@@ -274,15 +188,12 @@ export class ThreadCall {
   }
 
   /** Commits what a read has written, unless another writer has changed a page that it used. */
-  *#acceptRead(done: Done): Steps {
-    const { database, sqlThreads, tally, writeAccess } = this.#context;
-    if (done.written === undefined || sqlThreads?.keepsSessions !== true) return;
+  *#acceptRead({ rows: _, ...done }: Done): Steps {
+    const { sqlThreads, tally, writeAccess } = this.#context;
+    if (sqlThreads.foreignCode !== 'stateful') return;
     tally.writes = true;
     try {
-      yield* writeAccess.take();
-      const touched = new TouchedPages(done.touched);
-      if (touched.firstChangedIn(database.store, database.head, this.running.version.number) !== 0)
-        throw lockedSnapshot();
+      if ((yield* this.conflictOf(done)) !== 0) throw lockedSnapshot();
       yield* this.accept(done);
     } finally {
       writeAccess.release();
@@ -295,8 +206,8 @@ export class ThreadCall {
    * can always stop it
    * @throws DqliteError the statement's error, or `notLeader`
    */
-  *next(honorsInterrupt = true): Steps<Exclude<FromSqlThread, { type: 'failed' }>> {
-    const { clock, connection, limits, requester } = this.#context;
+  *next(honorsInterrupt = true): Steps<Exclude<FromSqlThread, Failed>> {
+    const { clock, conditions, limits, observer, requester } = this.#context;
     const { running } = this;
     // An INTERRUPT may have arrived earlier, while the statement was running on the main thread.
     // Handle it before calling `take`. If the statement is still queued, interrupting it posts its
@@ -308,7 +219,8 @@ export class ThreadCall {
       requester.onInterrupt = () => {
         if (honorsInterrupt || !requester.input.interrupted) running.interrupt();
       };
-      const deadline = new ThreadDeadline(clock, limits.statementTimeoutMs, running);
+      const timeoutMs = this.timeoutMs ?? limits.statementTimeoutMs;
+      const deadline = new ThreadDeadline(clock, timeoutMs, running);
       try {
         yield* requester.task.pause((waiter) => running.wait(waiter), 'notLeader');
       } finally {
@@ -317,21 +229,33 @@ export class ThreadCall {
       }
       message = running.take();
     }
-    if (message.type !== 'rows') {
-      if (message.executions !== undefined) this.#context.observer?.ranOnThread(message.executions);
-      const { defersForeignKeys } = message;
-      if (defersForeignKeys !== undefined && connection.autocommit)
-        connection.defersForeignKeys = defersForeignKeys;
-      this.#onEnd?.(message);
-    }
-    if (message.type === 'done')
-      addPlanned(connection.history, [...(message.history?.plannedTables ?? [])]);
-    if (message.type !== 'failed') return message;
-    if (message.code === 'sessionFailed') throw new SessionBug(message.message);
+    // Even an error or a description may reveal what is not committed yet.
+    conditions.dependOn(running.version.number);
+    if (message.type === 'rows') return message;
+    this.end = message;
+    if (message.executions !== undefined) observer?.ranOnThread(message.executions);
+    if (message.type === 'done' && message.written !== undefined) return message;
+    if (message.type === 'failed' && message.code === 'sessionFailed')
+      throw new SessionBug(message.message);
+    this.#noteInserts(message);
+    yield* this.#adopt(message);
+    if (message.type === 'done') return message;
     const error = this.#errorOf(message);
-    if (message.counts !== undefined) connection.setCounts(message.counts);
     const { stoppedBy } = running;
     throw stoppedBy === undefined ? error : DqliteError.of(stoppedBy, message.culprit);
+  }
+
+  /** Reserved ids must know of a transaction's inserts before it is published. */
+  #noteInserts({ session }: Ended): void {
+    for (const table of session?.insertedTables ?? [])
+      this.#context.connection.insertedTables.add(table);
+  }
+
+  *#adopt({ session }: Ended): Steps {
+    const { commits, connection, requester } = this.#context;
+    if (session === undefined) return;
+    yield* inTurns(requester, adoptEffects(connection, session), 'leadershipLost');
+    commits.reportDrops();
   }
 
   /**

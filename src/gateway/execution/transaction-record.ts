@@ -4,43 +4,39 @@ import type { Parameters } from '../../protocol/parameters.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { RowDigest } from '../../protocol/row-digest.ts';
 import { type Connection, mayWrite, type Statement } from '../../sql/engine.ts';
+import type { Digests } from '../../sql/run.ts';
 import { isDeterministic, isIndependentOfData } from '../../sql/sqlite-failures.ts';
-import type { BoundText, Preconditions, RepeatedText } from '../../sql/thread/messages.ts';
+import type { BoundText } from '../../sql/statement-source.ts';
+import type { Preconditions, RecordedStatement, Rows } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Stopped } from './attempt.ts';
+import type { Obstacle } from './placement.ts';
 import type { Transaction } from './transaction.ts';
 
 /**
  * Records the inputs of each statement on the main thread and the results that the client saw. This
  * allows the statement, or its whole transaction, to be replayed, and lets
- * `sql/thread/replay.ts` verify that the replay produces the same results.
+ * `sql/replay.ts` verify that the replay produces the same results.
  */
-export class TransactionRecord {
+export class TransactionRecord implements Digests {
   readonly #connection: Connection;
   readonly #transaction: Transaction;
-  readonly #hasThreads: boolean;
   /** The transaction's snapshot at the time the current statement started. */
   #versionBefore: Version | undefined;
   #preconditions: Preconditions | undefined;
   /** A digest of the rows that the current statement has produced for the client. */
   readonly #rows = new RowDigest();
 
-  /**
-   * @param hasThreads whether the server has SQL threads. Without them, a transaction is
-   * replayed only to validate it
-   */
-  constructor(connection: Connection, transaction: Transaction, hasThreads: boolean) {
+  constructor(connection: Connection, transaction: Transaction) {
     this.#connection = connection;
     this.#transaction = transaction;
-    this.#hasThreads = hasThreads;
   }
 
   /** Called when a statement starts running on the connection `runsOn`. */
   begin(statement: Statement, runsOn: Connection): void {
     this.#rows.reset();
     this.#versionBefore = this.#connection.version;
-    const mayRepeat = this.#mayRepeat() || (statement.controls && !this.#transaction.isOpen);
-    this.#preconditions = mayRepeat ? this.#preconditionsOf(statement, runsOn) : undefined;
+    this.#preconditions = this.#preconditionsOf(statement, runsOn);
   }
 
   /** Called when the current statement finishes or yields to other sessions. */
@@ -48,18 +44,13 @@ export class TransactionRecord {
     if (this.#preconditions?.seed !== undefined) runsOn.releaseSeed();
   }
 
-  /**
-   * Returns the running digest of the current statement's rows, to which the caller should add the
-   * row message that it has just encoded. Returns undefined if the rows will never be compared with
-   * those of a replay.
-   */
-  digestFor(end: 'part' | 'done'): RowDigest | undefined {
-    const isCompared = end === 'part' || this.#transaction.isOpen;
-    return isCompared && this.#mayRepeat() ? this.#rows : undefined;
+  /** The last rows of a statement outside a transaction are never compared with those of a replay. */
+  digestFor(isLast: boolean): RowDigest | undefined {
+    return !isLast || this.#transaction.isOpen ? this.#rows : undefined;
   }
 
   /** Records row messages that an SQL thread sent for the current statement. */
-  addRows(bytes: Uint8Array, rowCount: number, isLast: boolean): void {
+  addRows({ bytes, rowCount }: Rows, isLast: boolean): void {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#rows.add(view, 0, bytes.length, rowCount, isLast);
   }
@@ -67,11 +58,12 @@ export class TransactionRecord {
   /**
    * Captures what is needed to rerun the current statement, which the main thread is abandoning.
    */
-  stopped(text: BoundText): Stopped {
+  stopped(text: BoundText, obstacle: Obstacle): Stopped {
     const { autocommit, version } = this.#connection;
     const { seen } = this.#rows;
     return {
       text,
+      obstacle,
       preconditions: this.#preconditions,
       sentRows: seen.rowCount > 0 ? seen : undefined,
       version: autocommit ? this.#versionBefore : version,
@@ -106,7 +98,7 @@ export class TransactionRecord {
    * the schema, so it has to be validated like any other result.
    */
   failedToCompile(sql: Uint8Array, error: DqliteError): void {
-    if (!this.#transaction.recordsChecks) return;
+    if (!this.#recordsChecks()) return;
     const connection = this.#connection;
     // Record a dependency on page 1, which holds the schema version. SQLite may have compiled
     // against a cached schema without reading that page.
@@ -116,19 +108,14 @@ export class TransactionRecord {
       this.#sawUnrepeatable(error);
       return;
     }
-    const text = {
+    this.#add({
       sql: new Uint8Array(sql.subarray(0, endOfStatement(sql))),
       ...noParameters,
-      preconditions: {
-        seed: undefined,
-        counts: connection.counts(),
-        settings: connection.settings,
-      },
+      preconditions: this.#present(),
       outcome: { rows: undefined, counts: undefined, failure: error.message },
       table: undefined,
       isCheck: true,
-    };
-    this.#add(text, false);
+    });
   }
 
   /**
@@ -136,24 +123,18 @@ export class TransactionRecord {
    * The transaction must have read the pages that the query's result depends on.
    */
   requireNoRow({ sql, types, values }: BoundText, table: string | undefined): void {
-    if (!this.#isConcurrent()) return;
-    const connection = this.#connection;
+    if (this.#transaction.open?.phase !== 'optimistic') return;
     const buffer = this.#transaction.replay;
-    const text = {
+    this.#add({
       sql,
       types: buffer.copyOf(types),
       values: buffer.copyOf(values),
-      preconditions: {
-        seed: undefined,
-        counts: connection.counts(),
-        settings: connection.settings,
-      },
+      preconditions: this.#present(),
       outcome: { rows: undefined, counts: undefined, hasRow: false, failure: undefined },
       table,
       isCheck: true,
       isInternal: true,
-    };
-    buffer.add(text, false);
+    });
   }
 
   /**
@@ -164,12 +145,15 @@ export class TransactionRecord {
     if (!isIndependentOfData(error)) this.#transaction.limitValidation('none');
   }
 
-  #isConcurrent(): boolean {
-    return this.#transaction.state.kind === 'concurrent';
+  /** Returns true if even the reads before the first write have to be recorded, for validation. */
+  #recordsChecks(): boolean {
+    const { open } = this.#transaction;
+    return open !== undefined && (open.phase === 'optimistic' || open.validation !== 'none');
   }
 
-  #mayRepeat(): boolean {
-    return this.#hasThreads || this.#transaction.recordsChecks;
+  #present(): Preconditions {
+    const connection = this.#connection;
+    return { seed: undefined, counts: connection.counts(), settings: connection.settings };
   }
 
   #preconditionsOf(statement: Statement, runsOn: Connection): Preconditions | undefined {
@@ -200,6 +184,7 @@ export class TransactionRecord {
     yielded = false,
   ): void {
     const preconditions = this.#preconditions;
+    const { open } = this.#transaction;
     const connection = this.#connection;
     const buffer = this.#transaction.replay;
     if (preconditions === undefined || connection.autocommit) return;
@@ -219,11 +204,11 @@ export class TransactionRecord {
     // version. It is therefore recorded only for validation (`isCheck`).
     const hasNoVersion = connection.version === undefined && !connection.hasTemporary;
     const isCheck =
-      (isRead && !(isSeen && repeats && buffer.hasWritten)) ||
+      (isRead && !(isSeen && repeats && (open?.changes ?? 'none') !== 'none')) ||
       (failure !== undefined && hasNoVersion);
-    if (isCheck && !this.#transaction.recordsChecks) return;
+    if (isCheck && !this.#recordsChecks()) return;
     const counts = isRead ? undefined : connection.counts();
-    const text = {
+    this.#add({
       sql: statement.sql,
       types: buffer.copyOf(types),
       values: buffer.copyOf(values),
@@ -231,19 +216,16 @@ export class TransactionRecord {
       outcome: { rows, counts, hasRow, failure },
       table,
       isCheck,
-    };
-    const writes = !readOnly && !controls;
-    buffer.hasChangedSchema ||= writes && !statement.changesRows;
-    this.#add(text, writes);
+    });
+    if (!readOnly && !controls)
+      this.#transaction.changed(statement.changesRows ? 'rows' : 'schema');
   }
 
-  #add(text: RepeatedText, writes: boolean): void {
+  #add(text: RecordedStatement): void {
     const transaction = this.#transaction;
-    const { replay, state } = transaction;
-    replay.add(text, writes);
-    if (state.kind !== 'local' || !replay.isFull) return;
+    transaction.replay.add(text);
     // An ordinary transaction gives up validation rather than move to an SQL thread for it.
-    transaction.limitValidation('none');
-    if (!this.#hasThreads) replay.clear();
+    if (transaction.replay.isFull && transaction.open?.phase === 'reading')
+      transaction.limitValidation('none');
   }
 }

@@ -1,95 +1,35 @@
-import { assertSession } from '../../base/assert.ts';
 import { abortCode, conflictCode } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { type FailedTransaction, transitionAfterFailure } from '../../base/failed-transaction.ts';
-import { commits, type Savepoints, savepointsAfter } from '../../base/savepoints.ts';
+import { transitionAfterFailure } from '../../base/failed-transaction.ts';
+import { commits } from '../../base/savepoints.ts';
 import type { TransactionControl } from '../../base/sql-kinds.ts';
-import type { BatchReader } from '../../protocol/batch.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
 import { isDeterministic, isSqliteRollback } from '../../sql/sqlite-failures.ts';
-import type { BoundText, Done, LastStep, Taken } from '../../sql/thread/messages.ts';
+import type { BoundText, StatementSource } from '../../sql/statement-source.ts';
+import type { Done, JobMode, LastStep } from '../../sql/thread/messages.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
-import type { StatementResult } from './attempt.ts';
+import type { StatementResult, Stopped } from './attempt.ts';
 import type { ReservedIds } from './concurrent/reserved-ids.ts';
 import { ReplayBuffer, type ReplayMemory } from './replay-buffer.ts';
+import {
+  noTransaction,
+  type OpenTransaction,
+  type TransactionEvent,
+  transition,
+} from './transaction-state.ts';
 
-/*
- * The state machine of a session's explicit transaction.
- *
- *            BEGIN, SAVEPOINT              a long statement
- *    none ------------------------> local ------------------> onThread
- *      |                              ^                          ^
- *      |   BEGIN CONCURRENT           | takes the write lock     | a long read
- *      +----------------------> concurrent ----------------------+
- *
- * Each of the three open states can end in three ways:
- *
- *   none          by COMMIT, by ROLLBACK, or by one of SQLite's own rollbacks
- *   aborted       the server has rolled back; statements fail until the client ends the transaction
- *   commitFailed  the transaction has ended with a failed COMMIT, and a retry gets the same error
- *
- * The executor reports the outcome of each statement, and the next state is derived from that
- * outcome and from SQLite's own state. A transaction that disappears for any reason is therefore
- * aborted by default, and code that loses one does not have to remember to stop the client's next
- * statement from autocommitting.
- */
-
-export type TransactionState =
-  | { readonly kind: 'none' }
-  /** An ordinary transaction on the session's own SQL connection. */
-  | ({ readonly kind: 'local'; readonly validation: Validation } & Ordinary)
-  /**
-   * A concurrent transaction on the session's own SQL connection. It writes without holding the
-   * write lock.
-   */
-  | { readonly kind: 'concurrent'; readonly validation: Validation }
-  /** An ordinary transaction on an SQL thread, where it stays until it ends. */
-  | ({ readonly kind: 'onThread'; readonly thread: TransactionThread } & Ordinary)
-  | FailedTransaction<DqliteError>;
-
-interface Ordinary {
-  readonly savepoints: Savepoints;
-  /**
-   * True if the transaction began as a concurrent one and became ordinary by taking the write lock.
-   * Such a transaction stays valid only as long as it holds that lock.
-   */
-  readonly keepsLock: boolean;
-}
-
-/**
- * How a transaction is validated when it takes the write lock, if others have written since its
- * snapshot. An ordinary transaction can be validated only as long as it has done nothing but read.
- * - `replay`: its statements run again, and must return the same results.
- * - `replayOnThread`: the same, but on an SQL thread, because one statement is too long for the
- *   main thread.
- * - `none`: it cannot be replayed. A concurrent transaction still compares the pages that it used.
- */
-export type Validation = 'replay' | 'replayOnThread' | 'none';
-
-/** The SQL thread that a transaction has moved to. */
+/** A transaction's handle on its SQL thread. See `MovedTransaction`. */
 export interface TransactionThread {
-  /** True if the thread still holds the transaction and is ready for the next statement. */
   readonly isOpen: boolean;
-  /** True if the transaction has taken its snapshot. */
-  readonly hasSnapshot: boolean;
-  /** True if the transaction has written to the database. */
-  readonly isWriting: boolean;
-  /** Runs the first statement of `text`, and streams or returns its rows. */
+  readonly snapshot: Version | undefined;
+  readonly writing: boolean;
+  run(text: BoundText, mode: JobMode, stopped?: Stopped): Steps<StatementResult>;
   query(text: BoundText): Steps<StatementResult>;
-  /**
-   * Runs one or more statements from the start of `text`, and returns how much input they consumed.
-   */
-  execute(text: BoundText): Steps<Taken>;
-  /**
-   * Runs one or more steps of a batch, and sends their responses up to the rows of the last one.
-   * Returns undefined if the next step has to run alone.
-   * @param maxBytes see `JobSteps`
-   */
-  runSteps(steps: BatchReader, maxBytes: number): Steps<LastStep> | undefined;
-  /** Describes the first statement of `text`. */
-  inspect(text: BoundText): Steps<Done>;
-  /** Rolls back the transaction if it is still open, and returns the thread to its pool. */
+  execute(source: StatementSource): Steps;
+  runSteps(source: StatementSource, maxBytes: number): Steps<LastStep> | undefined;
+  describe(sql: Uint8Array): Steps<Done>;
   release(): void;
 }
 
@@ -99,21 +39,34 @@ export interface TransactionThread {
  */
 export type Control = TransactionControl | undefined;
 
-const none: TransactionState = { kind: 'none' };
-const begun: Savepoints = [undefined];
+const ended = { kind: 'ended' } as const;
 
-/** Owns the state of a session's transaction, and the resources that go with it. */
+/**
+ * Owns the state of a session's transaction, and the resources that go with it.
+ *
+ * The executor reports the outcome of each statement, and the next state is derived from that
+ * outcome and from SQLite's own state. A transaction that disappears for any reason is therefore
+ * aborted by default, and code that loses one does not have to remember to stop the client's next
+ * statement from autocommitting.
+ */
 export class Transaction {
   /** The statements to replay if the transaction moves to a thread or has to be validated. */
   readonly replay: ReplayBuffer;
+  /** Only this class changes it. */
+  state = noTransaction;
+  /**
+   * True if the previous transaction failed because it could not be replayed when it moved to an
+   * SQL thread. To keep the client's retry from failing in the same way, the current transaction
+   * then moves before its first write, while there is still nothing to replay.
+   */
+  movesEarly = false;
   readonly #connection: Connection;
   readonly #writeAccess: WriteAccess;
   readonly #ids: ReservedIds;
   readonly #isUsable: () => boolean;
   readonly #servesGo: boolean;
-  #state = none;
+  #thread: TransactionThread | undefined;
   #beganInRequest = false;
-  #movesEarly = false;
   #rollback: Statement | undefined;
 
   /**
@@ -137,24 +90,13 @@ export class Transaction {
     this.#isUsable = isUsable;
   }
 
-  get state(): TransactionState {
-    return this.#state;
+  /** The state, if a transaction is open and can still commit. */
+  get open(): OpenTransaction | undefined {
+    return this.state.kind === 'open' ? this.state : undefined;
   }
 
-  get validation(): Validation {
-    const state = this.#state;
-    return state.kind === 'local' || state.kind === 'concurrent' ? state.validation : 'none';
-  }
-
-  /** True if even the reads before the first write have to be recorded, for validation. */
-  get recordsChecks(): boolean {
-    return this.#state.kind === 'concurrent' || this.validation !== 'none';
-  }
-
-  /** True if a transaction is open and can still commit. */
   get isOpen(): boolean {
-    const { kind } = this.#state;
-    return kind === 'local' || kind === 'concurrent' || kind === 'onThread';
+    return this.state.kind === 'open';
   }
 
   /**
@@ -162,29 +104,19 @@ export class Transaction {
    * server.
    */
   get needsEnd(): boolean {
-    return this.isOpen || this.#state.kind === 'aborted';
+    return 'savepoints' in this.state;
   }
 
   /** True if the open transaction has taken the snapshot that all its statements read. */
   get hasSnapshot(): boolean {
-    const state = this.#state;
-    if (state.kind === 'onThread') return state.thread.hasSnapshot;
-    return this.isOpen && this.#connection.version !== undefined;
+    if (this.state.kind !== 'open') return false;
+    return (this.#thread?.snapshot ?? this.#connection.version) !== undefined;
   }
 
-  /**
-   * True if the previous transaction failed because it could not be replayed when it moved to an
-   * SQL thread. To keep the client's retry from failing in the same way, the current transaction
-   * then moves to an SQL thread before its first write, while there is still nothing to replay.
-   */
-  get movesEarly(): boolean {
-    return this.#movesEarly;
-  }
-
-  /** Returns the SQL thread that holds the transaction, or undefined if it is not on one. */
+  /** Returns the transaction's handle on its SQL thread, or undefined if it is not on one. */
   thread(): TransactionThread | undefined {
-    if (this.#state.kind === 'onThread') this.#noticeLoss();
-    return this.#state.kind === 'onThread' ? this.#state.thread : undefined;
+    if (this.#thread !== undefined) this.#noticeLoss();
+    return this.#thread;
   }
 
   /**
@@ -194,7 +126,7 @@ export class Transaction {
    * @throws DqliteError the reason for the abort
    */
   admitCompile(control: Control): void {
-    const state = this.#state;
+    const { state } = this;
     if (state.kind === 'aborted' && control === undefined) throw state.error;
   }
 
@@ -205,10 +137,10 @@ export class Transaction {
    */
   admit(control: Control): boolean {
     this.#noticeLoss();
-    const state = this.#state;
+    const { state } = this;
     if (state.kind !== 'aborted' && state.kind !== 'commitFailed') return true;
-    const { next = none, verdict } = transitionAfterFailure(state, control);
-    this.#state = next;
+    const { next = noTransaction, verdict } = transitionAfterFailure(state, control);
+    this.state = next;
     if (verdict === 'reject') throw state.error;
     return verdict === 'run';
   }
@@ -216,24 +148,19 @@ export class Transaction {
   /** Call this after a statement has succeeded. */
   succeeded(control: Control): void {
     if (!this.#isUsable()) return;
-    const state = this.#state;
     const action = control?.action;
-    if (!this.isOpen) {
-      if (action === 'begin' || action === 'savepoint') {
-        const savepoints = savepointsAfter([], control);
-        const validation = this.#connection.readOnlyFor === undefined ? 'replay' : 'none';
-        this.#state = { kind: 'local', savepoints, keepsLock: false, validation };
-        this.#beganInRequest = true;
-      }
+    if (this.state.kind !== 'open') {
+      if (action === 'begin') this.#begin({ kind: 'began', phase: 'reading' });
+      else if (control?.action === 'savepoint')
+        this.#begin({ kind: 'began', phase: 'reading', name: control.name });
     } else if (!this.#survives()) {
       // From the client's point of view an interrupted query has not failed, but the interrupt may
       // still have rolled back the transaction.
-      if (action === 'commit' || action === 'rollback' || action === 'release') this.#end(none);
+      if (action === 'commit' || action === 'rollback' || action === 'release') this.#end(ended);
       else this.abort(DqliteError.of('notRepeated', 'a query did not stop in time'));
-    } else if (control !== undefined && 'savepoints' in state) {
-      this.#state = { ...state, savepoints: savepointsAfter(state.savepoints, control) };
-    }
-    this.#settle();
+    } else if (control !== undefined && 'name' in control)
+      this.#apply({ kind: 'savepoint', control });
+    if (this.#isUsable()) this.#settle();
   }
 
   /** Call this after a statement has failed, with the error that the client will receive. */
@@ -242,16 +169,16 @@ export class Transaction {
     if (this.isOpen && !this.#survives()) {
       const isOver =
         control === undefined ? isSqliteRollback(error) : control.action === 'rollback';
-      if (isOver) this.#end(none);
+      if (isOver) this.#end(ended);
       else this.abort(error);
     }
     // Some drivers do not send ROLLBACK after a failed COMMIT, so a failed COMMIT has to end the
     // transaction.
-    if (this.needsEnd && commits(savepointsOf(this.#state), control)) {
+    if ('savepoints' in this.state && commits(this.state.savepoints, control)) {
       if (this.isOpen && isMistake(error)) this.#abandon(error);
       else this.#end({ kind: 'commitFailed', error });
     }
-    this.#settle();
+    if (this.#isUsable()) this.#settle();
   }
 
   startRequest(): void {
@@ -263,66 +190,62 @@ export class Transaction {
     if (this.#beganInRequest && this.#isUsable()) this.#abandon(error);
   }
 
-  /** Makes the next BEGIN start a concurrent transaction. */
+  /** Makes the next BEGIN start an optimistic transaction. */
   beginConcurrent(): void {
-    assertSession(!this.isOpen, 'no transaction is open');
+    this.#begin({ kind: 'began', phase: 'optimistic' });
     this.#connection.beginConcurrent();
-    this.#state = { kind: 'concurrent', validation: 'replay' };
-    this.#beganInRequest = true;
   }
 
-  /**
-   * Restricts how the transaction can be validated. Called when the transaction does
-   * something that cannot be replayed on the main thread, or cannot be replayed at all.
-   */
-  limitValidation(validation: Exclude<Validation, 'replay'>): void {
-    const state = this.#state;
-    if (!('validation' in state) || state.validation === 'none') return;
-    this.#state = { ...state, validation };
-    if (state.kind === 'local' && validation === 'none') this.replay.dropChecks();
+  /** Records that a statement on the main thread may have written. */
+  changed(changes: 'rows' | 'schema'): void {
+    this.#apply({ kind: 'changed', changes });
+  }
+
+  /** Restricts how the transaction can be validated, if one is open. */
+  limitValidation(validation: 'replayOnThread' | 'none'): void {
+    if (this.isOpen) this.#apply({ kind: 'limited', validation });
+  }
+
+  /** See `ReplayBuffer.expect`. A transaction that has not written has nothing to replay. */
+  expect(count: number, valueBytes: number): void {
+    const { open } = this;
+    if (open?.place === 'main' && open.changes !== 'none') this.replay.expect(count, valueBytes);
   }
 
   /** Rolls back SQLite's transaction, which the caller must begin again by replaying it. */
   rewind(): void {
-    assertSession(this.#state.kind === 'local', 'an ordinary transaction is here');
-    this.#rollBackHere();
+    const connection = this.#connection;
+    if (!connection.autocommit) {
+      this.#rollback ??= connection.prepare(Buffer.from('ROLLBACK')).statement;
+      try {
+        this.#rollback?.step();
+      } finally {
+        this.#rollback?.reset();
+      }
+    }
+    connection.endConcurrent();
   }
 
   /**
-   * Converts the concurrent transaction, which now holds the write lock, to an ordinary transaction
+   * Converts the optimistic transaction, which now holds the write lock, to an ordinary transaction
    * on the newest version.
    * @param keepsWork true if its pages are still valid in that version. Otherwise the caller
    * replays its statements
    */
   serialize(keepsWork: boolean): void {
-    assertSession(this.#state.kind === 'concurrent', 'a concurrent transaction is open');
     if (keepsWork) this.#connection.continueOnHead();
-    else this.#rollBackHere();
-    this.#state = { kind: 'local', savepoints: begun, keepsLock: true, validation: 'none' };
+    else this.rewind();
+    this.#apply({ kind: 'locked' });
   }
 
-  /**
-   * Hands the transaction over to an SQL thread. The caller is responsible for replaying the
-   * transaction's statements on that thread.
-   */
+  /** Hands the transaction over to an SQL thread, on which the caller must replay it. */
   moveTo(thread: TransactionThread): void {
-    const state = this.#state;
-    assertSession(state.kind === 'local' || state.kind === 'concurrent', 'the transaction is here');
-    if (state.kind === 'local') this.limitValidation('none');
-    this.#rollBackHere();
-    this.#movesEarly = false;
-    this.#state =
-      state.kind === 'local'
-        ? { kind: 'onThread', thread, savepoints: state.savepoints, keepsLock: state.keepsLock }
-        : { kind: 'onThread', thread, savepoints: begun, keepsLock: false };
-  }
-
-  /**
-   * Records that a replay on an SQL thread produced different results from those the client saw, so
-   * that the next transaction moves to a thread before its first write. See `movesEarly`.
-   */
-  replayDiffered(): void {
-    this.#movesEarly = true;
+    // Only a transaction that has just been serialized is validated by that replay.
+    if (this.open?.phase !== 'locked') this.replay.dropChecks();
+    this.rewind();
+    this.#apply({ kind: 'moved' });
+    this.#thread = thread;
+    this.movesEarly = false;
   }
 
   /**
@@ -331,13 +254,12 @@ export class Transaction {
    */
   abort(cause: DqliteError): void {
     if (!this.needsEnd) return;
-    const savepoints = savepointsOf(this.#state);
     const error = errorAfter(cause);
     // If the transaction was aborted by a conflict, do not make the client's retry move to an SQL
     // thread before its first write. That would not prevent another conflict, and would only force
     // the retry to take the write lock.
-    if (error.code === 'sqlite') this.#movesEarly = false;
-    this.#end({ kind: 'aborted', savepoints, error });
+    if (error.code === 'sqlite') this.movesEarly = false;
+    this.#end({ kind: 'aborted', error });
   }
 
   /**
@@ -345,7 +267,7 @@ export class Transaction {
    * SQLite.
    */
   close(): void {
-    this.#end(none);
+    this.#end(ended);
     this.#writeAccess.release();
   }
 
@@ -357,15 +279,16 @@ export class Transaction {
   #abandon(cause: DqliteError): void {
     if (!this.#servesGo || !this.needsEnd) return;
     const error = DqliteError.of('transactionAbandoned', cause.message);
-    this.#end({ kind: 'aborted', savepoints: savepointsOf(this.#state), error });
+    this.#end({ kind: 'aborted', error });
   }
 
   /** Releases a transaction's thread, snapshot, replay buffer, reserved ids and lock. */
-  #end(next: TransactionState): void {
-    const state = this.#state;
-    this.#state = next;
-    if (state.kind === 'onThread') state.thread.release();
-    if (this.#isUsable()) this.#rollBackHere();
+  #end(event: TransactionEvent): void {
+    const thread = this.#thread;
+    this.state = transition(this.state, event);
+    this.#thread = undefined;
+    thread?.release();
+    if (this.#isUsable()) this.rewind();
     this.replay.clear();
     this.#ids.release();
     // Release the server's write lock last, because the next queued writer runs immediately. If the
@@ -374,17 +297,19 @@ export class Transaction {
     if (!this.#connection.writing) this.#writeAccess.release();
   }
 
-  #rollBackHere(): void {
-    const connection = this.#connection;
-    if (!connection.autocommit) {
-      this.#rollback ??= connection.prepare(Buffer.from('ROLLBACK')).statement;
-      try {
-        this.#rollback?.step();
-      } finally {
-        this.#rollback?.reset();
-      }
-    }
-    connection.endConcurrent();
+  #begin(event: TransactionEvent): void {
+    this.#apply(event);
+    this.#beganInRequest = true;
+    // A client that cannot write never needs the lock.
+    if (this.#connection.readOnlyFor !== undefined && this.open?.phase === 'reading')
+      this.limitValidation('none');
+  }
+
+  #apply(event: TransactionEvent): void {
+    const before = this.open;
+    this.state = transition(this.state, event);
+    const wasValidated = before?.phase === 'reading' && before.validation !== 'none';
+    if (wasValidated && this.open?.validation === 'none') this.replay.dropChecks();
   }
 
   /**
@@ -400,8 +325,7 @@ export class Transaction {
    * Returns whether SQLite still has the transaction open, on the main thread or on an SQL thread.
    */
   #survives(): boolean {
-    const state = this.#state;
-    return state.kind === 'onThread' ? state.thread.isOpen : !this.#connection.autocommit;
+    return this.#thread?.isOpen ?? !this.#connection.autocommit;
   }
 
   /**
@@ -409,25 +333,24 @@ export class Transaction {
    * still needed. Runs between statements.
    */
   #settle(): void {
-    if (!this.#isUsable()) return;
-    const state = this.#state;
     const connection = this.#connection;
-    const { kind } = state;
-    connection.checkTransaction(kind === 'local' || kind === 'concurrent' ? kind : 'none');
-    if (!this.isOpen) this.#ids.release();
-    const needsLock =
-      (kind === 'local' && (state.keepsLock || connection.writing)) ||
-      (kind === 'onThread' && (state.keepsLock || state.thread.isWriting));
-    if (kind === 'local' && (needsLock || this.replay.hasWritten)) this.limitValidation('none');
-    if (!needsLock) this.#writeAccess.release();
+    const writeAccess = this.#writeAccess;
+    const { state } = this;
+    if (state.kind !== 'open') {
+      connection.checkTransaction('none');
+      this.#ids.release();
+      writeAccess.release();
+      return;
+    }
+    const here = state.phase === 'optimistic' ? 'concurrent' : 'local';
+    connection.checkTransaction(state.place === 'main' ? here : 'none');
+    const beginsToWrite = state.phase === 'reading' && (this.#thread ?? connection).writing;
+    if (beginsToWrite) this.#apply({ kind: 'locked' });
+    if (!beginsToWrite && state.phase !== 'locked') writeAccess.release();
     // An SQL thread does not know who has the lock, so it lets a statement that looked read-only write.
-    else if (this.#writeAccess.isLockedOut) this.abort(lockedSnapshot());
-    else this.#writeAccess.keep();
+    else if (writeAccess.isLockedOut) this.abort(lockedSnapshot());
+    else writeAccess.keep();
   }
-}
-
-function savepointsOf(state: TransactionState): Savepoints {
-  return 'savepoints' in state ? state.savepoints : begun;
 }
 
 /**

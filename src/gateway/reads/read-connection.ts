@@ -1,6 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
+import type { Run } from '../../sql/run.ts';
 import type { StatementCache } from '../../sql/statement-cache.ts';
 
 /** The session that has borrowed a read connection. */
@@ -62,22 +63,21 @@ export class ReadConnection {
   }
 
   /**
-   * Runs the first step of a statement, like `Statement.step`. Returns undefined if SQLite
-   * recompiled the statement, and the recompiled statement can run only on the session's own
-   * connection.
+   * Takes a run's first step. Returns false if SQLite recompiled the statement, and it can now run
+   * only on the session's own connection.
    * @throws DqliteError SQLite's error
    */
-  firstStep(statement: Statement): boolean | undefined {
-    let more: boolean;
+  start(run: Run): boolean {
+    const { statement } = run;
     try {
-      more = statement.step();
+      run.start();
     } catch (error) {
-      if (statement.connectionBound && error instanceof DqliteError) return undefined;
+      if (statement.connectionBound && error instanceof DqliteError) return false;
       throw error;
     } finally {
       this.#lent?.user.dependOn(this.connection.takeDependency());
     }
-    return statement.connectionBound ? undefined : more;
+    return !statement.connectionBound;
   }
 }
 

@@ -2,8 +2,7 @@ import { ParameterCursor } from '../../protocol/parameters.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { Statement } from '../../sql/engine.ts';
 import { cacheKey } from '../../sql/statement-cache.ts';
-import type { StatementResult } from '../execution/attempt.ts';
-import type { BegunRead } from '../execution/executor.ts';
+import type { Attempt, StatementResult } from '../execution/attempt.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -14,9 +13,6 @@ const noRows = {
   describedRows: { kind: 'describedRows', batch: { columns: [], rows: [], done: true } },
 } as const;
 
-/** Rows up to this size share a write to the socket with the responses around them. */
-const maxCopiedBytes = 4096;
-
 type Query = RequestOf<'query'> | RequestOf<'querySql'>;
 
 /** Runs a prepared statement or a single SQL statement, and responds with its rows. */
@@ -24,10 +20,9 @@ export function query(session: Session, request: Query): Steps | undefined {
   if (!session.ready) return queryInSteps(session, request, undefined);
   const open = session.database(request.database);
   const text = sharedTextOf(session, open, request);
-  const { kind } = open.transaction.state;
-  if (kind === 'local' || kind === 'concurrent') {
+  const { state } = open.transaction;
+  if (state.kind === 'open' && state.place === 'main')
     return queryInTransaction(session, open, request, text);
-  }
   const begun = text === undefined ? undefined : open.executor.readAtOnce(text, request.parameters);
   return begun?.kind === 'done' ? undefined : queryInSteps(session, request, begun);
 }
@@ -70,7 +65,7 @@ function* finishInTransaction(
   yield* respond(session, open, response);
 }
 
-function* queryInSteps(session: Session, request: Query, begun: BegunRead | undefined): Steps {
+function* queryInSteps(session: Session, request: Query, begun: Attempt | undefined): Steps {
   if (begun === undefined && !session.ready) yield* session.untilReady();
   const open = session.database(request.database);
   const { executor, statements } = open;
@@ -94,8 +89,7 @@ function* respond(session: Session, open: OpenDatabase, { isSent, rows }: Statem
   }
   if (rows === undefined)
     session.reply(open.format === 'described' ? noRows.describedRows : noRows.rows);
-  else if (rows.length <= maxCopiedBytes) session.writer.append(rows);
-  else session.responses.send(rows);
+  else session.responses.add(rows);
 }
 
 /** Runs the query on the session's own connection. */

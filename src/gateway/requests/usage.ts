@@ -10,8 +10,8 @@ import { manages, sees } from '../access/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Shared } from '../sessions/shared.ts';
 import type { Steps } from '../waiting/task.ts';
-import { sliceMs } from './execute.ts';
 import { untilProvenLeader } from './settings.ts';
+import { sliceMs } from './several-statements.ts';
 
 const defaultPageSize = 100;
 const maxPageSize = 1000;
@@ -50,11 +50,11 @@ export function* usage(session: Session, request: RequestOf<'usage'>): Steps {
     ? found.findLastIndex(({ name }) => name <= (cursor ?? '')) + 1
     : Number(cursor ?? 0);
   const databases = [];
-  let pauseAt = shared.clock.now() + sliceMs;
+  let pauseAt = shared.clock.now() + sliceMs.text;
   for (const { name, replica } of found.slice(start, start + limit)) {
     if (shared.clock.now() > pauseAt) {
       yield* session.yieldToOthers('notLeader');
-      pauseAt = shared.clock.now() + sliceMs;
+      pauseAt = shared.clock.now() + sliceMs.text;
     }
     if (replica.replicated) databases.push(usageOf(session, name, replica));
   }

@@ -14,6 +14,7 @@ import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import { ReservedIds } from '../execution/concurrent/reserved-ids.ts';
 import type { ExecutionContext, Tally } from '../execution/context.ts';
 import { Executor } from '../execution/executor.ts';
+import { LiveSessionFacts } from '../execution/session-facts.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
@@ -78,7 +79,7 @@ export class OpenDatabase {
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
   readonly #repeated: RepeatedStatements;
-  readonly #sqlThreads: SqlThreads | undefined;
+  readonly #sqlThreads: SqlThreads;
   #lifetime: Lifetime;
   #counters: DatabaseCounters;
   #isClosed = false;
@@ -168,7 +169,7 @@ export class OpenDatabase {
       this.servesGo,
       () => !isLost(),
     );
-    const record = new TransactionRecord(connection, transaction, sqlThreads !== undefined);
+    const record = new TransactionRecord(connection, transaction);
     const context: ExecutionContext = {
       requester,
       clock,
@@ -184,6 +185,13 @@ export class OpenDatabase {
       running,
       transaction,
       record,
+      facts: new LiveSessionFacts(
+        sqlThreads.foreignCode,
+        connection,
+        database,
+        transaction,
+        writeAccess,
+      ),
       repeated,
       ids,
       tally: this.tally,
@@ -391,7 +399,7 @@ export class OpenDatabase {
     this.#repeated.close();
     this.external?.close();
     this.transaction.close();
-    this.#sqlThreads?.endSession(this.connection);
+    this.#sqlThreads.endSession(this.connection);
     (this.fork ?? this.#machine).close(this.replica);
   }
 }

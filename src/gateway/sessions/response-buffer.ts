@@ -6,6 +6,8 @@ import type { SessionLimits } from '../ports/limits.ts';
 import type { Output } from '../ports/output.ts';
 import { TimedWait, waitForTurn } from '../waiting/waits.ts';
 
+const maxCopiedBytes = 4096;
+
 /**
  * Buffers the responses to one client, so that those from the same event loop turn are sent in a
  * single write.
@@ -30,6 +32,12 @@ export class ResponseBuffer {
 
   write(response: Response): void {
     responses.write(this.writer, response);
+  }
+
+  /** Adds encoded messages. Small ones share a write to the socket with the responses around them. */
+  add(bytes: Uint8Array): void {
+    if (bytes.length <= maxCopiedBytes) this.writer.append(bytes);
+    else this.send(bytes);
   }
 
   /**

@@ -41,8 +41,7 @@ export interface SharedDependencies {
   readonly cluster: ClusterView;
   readonly engine: EngineInUse;
   readonly clientMemory: ClientMemory;
-  /** If undefined, every statement runs to completion on the main thread. */
-  readonly sqlThreads?: SqlThreads | undefined;
+  readonly sqlThreads: SqlThreads;
   readonly leases?: WriteLeases;
   /** False if not even dqlite drivers may use double-quoted strings by default. */
   readonly driversQuoteStrings?: boolean;
@@ -109,7 +108,7 @@ export class Shared {
   readonly cluster: ClusterView;
   readonly engine: EngineInUse;
   readonly clientMemory: ClientMemory;
-  readonly sqlThreads: SqlThreads | undefined;
+  readonly sqlThreads: SqlThreads;
   readonly leases: WriteLeases | undefined;
   readonly driversQuoteStrings: boolean;
   readonly schemaFingerprintOf: ((database: Replica['database']) => string) | undefined;

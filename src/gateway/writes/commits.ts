@@ -1,6 +1,5 @@
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, DropReport } from '../../sql/engine.ts';
-import type { Done } from '../../sql/thread/messages.ts';
 import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { WrittenPages } from '../../vfs/versions/database-view.ts';
@@ -47,36 +46,34 @@ export class Commits {
    * connection.
    */
   proposeCaptured(): void {
-    const { conditions, connection, onDropped } = this.#deps;
+    const { conditions, connection } = this.#deps;
     for (;;) {
       const transaction = connection.takeCaptured();
       if (transaction === undefined) break;
       this.propose(transaction, undefined, false);
     }
     conditions.dependOn(connection.takeDependency());
+    this.reportDrops();
+  }
+
+  /** Reports what the committed drops have done to child tables. */
+  reportDrops(): void {
+    const { connection, onDropped } = this.#deps;
     const { dropReports } = connection;
     if (dropReports.length > 0) for (const report of dropReports.splice(0)) onDropped(report);
   }
 
   /**
-   * Adopts the results of a statement that finished on an SQL thread: copies its change counts, and
-   * publishes the pages that it committed as the newest version of the database.
+   * Publishes the pages that a statement committed on an SQL thread.
+   * @param isValidated true if the statement ran without the lock, and its pages have been checked
    */
-  *takeOver({ counts, dropReports = [], insertedTables = [], touched, written }: Done): Steps {
-    const { connection, database, onDropped } = this.#deps;
-    for (const table of insertedTables) connection.insertedTables.add(table);
-    if (written !== undefined) {
-      const checkDrop = (): void => {
-        const refusal = connection.refusalToDrop?.();
-        if (refusal !== undefined) throw refusal;
-      };
-      yield* this.publish(
-        publishWritten(database, written, touched !== undefined, checkDrop),
-        written,
-      );
-    }
-    connection.setCounts(counts);
-    for (const report of dropReports) onDropped(report);
+  takeOver(written: WrittenPages, isValidated: boolean): Steps {
+    const { connection, database } = this.#deps;
+    const checkDrop = (): void => {
+      const refusal = connection.refusalToDrop?.();
+      if (refusal !== undefined) throw refusal;
+    };
+    return this.publish(publishWritten(database, written, isValidated, checkDrop), written);
   }
 
   /**

@@ -18,7 +18,7 @@ interface Succeeded extends Readonly<Work> {
  * A list of `Succeeded`. A script's job runs hundreds of statements, and passing an object for each
  * between threads would take a good part of the time of running it.
  */
-interface Packed {
+export interface Packed {
   readonly fingerprints: StatementFingerprint[];
   /** `figuresPerStatement` numbers for each fingerprint. */
   readonly figures: number[];
@@ -43,18 +43,18 @@ export function succeededAt({ figures, fingerprints }: Packed, position: number)
 
 /** The client's statements that a job ran, for the statistics. Replays are not included. */
 export interface Executions {
-  /** The statements that succeeded before the last one began. See `Job.runsFollowing`. */
-  readonly earlier: Packed;
+  /** The statements that succeeded before the last one began. See `JobMode.runsFollowing`. */
+  earlier?: Packed;
   /** Undefined if the last statement did not compile, or was only described. */
   readonly last: Execution | undefined;
   /** How long the last statement ran once it was compiled. */
   readonly runMs: number;
 }
 
-/** Collects the `Executions` of an SQL thread's current job. */
+/** Collects the `Executions` of one job. */
 export class ExecutionLog {
   readonly #now: () => number;
-  #earlier: Packed = { fingerprints: [], figures: [] };
+  #earlier: Packed | undefined;
   #last: Execution | undefined;
   #startedAt = 0;
 
@@ -68,7 +68,7 @@ export class ExecutionLog {
     // A cached statement still counts the work of replays.
     statement.takeWork(work);
     this.#last = { fingerprint: statement.fingerprint, work };
-    if (this.#earlier.fingerprints.length === 0) this.#startedAt = this.#now();
+    if (this.#earlier === undefined) this.#startedAt = this.#now();
   }
 
   /** Called when the statement has ended, before it is given back. */
@@ -83,6 +83,7 @@ export class ExecutionLog {
     const now = this.#now();
     const rowsChanged = last.fingerprint.changesRows ? Number(connection.changes()) : 0;
     const { autoIndexRows, fullScanSteps, sorts, vmSteps } = last.work;
+    this.#earlier ??= { fingerprints: [], figures: [] };
     const { figures, fingerprints } = this.#earlier;
     fingerprints.push(last.fingerprint);
     figures.push(
@@ -98,12 +99,10 @@ export class ExecutionLog {
     this.#last = undefined;
   }
 
-  /** Returns the job's executions, and starts over. */
   take(): Executions {
-    const runMs = this.#last === undefined ? 0 : this.#now() - this.#startedAt;
-    const executions = { earlier: this.#earlier, last: this.#last, runMs };
-    this.#earlier = { fingerprints: [], figures: [] };
-    this.#last = undefined;
+    const last = this.#last;
+    const executions: Executions = { last, runMs: last ? this.#now() - this.#startedAt : 0 };
+    if (this.#earlier !== undefined) executions.earlier = this.#earlier;
     return executions;
   }
 }

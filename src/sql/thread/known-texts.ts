@@ -22,11 +22,15 @@ export interface Text {
   readonly sql: Uint8Array;
 }
 
-/** How long a statement took on a thread. */
-interface Duration {
-  readonly totalMs: number;
+/** How long a statement took on a thread the last time. */
+export class Durations {
+  totalMs = Number.POSITIVE_INFINITY;
   /** The part that the main thread would also need: no message, replay, schema or compilation. */
-  readonly runMs: number;
+  runMs = 0;
+
+  get wasShort(): boolean {
+    return this.totalMs < shortMs;
+  }
 }
 
 /**
@@ -34,10 +38,14 @@ interface Duration {
  * repeatedly.
  */
 export class KnownTexts {
-  readonly #texts = new LRUCache<string, Duration>({ max: maxTexts });
+  readonly #texts = new LRUCache<string, Durations>({
+    max: maxTexts,
+    memoMethod: () => new Durations(),
+  });
 
-  wasShort({ sql }: Text): boolean {
-    return (this.#texts.get(keyOf(sql))?.totalMs ?? Number.POSITIVE_INFINITY) < shortMs;
+  /** Returns the record of a statement, which the caller updates when the statement has run. */
+  of({ sql }: Text): Durations {
+    return this.#texts.memo(keyOf(sql));
   }
 
   /**
@@ -46,11 +54,6 @@ export class KnownTexts {
    */
   wasLong(statement: Text, minMs = longMs): boolean {
     return this.#texts.size > 0 && (this.#texts.get(keyOf(statement.sql))?.runMs ?? 0) > minMs;
-  }
-
-  /** Records the duration of a statement that finished on a thread. */
-  ran({ sql }: Text, duration: Duration): void {
-    this.#texts.set(keyOf(sql), duration);
   }
 }
 

@@ -1,57 +1,67 @@
 import type { ThreadStore } from '../../vfs/versions/database-view.ts';
-import type { ToSqlThread } from './messages.ts';
-import { StatementRunner, type StatementRunnerDependencies } from './statement-runner.ts';
+import { Lane } from './lane.ts';
+import type { Assignment, ToSqlThread } from './messages.ts';
+import { RunningJob, type ThreadContext, type ThreadDependencies } from './running-job.ts';
 import { WarmConnections } from './warm-connections.ts';
 
-/**
- * Passes an SQL thread's messages to its runners. Each `Job.lane` has one, with its own connection
- * and written pages, so that a thread can hold several idle transactions.
- */
-export class Lanes {
-  readonly #deps: StatementRunnerDependencies;
-  readonly #newStore: () => ThreadStore;
-  readonly #lanes = new Map<number, StatementRunner>();
-  /** Runs the jobs without a lane. */
-  readonly #common: StatementRunner;
-  #current: StatementRunner;
-  #stop: Int32Array = new Int32Array(1);
-  /** The runner of the last lane that has closed, for the next one. */
-  #spare: StatementRunner | undefined;
+/** The number of closed lanes whose memory is kept for later ones. */
+const maxSpareLanes = 2;
 
-  constructor(
-    deps: Omit<StatementRunnerDependencies, 'connections' | 'store'>,
-    newStore: () => ThreadStore,
-  ) {
-    const store = newStore();
-    const connections = new WarmConnections(deps.engine, deps.pages, store);
-    this.#deps = { ...deps, connections, store };
+/** The entry to an SQL thread. It runs one job at a time, each in its lane. */
+export class Lanes {
+  readonly #deps: ThreadDependencies;
+  readonly #context: ThreadContext;
+  readonly #newStore: () => ThreadStore;
+  readonly #connections: WarmConnections;
+  readonly #lanes = new Map<number, Lane>();
+  readonly #spares: Lane[] = [];
+  /** A read that is waiting for its client. */
+  #paused: RunningJob | undefined;
+
+  constructor(deps: ThreadDependencies, newStore: () => ThreadStore) {
+    this.#deps = deps;
+    this.#context = { ...deps, stop: new Int32Array(1), isTainted: false };
     this.#newStore = newStore;
-    this.#common = new StatementRunner(this.#deps);
-    this.#current = this.#common;
+    this.#connections = new WarmConnections(deps.engine, deps.pages, newStore());
   }
 
   handle(message: ToSqlThread): void {
-    if (message.type === 'more') this.#current.more(message.id);
-    else if (message.type === 'rollBack') this.#runnerOf(message.lane).rollBack();
-    else if (message.type === 'close') {
-      this.#spare = this.#runnerOf(message.lane);
-      this.#lanes.delete(message.lane);
-      this.#spare.close();
-    } else {
-      this.#current = this.#runnerOf(message.job.lane);
-      this.#stop = message.stop ?? this.#stop;
-      this.#current.run(Object.assign(message.job, { stop: this.#stop }));
-    }
+    if (message.type === 'run') this.#advance(this.#begin(message));
+    else if (message.type !== 'more') this.#release(message.lane, message.type === 'close');
+    else if (this.#paused?.assignment.id === message.id) this.#advance(this.#paused);
   }
 
-  #runnerOf(lane: number | undefined): StatementRunner {
-    if (lane === undefined) return this.#common;
-    let runner = this.#lanes.get(lane);
-    if (runner === undefined) {
-      runner = this.#spare ?? new StatementRunner({ ...this.#deps, store: this.#newStore() });
-      this.#spare = undefined;
-      this.#lanes.set(lane, runner);
-    }
-    return runner;
+  #begin(assignment: Assignment): RunningJob {
+    const { changes, lane: number, stop } = assignment;
+    const { engine, pages, spillFile } = this.#deps;
+    const lane =
+      this.#lanes.get(number) ??
+      this.#spares.pop() ??
+      new Lane(engine, this.#connections, this.#newStore());
+    this.#lanes.set(number, lane);
+    if (stop !== undefined) this.#context.stop = stop;
+    pages.follow(changes);
+    const { memory } = lane.store;
+    if (changes.spares !== undefined) memory.frames.addSpares(changes.spares);
+    if (lane.transaction === undefined && memory.spillFile?.descriptor !== changes.spill)
+      memory.spillFile = changes.spill === undefined ? undefined : spillFile?.(changes.spill);
+    return new RunningJob(this.#context, lane, assignment);
+  }
+
+  #advance(job: RunningJob): void {
+    this.#paused = job.advance() ? undefined : job;
+    if (this.#paused === undefined && job.lane.transaction === undefined)
+      this.#release(job.assignment.lane, false);
+  }
+
+  /** Rolls back a lane's transaction, and closes the lane unless it keeps a connection. */
+  #release(number: number, closesConnection: boolean): void {
+    const lane = this.#lanes.get(number);
+    if (lane === undefined) return;
+    lane.rollBack();
+    if (lane.keepsConnection && !closesConnection) return;
+    lane.closeConnection();
+    this.#lanes.delete(number);
+    if (this.#spares.length < maxSpareLanes) this.#spares.push(lane);
   }
 }

@@ -19,18 +19,20 @@ export interface SqlThread {
   lastCFile?(): string | undefined;
 }
 
-/** A connection that stays on a thread while the thread runs other jobs. See `Job.lane`. */
-export interface Lane {
+/** The pool's record of a `Lane`. */
+export interface PooledLane {
   readonly number: number;
   readonly thread: PooledThread;
   /** The session or the job that the lane belongs to. */
   readonly owner: object;
-  /** True during a transaction that has not moved for foreign code. See `LongStatement.isForeign`. */
+  /** True during a transaction that `ThreadJob.isPlain` describes. */
   isPlain: boolean;
   /** True once users' C code has run on the lane's connection. */
   hasState: boolean;
-  /** The open transaction, between its statements, and the spill file that it may have used. */
-  parked?: { readonly job: ThreadJob; readonly spill: Spill | undefined } | undefined;
+  /** The open transaction, between its statements. */
+  parked?: ThreadJob | undefined;
+  /** The file for written pages that do not fit in the thread's memory. See `PageChanges`. */
+  spill?: Spill | undefined;
 }
 
 /** The pool's bookkeeping for one SQL thread. */
@@ -43,18 +45,14 @@ export class PooledThread {
   /** True once the thread has finished starting up. */
   ready = false;
   job: ThreadJob | undefined;
-  readonly lanes = new Set<Lane>();
+  readonly lanes = new Set<PooledLane>();
   /** The statement that the thread is running, or ran last. */
   statement: LongStatement | undefined;
   /** When the last statement finished. */
   endedAt = 0 as Instant;
   /** True if the thread must be retired rather than reused. See `Ended.spent`. */
   spent = false;
-  /**
-   * The temporary file for written pages that do not fit in the thread's memory. See `PageChanges`.
-   */
-  spill: Spill | undefined;
-  /** Further files, which parked transactions have left. The thread may still be emptying them. */
+  /** The spill files that lanes have left. The thread may still be emptying them. */
   readonly spareSpills: Spill[] = [];
   /**
    * A shared word in which the thread announces the page frame that it is reading, so that the
@@ -68,8 +66,9 @@ export class PooledThread {
   usedSlabs = 0;
   /** How many changes to page memory have been sent to the thread. */
   seenSlabs = 0;
-  /** See `Job.stop`. */
+  /** See `Assignment.stop`. */
   readonly stop = new Int32Array(new SharedArrayBuffer(4));
+  /** Checks now and then whether the thread is still needed. */
   idle: Timer | undefined;
   readonly handle: SqlThread;
   readonly slice: SlicedThread;
@@ -86,18 +85,18 @@ export class PooledThread {
    * Returns the changes to page memory since this thread's last statement. Nothing is sent twice,
    * because passing shared memory to a thread takes longer than running a small statement.
    */
-  takeChanges({ memory, nodes }: PageStore): Omit<PageChanges, 'spill'> {
+  takeChanges({ memory, nodes }: PageStore): PageChanges {
     const { frames, slots } = memory;
     const { shared } = memory.sources;
-    const isFirst = this.#seenLogRuns === undefined;
-    const changes: Omit<PageChanges, 'spill'> = {
-      slabs: frames.changesSince(this.seenSlabs),
-      groups: slots.groups.slice(this.#seenGroups).map((group) => group.shared),
-      nodes: nodes.blocks.slice(this.#seenNodes).map(({ buffer }) => buffer as SharedArrayBuffer),
-      spares: frames.takeSpares(this.usedSlabs),
-      reader: isFirst ? this.reader : undefined,
-      sources: shared.logRuns.length === this.#seenLogRuns ? undefined : shared,
-    };
+    const changes: PageChanges = {};
+    if (frames.changeCount > this.seenSlabs) changes.slabs = frames.changesSince(this.seenSlabs);
+    if (slots.groups.length > this.#seenGroups)
+      changes.groups = slots.groups.slice(this.#seenGroups).map((group) => group.shared);
+    if (nodes.blocks.length > this.#seenNodes)
+      changes.nodes = nodes.blocks.slice(this.#seenNodes).map(sharedBufferOf);
+    if (this.usedSlabs > 0) changes.spares = frames.takeSpares(this.usedSlabs);
+    if (this.#seenLogRuns === undefined) changes.reader = this.reader;
+    if (shared.logRuns.length !== this.#seenLogRuns) changes.sources = shared;
     this.#seenLogRuns = shared.logRuns.length;
     this.usedSlabs = 0;
     this.seenSlabs = frames.changeCount;
@@ -105,4 +104,20 @@ export class PooledThread {
     this.#seenNodes = nodes.blocks.length;
     return changes;
   }
+
+  /** True if no session would notice the end of this thread. */
+  get isVacant(): boolean {
+    return this.job === undefined && this.lanes.size === 0;
+  }
+
+  /** Names the extension that has probably stalled or broken this thread. */
+  get culprit(): string | undefined {
+    const [module, cFile] = [this.handle.runningExtension?.(), this.handle.lastCFile?.()];
+    if (module !== undefined) return `a call to the extension ${module} did not return`;
+    return cFile && `the statement's last call to a C extension was to ${cFile}`;
+  }
+}
+
+function sharedBufferOf({ buffer }: Int32Array): SharedArrayBuffer {
+  return buffer as SharedArrayBuffer;
 }

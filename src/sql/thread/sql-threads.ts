@@ -6,30 +6,33 @@ import type { Wait, Waiter } from '../waiter.ts';
 import type { Text } from './known-texts.ts';
 import type { FromSqlThread, Job } from './messages.ts';
 
-/** A statement that takes too long for the main thread. See `Job`. */
-export interface LongStatement
-  extends Omit<
-    Job,
-    'id' | 'database' | 'version' | 'changes' | 'stop' | 'lane' | 'keepsConnection'
-  > {
+/** A job, and what the pool needs to know to schedule it. */
+export interface LongStatement {
+  readonly job: Job;
   /**
    * The client that the statement belongs to. The pool uses this to keep any one client from
    * occupying all threads.
    */
   readonly client: string;
   /** Identifies the session. See `SqlThreads.endSession`. */
-  readonly session?: object;
+  readonly session: object;
   /** True if a transaction moves because it has reached foreign code, and not for its length. */
-  readonly isForeign?: boolean;
-  /** True for a read whose session holds the write lock. */
-  readonly holdsLock?: boolean;
+  readonly isForeign: boolean;
+  /** True if the session holds the write lock. */
+  readonly holdsLock: boolean;
   readonly database: Database;
   /**
-   * The database version that the statement reads. For a write, the changed pages become the next
-   * version after the newest one.
+   * The database version that the statement reads. `head` is whichever is the newest when a thread
+   * picks the statement up.
    */
-  readonly version: Version;
+  readonly version: Version | 'head';
 }
+
+/**
+ * The foreign code that the threads have. Statements that reach it move however short they are. Users'
+ * C extensions are `stateful`, so a thread keeps a connection for each session that it serves.
+ */
+export type ForeignCodeKind = 'none' | 'stateless' | 'stateful';
 
 /** Runs long statements off the main thread. */
 export interface SqlThreads {
@@ -39,11 +42,8 @@ export interface SqlThreads {
    * @param minMs the duration that counts as long, if there are other signs that the statement is
    */
   wasLong(statement: Text, minMs?: number): boolean;
-  /** True if statements also move because they reach foreign code, however short they are. */
-  readonly hasForeignCode?: boolean;
-  /** True if a thread keeps a connection for each session that it serves, for C extensions' state. */
-  readonly keepsSessions: boolean;
-  /** Closes that connection, if there is one. */
+  readonly foreignCode: ForeignCodeKind;
+  /** Closes the connection that a thread keeps for a session, if there is one. */
   endSession(session: object): void;
 }
 
@@ -61,10 +61,7 @@ export interface ThreadStatement {
    * thread.
    */
   readonly beganAt: Instant | undefined;
-  /**
-   * The version that the first statement reads. With `isOptimistic`, it is updated to the newest
-   * version when a thread picks the statement up.
-   */
+  /** The version that the current statement reads. */
   readonly version: Version;
   /**
    * True if a thread is starting up, possibly for this statement. Only meaningful while the

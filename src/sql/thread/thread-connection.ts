@@ -1,4 +1,3 @@
-import { firstKeyword } from '../../base/sql-kinds.ts';
 import { endOfStatement } from '../../base/sql-statements.ts';
 import type {
   DatabaseView,
@@ -9,16 +8,9 @@ import type {
 import { addPlanned } from '../connection-history.ts';
 import type { Connection, Prepared, Statement } from '../engine.ts';
 import { RepeatedStatements, resetAndClear } from '../repeated-statements.ts';
-import type { StatementCaches } from '../statement-cache.ts';
+import type { KeptStatements } from '../replay.ts';
+import { isTraceless, type StatementCaches } from '../statement-cache.ts';
 import { isBlankFrom, keyOf } from '../statement-text.ts';
-import type { KeptStatements } from './replay.ts';
-
-/** Statements of these kinds leave nothing in a connection once their transaction has ended. */
-const tracelessKinds: ReadonlySet<string> = new Set(
-  'SELECT INSERT UPDATE DELETE REPLACE WITH VALUES BEGIN COMMIT END ROLLBACK SAVEPOINT RELEASE'.split(
-    ' ',
-  ),
-);
 
 const semicolon = 0x3b;
 
@@ -49,7 +41,7 @@ export class ThreadConnection implements KeptStatements {
     this.#statements = new RepeatedStatements(caches);
   }
 
-  /** True if the connection has seen only one schema, and has run only `tracelessKinds`. */
+  /** True if the connection has seen only one schema, and has run only statements that leave no trace. */
   get isPristine(): boolean {
     return this.#isPristine;
   }
@@ -93,7 +85,7 @@ export class ThreadConnection implements KeptStatements {
       addPlanned(connection.history, statement.plannedTables ?? []);
       return { statement, tail };
     }
-    if (!tracelessKinds.has(firstKeyword(sql, offset))) this.forget();
+    if (!isTraceless(sql, offset)) this.forget();
     const prepared = connection.prepare(sql, offset, isRest);
     // `sqlite_stmt` must not show the statements of other sessions.
     if (prepared.statement?.introspects === true || prepared.statement?.analyzes === true)
@@ -114,7 +106,8 @@ export class ThreadConnection implements KeptStatements {
 
   giveBack(statement: Statement): void {
     if (statement.introspects === true) statement.finalize();
-    else if (!this.#isPristine || this.#statements.lends(statement))
+    // Only a pristine connection is known to have compiled nothing that must not be kept.
+    else if (this.#statements.lends(statement) || !(this.#isPristine || isTraceless(statement.sql)))
       this.#statements.giveBack(statement);
     else {
       this.#cacheLatest();

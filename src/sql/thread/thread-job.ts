@@ -3,6 +3,7 @@ import type { ErrorName } from '../../base/errors.ts';
 import type { Instant } from '../../base/ids.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import { PendingWait, type Wait, type Waiter } from '../waiter.ts';
+import { Durations } from './known-texts.ts';
 import type { FromSqlThread } from './messages.ts';
 import type { LongStatement, ThreadStatement } from './sql-threads.ts';
 
@@ -10,37 +11,46 @@ import type { LongStatement, ThreadStatement } from './sql-threads.ts';
 export interface JobCalls {
   /** Returns true if a thread is starting up. */
   starts(): boolean;
-  run(statement: LongStatement): void;
-  more(): void;
-  stop(): void;
-  rollBack(): void;
+  continue(job: ThreadJob): void;
+  more(job: ThreadJob): void;
+  stop(job: ThreadJob): void;
+  rollBack(job: ThreadJob): void;
 }
 
 /** The pool's record of a statement, or of all statements of an explicit transaction. */
 export class ThreadJob implements ThreadStatement {
   readonly id: number;
-  first: LongStatement;
-  /** The next statement of a parked transaction, while it waits for its thread. Set by the pool. */
-  waiting: LongStatement | undefined;
+  /** What the job's lane belongs to: the job itself, or its session. */
+  readonly owner: object;
+  /** True for a transaction that has moved for its length, and not for foreign code. */
+  readonly isPlain: boolean;
+  statement: LongStatement;
+  version: Version;
   /** When a thread started the current statement. Set by the pool. */
   beganAt: Instant | undefined;
   stoppedBy: ErrorName | undefined;
-  /** Set by the pool if the statement was short the last time it ran. */
-  isShort = false;
+  /** How long the current statement's SQL took the last time. Set by the pool. */
+  history = new Durations();
   #isInterrupted = false;
   readonly #pool: JobCalls;
   readonly #messages: FromSqlThread[] = [];
   #wait: PendingWait | undefined;
   #running = true;
   #open = false;
-  #pinned: LongStatement | undefined;
+  #isPinned = false;
   #abandoned = false;
 
-  constructor(id: number, first: LongStatement, pool: JobCalls) {
+  constructor(id: number, first: LongStatement, pool: JobCalls, keepsSession: boolean) {
     this.id = id;
-    this.first = first;
+    this.owner = keepsSession ? first.session : this;
+    this.isPlain = first.job.transaction !== undefined && !first.isForeign;
+    this.statement = first;
     this.#pool = pool;
-    this.#pin(first);
+    this.version = this.#pin();
+  }
+
+  get isShort(): boolean {
+    return this.history.wasShort;
   }
 
   get open(): boolean {
@@ -60,22 +70,13 @@ export class ThreadJob implements ThreadStatement {
     return this.#running || this.#messages.length > 0;
   }
 
-  get version(): Version {
-    return this.first.version;
-  }
-
   /**
-   * Called by the pool when a thread picks up the job. Other sessions may have written since it was
-   * queued.
+   * Called by the pool when a thread picks up the statement. Other sessions may have written since it
+   * was queued.
    */
-  begins(): LongStatement {
-    const { waiting } = this;
-    this.waiting = undefined;
-    if (waiting !== undefined) return waiting;
-    const { database, isOptimistic } = this.first;
-    if (isOptimistic === true) this.first = { ...this.first, version: database.head };
-    this.#pin(this.first);
-    return this.first;
+  begin(now: Instant): void {
+    this.beganAt = now;
+    if (this.statement.version === 'head') this.version = this.#pin();
   }
 
   get threadStarts(): boolean {
@@ -92,42 +93,45 @@ export class ThreadJob implements ThreadStatement {
   }
 
   more(): void {
-    this.#pool.more();
+    this.#pool.more(this);
   }
 
   interrupt(reason?: ErrorName): void {
     if (!this.#running || this.#isInterrupted) return;
     this.stoppedBy = reason;
     this.#isInterrupted = true;
-    this.#pool.stop();
+    this.#pool.stop(this);
   }
 
   next(statement: LongStatement): void {
     assertSession(!this.unfinished, 'a statement never gets the messages of the one before');
-    this.#pin(statement);
+    this.statement = statement;
+    this.version = this.#pin();
     this.#isInterrupted = false;
     this.stoppedBy = undefined;
+    this.beganAt = undefined;
     this.#running = true;
-    this.#pool.run(statement);
+    this.#pool.continue(this);
   }
 
   rollBack(): void {
     this.#abandoned = true;
     if (this.#running) this.interrupt();
-    else this.#pool.rollBack();
+    else this.#pool.rollBack(this);
   }
 
   /** Called by the pool to unpin the version once no thread is reading it. */
   release(): void {
-    this.#pin(undefined);
+    if (this.#isPinned) this.statement.database.unpin(this.version);
+    this.#isPinned = false;
   }
 
   /** Called by the pool when a message arrives from the thread. */
   onMessage(message: FromSqlThread): void {
     if (message.type !== 'rows') {
       this.#running = false;
-      this.#open = message.open;
-      if (this.#abandoned && message.open) this.#pool.rollBack();
+      this.#open = message.transaction !== undefined;
+      if (this.#abandoned && this.#open) this.#pool.rollBack(this);
     }
     this.#messages.push(message);
     const wait = this.#wait;
@@ -135,12 +139,13 @@ export class ThreadJob implements ThreadStatement {
     wait?.resume();
   }
 
-  /** Pins the version of `next`, and unpins the previous one. */
-  #pin(next: LongStatement | undefined): void {
-    const before = this.#pinned;
-    if (next?.version === before?.version) return;
-    next?.database.pin(next.version);
-    before?.database.unpin(before.version);
-    this.#pinned = next;
+  /** Pins the current statement's version in place of the previous one, and returns it. */
+  #pin(): Version {
+    const { database, version } = this.statement;
+    const next = version === 'head' ? database.head : version;
+    database.pin(next);
+    this.release();
+    this.#isPinned = true;
+    return next;
   }
 }

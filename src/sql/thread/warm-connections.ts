@@ -4,7 +4,7 @@ import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view
 import type { Settings } from '../connection-settings.ts';
 import type { Engine } from '../engine.ts';
 import { StatementCaches } from '../statement-cache.ts';
-import type { Job } from './messages.ts';
+import type { Assignment, Job } from './messages.ts';
 import { ThreadConnection } from './thread-connection.ts';
 
 /** The memory of one thread for the schemas of idle connections, and for compiled statements. */
@@ -46,19 +46,20 @@ export class WarmConnections {
   }
 
   /** Returns a connection that shows the job's version, and writes to `store`. */
-  take(job: Job, store: ThreadStore): ThreadConnection {
-    const purpose = purposeOf(job);
+  take(assignment: Assignment, store: ThreadStore): ThreadConnection {
+    const { name, version } = assignment;
+    const purpose = purposeOf(assignment);
     const used = purpose && this.#takeIdle(purpose.key);
     if (used !== undefined) {
       used.view.store = store;
-      used.show(job.version);
+      used.show(version);
       return used;
     }
     this.#shrinkNewest();
-    const view = new DatabaseView(job.database.name, store, this.#pages);
-    view.show(job.version);
+    const view = new DatabaseView(name, store, this.#pages);
+    view.show(version);
     const connection = this.#engine.connect(view);
-    const opened = new ThreadConnection(view, connection, job.version, this.#statements);
+    const opened = new ThreadConnection(view, connection, version, this.#statements);
     if (purpose !== undefined) this.#purposes.set(opened, purpose);
     return opened;
   }
@@ -104,26 +105,20 @@ export class WarmConnections {
 }
 
 /** Returns the settings with which a job's first statement runs. */
-export function firstSettingsOf({ state, transaction }: Job): Settings {
-  return transaction?.[0]?.preconditions.settings ?? state?.settings ?? [];
+export function firstSettingsOf({ session, transaction }: Job): Settings {
+  return transaction?.[0]?.preconditions.settings ?? session.connection?.settings ?? [];
 }
 
 /** Returns undefined if the job needs a connection that no other session has used or will use. */
-function purposeOf(job: Job): Purpose | undefined {
-  const { database, history, keepsConnection, readOnlyFor, state, version } = job;
-  if (state === undefined || state.temporary.length > 0 || keepsConnection === true)
-    return undefined;
+function purposeOf({ database, job, keepsConnection, version }: Assignment): Purpose | undefined {
+  const { connection: state, readOnlyFor, statisticsEpoch } = job.session;
+  if (state === undefined || state.temporary.length > 0 || keepsConnection) return undefined;
   const settings = firstSettingsOf(job);
-  const schema = [
-    database.number,
-    version.schemaEpoch,
-    version.schemaCookie,
-    history?.statisticsEpoch,
-  ];
-  const rules = [state.allowsQuotedStrings, state.foreignKeyMode, state.customized];
+  const schema = `${database} ${version.schemaEpoch} ${version.schemaCookie} ${statisticsEpoch}`;
+  const rules = `${state.allowsQuotedStrings} ${state.foreignKeyMode} ${state.customized}`;
   // A read-only client's writes are refused when they are compiled.
   return {
-    key: [...schema, ...rules, readOnlyFor === undefined, ...settings].join('\n'),
+    key: `${schema} ${rules} ${readOnlyFor === undefined}\n${settings.join('\n')}`,
     settings,
   };
 }

@@ -15,34 +15,33 @@ import { positionInSlab, Slab, type SlabChange, slabOf } from './frames.ts';
 
 /**
  * The updates to the main thread's page memory that another thread must apply before it reads a
- * version.
+ * version. What has not changed is left out.
  */
 export interface PageChanges {
-  readonly slabs: readonly SlabChange[];
+  slabs?: readonly SlabChange[];
   /**
    * The groups of slots (see `SlotGroup`) that have been added to the slot table since the last
    * update.
    */
-  readonly groups: readonly SharedGroup[];
+  groups?: readonly SharedGroup[];
   /**
    * The blocks of shared memory that have been added since the last update to hold page map nodes.
    * A page map is the tree that maps a version's page numbers to slots.
    */
-  readonly nodes: readonly SharedArrayBuffer[];
+  nodes?: readonly SharedArrayBuffer[];
   /** Spare memory for the pages that the thread writes. */
-  readonly spares: readonly SharedArrayBuffer[];
+  spares?: readonly SharedArrayBuffer[];
   /**
    * A shared integer in which the SQL thread announces the frame that it is reading, so that the
    * main thread does not reuse that frame. See `Eviction.readers`. Only the first update has it.
    */
-  readonly reader: Int32Array | undefined;
-  /** Undefined if the thread already has all of this memory. */
-  readonly sources: SharedSources | undefined;
+  reader?: Int32Array;
+  sources?: SharedSources;
   /**
    * The descriptor of the spill file for the pages that the thread writes. If undefined, they stay
    * in memory.
    */
-  readonly spill: number | undefined;
+  spill?: number;
 }
 
 /** The operations that a thread needs to read from page sources. */
@@ -78,7 +77,7 @@ export class SharedPages {
     return this.#nodes;
   }
 
-  follow({ groups, nodes, reader, slabs, sources }: PageChanges): void {
+  follow({ groups = [], nodes = [], reader, slabs = [], sources }: PageChanges): void {
     if (reader !== undefined) this.#reader = reader;
     if (sources !== undefined) {
       this.#log.memory = sources.logRuns;

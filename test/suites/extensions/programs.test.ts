@@ -41,7 +41,7 @@ t.test('programs do what they do in SQLite', { skip: noNative, timeout: 3_600_00
     const random = seededRandom(seed);
     const moving = ['long', 'some', 'all', 'some'][seed % 4];
     const harness = new Harness({
-      foreign: seed % 3 === 0 ? { ...foreign, lanes: 'sessions' } : foreign,
+      foreign: seed % 3 === 0 ? { ...foreign, kind: 'stateful' } : foreign,
       moving,
       maxThreads: 2,
     });

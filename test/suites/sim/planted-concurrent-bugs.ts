@@ -1,6 +1,6 @@
 import type { PlantedBug } from './planted-bug.ts';
 
-const transaction = 'src/gateway/execution/concurrent/concurrent-transaction.ts';
+const upgrade = 'src/gateway/execution/upgrade.ts';
 
 /**
  * Deliberately planted bugs in concurrent transactions. The invariants that they violate are in
@@ -8,11 +8,11 @@ const transaction = 'src/gateway/execution/concurrent/concurrent-transaction.ts'
  */
 export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
   'a concurrent transaction runs again without its reads': {
-    file: transaction,
+    file: upgrade,
     patches: [
       {
-        find: '      if (isUnchanged) replay.dropChecks();\n',
-        replace: '      replay.dropChecks();\n',
+        find: 'if (isUnchanged) transaction.replay.dropChecks();',
+        replace: "if (open.phase === 'optimistic') transaction.replay.dropChecks();",
       },
     ],
     why: 'write skew: two transactions each change what the other has read',
@@ -20,11 +20,11 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['concurrent transactions keep their rule'],
   },
   'a deferred transaction writes without validating its reads': {
-    file: 'src/gateway/execution/deferred-transaction.ts',
+    file: upgrade,
     patches: [
       {
-        find: 'if (yield* movesToHead(',
-        replace: 'transaction.replay.dropChecks();\n  if (yield* movesToHead(',
+        find: 'if (isUnchanged) transaction.replay.dropChecks();',
+        replace: "if (isUnchanged || open.phase === 'reading') transaction.replay.dropChecks();",
       },
     ],
     why: 'write skew: a plain BEGIN writes although what it has read has changed',
@@ -32,7 +32,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['concurrent transactions keep their rule'],
   },
   'a repeated read may find more rows than before': {
-    file: 'src/sql/thread/replay.ts',
+    file: 'src/sql/replay.ts',
     patches: [
       {
         find: 'if (seen.digest !== before.digest || seen.rowCount !== before.rowCount)',
@@ -84,7 +84,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['concurrent transactions keep their rule'],
   },
   'an error of a repeated statement is no conflict': {
-    file: 'src/sql/thread/replay.ts',
+    file: 'src/sql/replay.ts',
     patches: [
       {
         find: "  if (failure !== outcome.failure) throw differs('another error');\n",

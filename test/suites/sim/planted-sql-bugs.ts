@@ -15,7 +15,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['acknowledged writes are kept', 'linearizability'],
   },
   'the gateway sends rows of a transaction before they are committed': {
-    file: 'src/gateway/execution/streamed-reads.ts',
+    file: 'src/gateway/execution/main-thread.ts',
     patches: [
       {
         find: 'if (!conditions.mayRespond) return {',
@@ -140,17 +140,17 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
   },
   'a long write does not look whether others have changed what it has read': {
     file: 'src/gateway/execution/long-write.ts',
-    patches: [{ find: 'if (changed !== 0) {', replace: 'if (changed < 0) {' }],
+    patches: [{ find: 'if (changed === 0) return', replace: 'if (changed >= 0) return' }],
     why: 'its pages replace those of the others, and rows are lost',
     world: 'many clients write on SQL threads at once',
     violates: ['acknowledged writes are kept', 'linearizability'],
   },
   'an SQL thread does not repeat the statements of the transaction': {
-    file: 'src/sql/thread/statement-runner.ts',
+    file: 'src/sql/thread/running-job.ts',
     patches: [
       {
-        find: 'for (const earlier of transaction) repeat(',
-        replace: 'for (const earlier of transaction.slice(0, 1)) repeat(',
+        find: 'for (const text of transaction) {',
+        replace: 'for (const text of transaction.slice(0, 1)) {',
       },
     ],
     why: 'a transaction commits without its first writes',

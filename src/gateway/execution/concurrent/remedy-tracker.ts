@@ -3,9 +3,9 @@ import type { Statement } from '../../../sql/engine.ts';
 import type { LockRemedy } from '../../writes/lock-waits.ts';
 import type { OwnCall } from '../attempt.ts';
 import { type ExecutionContext, sessionSurvives } from '../context.ts';
+import type { Plan } from '../lock-planner.ts';
 import type { Control } from '../transaction.ts';
 import { ChosenRowids } from './chosen-rowids.ts';
-import type { Plan } from './concurrent-transaction.ts';
 
 /** Works out which settings would keep a session's open transaction from holding the write lock. */
 export class RemedyTracker {
@@ -21,7 +21,8 @@ export class RemedyTracker {
 
   get remedy(): LockRemedy {
     // A transaction on an SQL thread holds the lock whatever the settings.
-    return this.#context.transaction.state.kind === 'local' ? this.#remedy : 'none';
+    const { open } = this.#context.transaction;
+    return open?.place === 'main' && open.phase !== 'optimistic' ? this.#remedy : 'none';
   }
 
   beforeStatement({ cursor, statement }: OwnCall, control: Control, plan: Plan): void {

@@ -1,9 +1,9 @@
 import { foldedName, quotedName, quotedText } from '../../../base/sql-names.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import type { Connection, ReservableTable, Settings, Statement } from '../../../sql/engine.ts';
+import type { KeptStatements } from '../../../sql/replay.ts';
 import { isDeterministic } from '../../../sql/sqlite-failures.ts';
 import { keyOf } from '../../../sql/statement-text.ts';
-import type { KeptStatements } from '../../../sql/thread/replay.ts';
 import { type ExplicitInsert, withExplicitRowids } from './explicit-rowids.ts';
 import { type Insert, insertOf } from './insert-syntax.ts';
 

@@ -1,12 +1,12 @@
-import { DqliteError } from '../../base/errors.ts';
-import { ParameterCursor } from '../../protocol/parameters.ts';
-import { RowDigest, type SeenRows } from '../../protocol/row-digest.ts';
-import { type RowFormat, RowWriter } from '../../protocol/row-writer.ts';
-import { Writer } from '../../protocol/words.ts';
-import { type Connection, type Counts, isWrite, type Statement } from '../engine.ts';
-import { Savepoint } from '../savepoint.ts';
-import { exceedsConfinement, isDeterministic } from '../sqlite-failures.ts';
-import type { RepeatedText } from './messages.ts';
+import { DqliteError } from '../base/errors.ts';
+import { ParameterCursor } from '../protocol/parameters.ts';
+import { RowDigest, type SeenRows } from '../protocol/row-digest.ts';
+import type { RowFormat } from '../protocol/row-writer.ts';
+import { Writer } from '../protocol/words.ts';
+import type { Connection, Counts, Statement } from './engine.ts';
+import { Run, undoably } from './run.ts';
+import { exceedsConfinement, isDeterministic } from './sqlite-failures.ts';
+import type { RecordedStatement } from './thread/messages.ts';
 
 /*
  * Work that moves to an SQL thread is replayed there, even though the client has already seen some
@@ -38,7 +38,7 @@ const noneKept: KeptStatements = {
  */
 export function replayStatement(
   connection: Connection,
-  text: RepeatedText,
+  text: RecordedStatement,
   format: RowFormat,
   drift: bigint,
   kept = noneKept,
@@ -57,7 +57,7 @@ export function replayStatement(
   try {
     // Bypass the statement cache if the statement originally failed, since the error may have come
     // from compiling it.
-    run(connection, text, format, digest, outcome.failure === undefined ? kept : noneKept);
+    rerun(connection, text, format, digest, outcome.failure === undefined ? kept : noneKept);
   } catch (error) {
     if (!(error instanceof DqliteError) || !isDeterministic(error)) throw error;
     if (connection.confined && exceedsConfinement(error)) throw error;
@@ -80,25 +80,27 @@ export function replayStatement(
 }
 
 /**
- * Reproduces and verifies the leading rows of a read, which the client already has. The statement's
- * next step returns the row after them.
- * @param more the result of the first step
+ * Starts a read whose leading rows the client already has. They are reproduced and verified, and the
+ * returned run continues after them.
  * @throws DqliteError `notRepeated` if the rows differ
  */
-export function replayRows(
+export function resumeRows(
   statement: Statement,
-  more: boolean,
+  to: Writer,
   format: RowFormat,
   sent: SeenRows,
-): void {
+): Run {
   const digest = new RowDigest();
-  digestRows(statement, more, format, digest, sent.rowCount);
+  const run = new Run(statement, to, format, { digestFor: () => digest });
+  run.start();
+  run.skip(sent.rowCount);
   compareRows(digest, sent);
+  return run;
 }
 
-function run(
+function rerun(
   connection: Connection,
-  text: RepeatedText,
+  text: RecordedStatement,
   format: RowFormat,
   digest: RowDigest,
   kept: KeptStatements,
@@ -108,60 +110,30 @@ function run(
   if (statement === undefined) throw DqliteError.of('emptyStatement');
   // The client may have interrupted a read before its last row.
   const wasStopped = rows !== undefined && !rows.isWhole && failure === undefined;
-  const step = (): void => {
-    try {
-      if (hasRow !== undefined) {
-        if (statement.step() !== hasRow) throw differs('other rows');
-      } else if (rows === undefined) while (statement.step());
-      else
-        digestRows(
-          statement,
-          statement.step(),
-          format,
-          digest,
-          wasStopped ? rows.rowCount : Infinity,
-        );
-    } finally {
-      statement.reset();
-    }
-  };
+  const run = new Run(statement, new Writer(), format, { digestFor: () => digest });
   try {
-    // Bind directly, because `compileBound` would finalize a cached statement if binding failed.
     new ParameterCursor(text).bind(statement, statement.parameterCount, true);
-    // Use a savepoint, as the main thread did. A savepoint makes FTS5 flush its pending changes, so
-    // omitting it could change the result.
-    if (statement.columnCount > 0 && isWrite(statement)) Savepoint.of(connection).run(step);
-    else step();
+    undoably(connection, statement, () => {
+      try {
+        const isOnRow = run.start();
+        if (hasRow !== undefined && isOnRow !== hasRow) throw differs('other rows');
+        if (hasRow === undefined && (isOnRow || rows !== undefined))
+          run.skip(wasStopped ? rows.rowCount : Number.POSITIVE_INFINITY);
+      } finally {
+        statement.reset();
+      }
+    });
   } finally {
     kept.giveBack(statement);
   }
 }
 
-function compile(connection: Connection, { isInternal, sql }: RepeatedText): Statement | undefined {
+function compile(
+  connection: Connection,
+  { isInternal, sql }: RecordedStatement,
+): Statement | undefined {
   const prepare = (): Statement | undefined => connection.prepare(sql).statement;
   return isInternal ? connection.untracked(prepare) : prepare();
-}
-
-/**
- * Encodes and digests the messages that a client would receive, until they contain `rowCount` rows
- * or the statement finishes.
- */
-function digestRows(
-  statement: Statement,
-  found: boolean,
-  format: RowFormat,
-  digest: RowDigest,
-  rowCount: number,
-): void {
-  const writer = new Writer();
-  const rows = new RowWriter(writer, statement, format);
-  let end: 'part' | 'done' = 'part';
-  for (let made = 0; end === 'part' && made < rowCount; made += rows.rowCount) {
-    writer.truncate(0);
-    rows.begin();
-    end = found ? rows.rows(made === 0) : 'done';
-    rows.end(end, digest);
-  }
 }
 
 function compareRows({ seen }: RowDigest, before: SeenRows): void {

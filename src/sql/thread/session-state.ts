@@ -1,0 +1,98 @@
+import { finish } from '../../base/finish.ts';
+import { addPlanned, type ConnectionHistory } from '../connection-history.ts';
+import { outlastsTransaction, type Settings } from '../connection-settings.ts';
+import type { Connection, ConnectionState, Counts, DropReport, InSteps } from '../engine.ts';
+
+/**
+ * All that passes between a session's own connection and the one that stands in for it on an SQL
+ * thread, in either direction. A part is left out if the receiver already has it.
+ */
+export interface SessionState {
+  counts: Counts;
+  /** The rules and the temporary databases. */
+  connection?: ConnectionState;
+  /** See `Connection.readOnlyFor`. */
+  readOnlyFor?: string;
+  /** See `ConnectionHistory`. */
+  plannedTables?: readonly string[];
+  hasAnalyzed?: boolean;
+  statisticsEpoch?: number;
+  dataVersionBase?: number;
+  /** From a thread, the settings that the session has after the job. */
+  settings?: Settings;
+  /** From a thread, what the job has added to the connection's lists of the same names. */
+  insertedTables?: readonly string[];
+  dropReports?: readonly DropReport[];
+}
+
+/** Captures what a thread needs to stand in for the session's connection. */
+export function captureSession(
+  { history, readOnlyFor }: Connection,
+  connection: ConnectionState,
+  counts: Counts,
+): SessionState {
+  const { dataVersionBase, plannedTables, statisticsEpoch } = history;
+  const session: SessionState = { counts, connection, statisticsEpoch, dataVersionBase };
+  if (readOnlyFor !== undefined) session.readOnlyFor = readOnlyFor;
+  if (plannedTables.size > 0) session.plannedTables = [...plannedTables];
+  return session;
+}
+
+/** Makes a thread's connection stand in for the session's, but with the given settings. */
+export function restoreSession(to: Connection, session: SessionState, settings: Settings): void {
+  const { connection, dataVersionBase = 0, plannedTables, statisticsEpoch = 0 } = session;
+  Object.assign(to.history, {
+    plannedTables: new Set(plannedTables),
+    hasAnalyzed: false,
+    statisticsEpoch,
+    dataVersionBase,
+  } satisfies ConnectionHistory);
+  if (connection !== undefined) finish(to.writeState({ ...connection, settings }));
+  to.readOnlyFor = session.readOnlyFor;
+}
+
+/**
+ * Captures the effects of a job that has succeeded.
+ * @param plannedBefore the number of planned tables before the job
+ * @param mayHaveChanged false if the job cannot have changed the rules or the temporary databases
+ */
+export function captureEffects(
+  from: Connection,
+  plannedBefore: number,
+  mayHaveChanged: boolean,
+): SessionState {
+  const { dropReports, history, insertedTables } = from;
+  const session: SessionState = { counts: from.counts() };
+  if (mayHaveChanged && from.stateChanged) session.connection = finish(from.readState());
+  if (history.plannedTables.size !== plannedBefore)
+    session.plannedTables = [...history.plannedTables];
+  if (history.hasAnalyzed) session.hasAnalyzed = true;
+  if (insertedTables.size > 0) session.insertedTables = [...insertedTables];
+  if (dropReports.length > 0) session.dropReports = dropReports.splice(0);
+  return session;
+}
+
+/**
+ * Adds the settings, which outlast even a failure. A thread does not reply to a rollback, so the
+ * session gets them after every job, except for one that the open transaction's end would reset.
+ */
+export function addSettings(session: SessionState, from: Connection): void {
+  const { autocommit, settings } = from;
+  if (settings.length > 0)
+    session.settings = autocommit ? settings : settings.filter(outlastsTransaction);
+}
+
+/** Applies a job's effects to the session's own connection. */
+export function* adoptEffects(to: Connection, session: SessionState): InSteps<void> {
+  const { connection, counts, dropReports, plannedTables, settings = [] } = session;
+  to.setCounts(counts);
+  if (dropReports !== undefined) to.dropReports.push(...dropReports);
+  if (plannedTables !== undefined) addPlanned(to.history, plannedTables);
+  if (session.hasAnalyzed === true) {
+    to.history.hasAnalyzed = true;
+    to.expireStatistics();
+  }
+  if (connection !== undefined) yield* to.writeState(connection);
+  to.applySettings(settings.filter(outlastsTransaction));
+  if (to.autocommit) to.defersForeignKeys = !settings.every(outlastsTransaction);
+}
