@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Profiler } from 'node:inspector';
 import { SourceMap } from 'node:module';
 import { join } from 'node:path';
@@ -40,6 +40,8 @@ export function calledFunctions(
     const called = functions.filter(({ ranges }) => (ranges[0]?.count ?? 0) >= minCalls);
     if (called.length === 0 || !url.includes('/dist/js/')) continue;
     const path = url.startsWith('file:') ? fileURLToPath(url) : url;
+    // The loader is not compiled from the sources.
+    if (!existsSync(`${path}.map`)) continue;
     const code = readFileSync(path, 'latin1');
     const map = new SourceMap(JSON.parse(readFileSync(`${path}.map`, 'utf8')));
     for (const { functionName, ranges } of called) {

@@ -102,6 +102,8 @@ export class SqliteStatement implements Statement {
   /** True while the statement is partway through its rows. */
   #hasBegun = false;
   readonly #changesSchema: boolean;
+  /** True if, outside a transaction, a step needs nothing but SQLite's own. */
+  readonly #isPlain: boolean;
   readonly #stepper: Stepper | undefined;
   /** The `sqlite3_stmt *`, or 0 after `finalize`. */
   #pointer: number;
@@ -172,6 +174,9 @@ export class SqliteStatement implements Statement {
       /^(ALTER|VACUUM)$/.test(firstKeyword(this.#sqlInPlace()) ?? '');
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
+    const refreshes = this.#showsSchema || this.#checksIntegrity || this.analyzes;
+    const changesTables = this.#reparsesTables || this.schemaChange !== undefined;
+    this.#isPlain = !(refreshes || changesTables || this.#setsLike || this.controls);
     this.#stepper = this.readOnly
       ? undefined
       : connection.recorder?.stepperFor(() => this.#sqlInPlace());
@@ -314,6 +319,7 @@ export class SqliteStatement implements Statement {
   }
 
   step(): boolean {
+    if (this.#isPlain && this.#connection.autocommit) return this.#step();
     if (!this.#reparsesTables) return this.#stepRecorded();
     return withStoredStrings(this.#connection, this.sql, () => this.#stepRecorded());
   }

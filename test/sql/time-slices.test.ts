@@ -82,7 +82,8 @@ t.test('the work of beginning and ending statements is reported once', (t) => {
   slices.begin(taker, { client: 'client', locks: false, wasShort: false });
   clock.runNext(clock.now() + 100);
   slices.end(taker);
-  t.same(handovers, [1, 0, 1]);
+  slices.begin(taker, { client: 'client', locks: false, wasShort: false });
+  t.same(handovers, [1, 0, 2]);
   t.end();
 });
 

@@ -237,11 +237,11 @@ export const transferBytes = 128 * 1024;
 
 /** Returns the buffers to transfer with a message. Its sender must not use them again. */
 export function transferListOf(message: ToSqlThread | FromSqlThread): ArrayBuffer[] {
-  let buffers: (Uint8Array | undefined)[] = [];
-  if (message.type === 'run') buffers = [message.job.sql, message.job.values];
-  else if (message.type === 'rows') buffers = [message.bytes];
-  else if (message.type === 'done') buffers = [message.rows?.bytes];
-  return buffers.flatMap((bytes) =>
-    bytes !== undefined && bytes.length >= transferBytes ? (bytes.buffer as ArrayBuffer) : [],
-  );
+  if (message.type === 'run') return ifLarge(message.job.sql).concat(ifLarge(message.job.values));
+  if (message.type === 'done') return ifLarge(message.rows?.bytes);
+  return message.type === 'rows' ? ifLarge(message.bytes) : [];
+}
+
+function ifLarge(bytes: Uint8Array | undefined): ArrayBuffer[] {
+  return bytes && bytes.length >= transferBytes ? [bytes.buffer as ArrayBuffer] : [];
 }

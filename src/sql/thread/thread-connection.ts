@@ -10,7 +10,7 @@ import type { Connection, Prepared, Statement } from '../engine.ts';
 import { RepeatedStatements, resetAndClear } from '../repeated-statements.ts';
 import type { KeptStatements } from '../replay.ts';
 import { isTraceless, type StatementCaches } from '../statement-cache.ts';
-import { isBlankFrom, keyOf } from '../statement-text.ts';
+import { isBlankFrom } from '../statement-text.ts';
 
 const semicolon = 0x3b;
 
@@ -148,7 +148,7 @@ export class ThreadConnection implements KeptStatements {
 
   #cached(sql: Uint8Array): Statement | undefined {
     const latest = this.#latest?.sql;
-    const isLatest = latest?.length === sql.length && keyOf(latest) === keyOf(sql);
+    const isLatest = latest?.length === sql.length && Buffer.compare(latest, sql) === 0;
     return isLatest ? this.#takeLatest() : this.#statements.take(sql);
   }
 

@@ -96,6 +96,7 @@ export class TimeSlices {
   readonly #running = new Set<SlicedThread>();
   #countedAt = 0 as Instant;
   #timer: Timer | undefined;
+  #timerAt = 0;
   #handovers = 0;
 
   /**
@@ -157,8 +158,7 @@ export class TimeSlices {
 
   /** Decides which statements run next. */
   #choose(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    if (this.#running.size === 0) return;
     const waiting = new Set<SlicedThread>();
     for (const taker of this.#running) {
       // A blocked statement needs no CPU, and may resume as soon as its client or the disk
@@ -181,9 +181,14 @@ export class TimeSlices {
       first.state = next;
     }
     for (const taker of waiting) taker.state = sliceState.wait;
-    if (this.#running.size === 0 || this.#running.size + 1 < this.#processors) return;
-    const hasShort = [...this.#running].some(isShort);
-    this.#timer = this.#clock.after(hasShort ? sliceMs : longSliceMs, () => {
+    if (this.#running.size + 1 < this.#processors) return;
+    const afterMs = [...this.#running].some(isShort) ? sliceMs : longSliceMs;
+    // Brief statements come and go many times within a slice, and need no timers of their own.
+    if (this.#timer !== undefined && this.#timerAt <= this.#countedAt + afterMs) return;
+    this.#timer?.cancel();
+    this.#timerAt = this.#countedAt + afterMs;
+    this.#timer = this.#clock.after(afterMs, () => {
+      this.#timer = undefined;
       this.#count();
       this.#choose();
     });
