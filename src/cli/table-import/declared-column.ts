@@ -39,6 +39,12 @@ function prefixedHexIn(text: string): Value | undefined {
   return digits === undefined ? blobLiteralIn(text) : hexIn(digits);
 }
 
+/** Decodes a blob in the encoding that the user has named. Returns undefined if it is not valid. */
+export function namedBlobIn(text: string, encoding: 'base64' | 'hex'): Value | undefined {
+  if (encoding === 'hex') return prefixedHexIn(text) ?? hexIn(text);
+  return blobLiteralIn(text) ?? base64In(text);
+}
+
 function hexIn(text: string): Value | undefined {
   if (text.length % 2 !== 0 || /[^\da-f]/i.test(text)) return undefined;
   return { type: 'blob', value: Buffer.from(text, 'hex') };
@@ -216,7 +222,7 @@ export class DeclaredColumn {
   }
 
   #blobIn(text: string): Value | undefined {
-    if (this.#encoding === 'hex') return prefixedHexIn(text) ?? hexIn(text);
+    if (this.#encoding === 'hex') return namedBlobIn(text, 'hex');
     if (this.#encoding === 'text') return prefixedHexIn(text);
     const decoded = base64In(text);
     if (this.#isSample && (decoded === undefined || !this.#seen.padded))

@@ -13,6 +13,7 @@ import { showDryRun } from './dry-run.ts';
 import { ExistingTable } from './existing-table.ts';
 import { ForeignKeys } from './foreign-keys.ts';
 import { jsonTable } from './json-table.ts';
+import { withBlobColumns } from './new-blob-columns.ts';
 import { countIfReplacing } from './replaced-rows.ts';
 import { RefusedRows, RowInserter } from './row-inserter.ts';
 import { SourceFile } from './source-file.ts';
@@ -196,6 +197,11 @@ class TableLoad {
 
   /** Detects the format, the columns and their types. */
   async read(extent: Extent): Promise<FileTable> {
+    const table = await this.#parse(extent);
+    return this.#existing === undefined ? withBlobColumns(table, this.#options) : table;
+  }
+
+  async #parse(extent: Extent): Promise<FileTable> {
     const { delimiter, format, quote } = this.#options;
     const { text } = await this.#source.start(1);
     const named = format ?? ((delimiter ?? quote) === undefined ? undefined : 'csv');

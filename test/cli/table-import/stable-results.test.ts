@@ -57,6 +57,28 @@ t.test('conversions are reported, and --no-convert turns them off', async (t) =>
   t.match(await dqlited(command(['--no-convert', '--blobs', 'hex'])), { code: 2 });
 });
 
+t.test('--blobs finds the columns of a new table, or says that it cannot', async (t) => {
+  for (const [file, encoding, stored, said] of [
+    [
+      '{"a":"John","b":"AP8="}\n{"a":"Mary","b":"AQID"}',
+      'base64',
+      "'John',X'00FF','Mary',X'010203'",
+      /in a may be base64/,
+    ],
+    ['{"a":"Ann","b":"AQID"}', 'base64', "'Ann',X'010203'", /a TEXT, b BLOB/],
+    ['a,b\nAnn,00ff\n', 'hex', "'Ann',X'00FF'", /hex in b/],
+    ['{"a":"Ann","b":null}', 'base64', "'Ann',NULL", /--blobs had no effect/],
+    ['{"a":"John","b":null}', 'base64', undefined, /create the table first/],
+    ['{"a":"John","b":"AQID"}', 'base64', undefined, /in a, b may be base64/],
+  ] as const) {
+    await prepare(file, '');
+    const { code, err } = await dqlited(command(['--blobs', encoding]));
+    const rows = code === 0 ? await select('SELECT quote(a), quote(b) FROM t') : undefined;
+    t.equal(rows?.join(), stored, file);
+    t.match(err, said);
+  }
+});
+
 t.test('only the column whose constraint rejects converted values stays as written', async (t) => {
   const into = (file, columns) => load(file, {}, `CREATE TABLE t (${columns})`);
   t.match(await into('a,b\nY,Y\n', "a BOOL CHECK (a IN ('Y', 'N')), b BOOL"), {
