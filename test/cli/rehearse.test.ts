@@ -91,7 +91,7 @@ trigger Indexed, in 3.sql
 index by_name, in 3.sql
 
 writers wait  WAIT.sql
-size          0.05 MB -> 1.04 MB
+size          0.05 MB -> 0.99 MB
 `,
   );
   const found = await rehearse(args);

@@ -1,4 +1,5 @@
-/** Formats the size of a database, like `0.25 MB` or `120 MB`. */
+/** Formats the size of a database, like `0.25 MB` or `120 MB`, in the unit of `max-size`. */
 export function megabytes(bytes: number): string {
-  return `${(bytes / 1e6).toFixed(bytes < 1e7 ? 2 : 0)} MB`;
+  const size = bytes / 1024 ** 2;
+  return `${size.toFixed(size < 10 ? 2 : 0)} MB`;
 }
