@@ -39,6 +39,8 @@ export class RequestLoop {
   #requestNumber = 0;
   /** The last request that arrived outside a transaction, and so began the one that is open. */
   #transactionNumber = 0;
+  /** When the first pages of the latest import arrived. */
+  #importSince = 0;
   #working = false;
   /**
    * While true, no new request starts until the next event loop turn, or until the client has read
@@ -74,11 +76,11 @@ export class RequestLoop {
 
   /** The client's identity and current activity. */
   get status(): Omit<SessionStatus, 'id'> {
-    const { identity, idleMs, open, routing } = this.session;
+    const { identity, idleMs, open, shared, task } = this.session;
     const { statement } = this;
-    const isOpen = open?.inTransaction === true;
-    const otherwise = routing === 'relaying' ? 'relay' : 'nothing';
-    const doing = statement !== undefined ? 'statement' : isOpen ? 'transaction' : otherwise;
+    const doing = statement === undefined ? this.#activityBetweenStatements() : 'statement';
+    const importMs =
+      doing === 'import' ? Math.round(shared.clock.now() - this.#importSince) : undefined;
     return {
       client: this.#output.client,
       user: identity.name,
@@ -86,12 +88,19 @@ export class RequestLoop {
       ...(open?.isOutdated && { isOutdated: true }),
       doing,
       work: `${doing}-${doing === 'transaction' ? this.#transactionNumber : this.#requestNumber}`,
-      forMs: statement?.forMs ?? (isOpen ? idleMs : undefined),
-      waitsFor: statement?.waitsFor,
-      isRunning: statement !== undefined && this.session.task.isRunning,
+      forMs: statement?.forMs ?? (doing === 'transaction' ? idleMs : importMs),
+      waitsFor: statement?.waitsFor ?? (doing === 'import' ? task.awaited : undefined),
+      isRunning: statement !== undefined && task.isRunning,
       holdsWriteLock: open?.holdsLock === true,
       sql: statement?.sql,
     };
+  }
+
+  #activityBetweenStatements(): SessionStatus['doing'] {
+    const { arriving, open, routing } = this.session;
+    if (arriving !== undefined) return 'import';
+    if (open?.inTransaction === true || open?.holdsLock === true) return 'transaction';
+    return routing === 'relaying' ? 'relay' : 'nothing';
   }
 
   /**
@@ -188,6 +197,8 @@ export class RequestLoop {
     let failed = false;
     try {
       const request = decodeRequest(frame);
+      if (request?.kind === 'load' && request.first === 1)
+        this.#importSince = session.shared.clock.now();
       if (request.kind === 'unrecognized') throw DqliteError.of(request.error);
       if (session.identity.rights !== undefined || this.#open?.isRestricted === true)
         session.authorize(request);

@@ -352,7 +352,7 @@ export class ServerOperations implements Operations {
 
   async sessions(): Promise<readonly ClientStatus[]> {
     const { gateway, subscriptions } = this.#modules;
-    const order = ['statement', 'transaction', 'subscription', 'relay', 'nothing'];
+    const order = ['statement', 'transaction', 'import', 'subscription', 'relay', 'nothing'];
     return [...gateway.sessions(), ...subscriptions.list()]
       .sort((a, b) => order.indexOf(a.doing) - order.indexOf(b.doing))
       .slice(0, maxSessions);

@@ -132,6 +132,7 @@ export function sessionsTable(sessions: readonly ClientStatus[], sqlLength = 60)
 function textOf({ doing, sql, subscription }: ClientStatus): string {
   if (subscription === 'follow') return '(dqlited follow)';
   if (doing === 'transaction') return '(a transaction is open)';
+  if (doing === 'import') return '(importing a file)';
   if (doing === 'relay') return '(relayed to the leader)';
   const text = sql?.replaceAll(/\s+/g, ' ');
   if (doing === 'subscription') return text === undefined ? '(the feed)' : `(live) ${text}`;

@@ -20,7 +20,9 @@ export interface TopView {
 export function topLines({ status, before, load, sessions }: TopView): string[] {
   const rates = ratesBetween(before, load);
   const { waiting, running, replicating, sending } = rates.phases;
-  const busy = sessions.filter(({ doing }) => doing === 'statement' || doing === 'transaction');
+  const busy = sessions.filter(({ doing }) =>
+    ['statement', 'transaction', 'import'].includes(doing),
+  );
   const lines = [
     `dqlited ${status.id} at ${status.address}, ${stateOf(status)}, term ${status.term}, up ${duration(status.uptimeMs)}`,
     '',
