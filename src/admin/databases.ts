@@ -334,7 +334,7 @@ function doesNotExist(name: string): UsageError {
 }
 
 function existsAlready(name: string): UsageError {
-  return new DatabaseExists(`the database "${name}" already exists: drop it first`);
+  return new DatabaseExists(`the database "${name}" already exists: choose another name`);
 }
 
 function bothExist(from: string, to: string, cause: Error): Failure {

@@ -152,7 +152,7 @@ const actions: Record<Exclude<Level, 'nothing'>, Record<string, Attempt>> = {
     'live query': subscribes('live?sql=SELECT+v+FROM+t'),
     'change feed': subscribes('changes?initial=rows'),
     'pages of dqlited follow': subscribes('pages'),
-    'SQL dump': (caller, name) => caller.http(`${name}/dump`),
+    'command-like SQL dump': (caller, name) => caller.http(`${name}/dump`),
     'command-like download': route('/file'),
     'command dump': (caller, name) =>
       caller.command('dump', name, join(cluster.base, `${++copies}.db`)),

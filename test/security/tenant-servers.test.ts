@@ -17,7 +17,7 @@ t.test('without any users, a suspension binds applications but not commands', as
   const open = await anybody.open(t, 'app');
   const write = () => open.exec('INSERT INTO t VALUES (1)', [], undefined);
   await anybody.command('database', 'set', 'app', 'access', 'read-only');
-  await t.rejects(write(), /while access is read-only, nobody may only read/);
+  await t.rejects(write(), /the access setting is read-only, so clients may only read/);
   t.match(await anybody.http('app', 'SELECT * FROM t'), /^200/);
   await anybody.command('database', 'set', 'app', 'access', 'none');
   await t.rejects(write(), /is suspended/);

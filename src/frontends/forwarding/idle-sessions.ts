@@ -5,6 +5,8 @@ import type { WireSession } from './wire-session.ts';
 export interface SessionTarget {
   readonly database: string;
   readonly identity: Identity;
+  /** See `openFlag.administers`. It applies only to sessions on the leader. */
+  readonly administers?: true;
 }
 
 /** An idle session is closed at the first periodic check after it has been idle for this long. */
@@ -75,7 +77,8 @@ export class IdleSessions {
 /** The last result of `keyOf`. A new string would have to be hashed again for each lookup. */
 let latest: (SessionTarget & { readonly key: string }) | undefined;
 
-function keyOf({ database, identity }: SessionTarget): string {
+function keyOf({ administers, database, identity }: SessionTarget): string {
+  if (administers) return `${keyOf({ database, identity })}\0administers`;
   if (latest?.identity === identity && latest.database === database) return latest.key;
   // NUL is a safe separator, since it cannot occur in a name.
   latest = { database, identity, key: `${clientKey(identity)}\0${database}` };

@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { backoffMs } from '../../base/backoff.ts';
 import { DqliteError, errorTable } from '../../base/errors.ts';
+import { openFlag } from '../../protocol/open-flags.ts';
 import { IdleSessions, type SessionTarget } from './idle-sessions.ts';
 import type { Links } from './links.ts';
 import { isTransient } from './outcomes.ts';
@@ -61,13 +62,15 @@ export class LeaderSessions {
     this.#idle.forget();
   }
 
-  async #open({ database, identity }: SessionTarget): Promise<WireSession> {
+  async #open({ administers, database, identity }: SessionTarget): Promise<WireSession> {
+    const flags = administers ? openFlag.administers : 0n;
     const deadline = performance.now() + leaderWaitMs;
     for (let retries = 0; ; retries++) {
       let reason = '';
       try {
         const { credentials } = this.#links;
-        const session = await WireSession.open(await this.#links.toLeader(identity), database);
+        const openLink = await this.#links.toLeader(identity);
+        const session = await WireSession.open(openLink, database, flags);
         this.#credentials.set(session, credentials);
         return session;
       } catch (error) {

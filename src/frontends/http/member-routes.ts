@@ -4,6 +4,7 @@ import { type Request, requests } from '../../protocol/requests.ts';
 import { decodeResponse } from '../../protocol/responses.ts';
 import { clientRoleNumber } from '../../protocol/roles.ts';
 import { Writer } from '../../protocol/words.ts';
+import { memberAddress } from '../../settings/setting-kinds.ts';
 import type { Link } from '../forwarding/link.ts';
 import type { Links } from '../forwarding/links.ts';
 import { shown } from './body/values.ts';
@@ -38,10 +39,11 @@ export function memberRoutes(links: Links): readonly Route[] {
   return [
     change('POST', '/api/members', async (exchange) => {
       const { id, address } = await fieldsOf(exchange);
-      if (typeof address !== 'string' || address.includes('\0')) {
-        throw badInput('the address must be a string like 10.0.0.4:9001');
-      }
-      return { kind: 'add', id: idOf(id), address };
+      const isText = typeof address === 'string' && !address.includes('\0');
+      const reading = memberAddress.read(isText ? address : '');
+      if (!('value' in reading))
+        throw badInput('the address must be a host and a port, like 10.0.0.4:9001');
+      return { kind: 'add', id: idOf(id), address: reading.value };
     }),
     change('DELETE', '/api/members/:id', ({ names }) => ({ kind: 'remove', id: idOf(names.id) })),
     change('POST', '/api/members/:id/lead', ({ names }) => ({

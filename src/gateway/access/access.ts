@@ -410,6 +410,6 @@ export function readerOf(
   database: string,
   access: DatabaseUser['access'] = 'read-write',
 ): string | undefined {
-  if (access !== 'read-write') return `while access is ${access}, ${name}`;
+  if (access !== 'read-write') return `the access setting is ${access}, so clients`;
   return rights === undefined || rights.rightTo(database) === 'write' ? undefined : name;
 }
