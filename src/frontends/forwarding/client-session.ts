@@ -154,6 +154,11 @@ export class ClientSession {
     this.#phase = withTransaction(this.#phase, next);
   }
 
+  /** The counters and settings that the leader has last reported. */
+  get state(): SessionState {
+    return this.#state;
+  }
+
   /** Whether the client has a transaction to end, even one that has already been lost. */
   get inTransaction(): boolean {
     return this.#failed()?.kind === 'aborted' || this.#session?.inTransaction === true;

@@ -16,6 +16,7 @@ import type { ResponseSize } from '../sql/response-size.ts';
 import { runScript } from '../sql/run-script.ts';
 import { runStatement } from './arguments.ts';
 import { runBatch, type StepRunner, stepsFrom } from './batch.ts';
+import { EffectRecorder } from './effect-recorder.ts';
 import { type Fields, fieldsOf, textOf } from './input.ts';
 import { ResultText } from './result.ts';
 import { type Statement, sqlFrom, statementFrom } from './statement.ts';
@@ -160,10 +161,11 @@ function* validActionOf(request: Fields, stream: Stream, options: PipelineOption
     }
     case 'batch': {
       const steps = yield* stepsFrom(request.batch, texts, memory);
+      const wantsEffects = fieldsOf(request.batch, 'a batch').want_effects === true;
       return unlessLoneBegin(
         steps.map(({ statement }) => statement),
         async () => {
-          const runner = new BatchResult(session, options, steps.length);
+          const runner = new BatchResult(session, options, steps.length, wantsEffects);
           await runBatch(session, steps, runner);
           session.abortIfRollbackUnnoticed();
           if (options.hidesClose && session.inTransaction) {
@@ -260,17 +262,25 @@ class BatchResult implements StepRunner {
   /** The JSON of each step's result and error. For a step that did not run, both are null. */
   readonly #results: Text[];
   readonly #errors: string[];
+  readonly #recorder: EffectRecorder | undefined;
 
-  constructor(session: ClientSession, options: PipelineOptions, count: number) {
+  constructor(
+    session: ClientSession,
+    options: PipelineOptions,
+    count: number,
+    wantsEffects: boolean,
+  ) {
     this.#session = session;
     this.#options = options;
     this.#results = new Array(count).fill('null');
     this.#errors = new Array(count).fill('null');
+    this.#recorder = wantsEffects ? new EffectRecorder(session, count) : undefined;
   }
 
   async run(step: number, statement: Statement): Promise<void> {
     this.#options.size.keep(resultBytes);
-    this.#results[step] = await resultOf(this.#session, statement, this.#options);
+    const run = () => resultOf(this.#session, statement, this.#options);
+    this.#results[step] = await (this.#recorder?.observe(step, run) ?? run());
   }
 
   failed(step: number, error: unknown): void {
@@ -288,12 +298,14 @@ class BatchResult implements StepRunner {
   rewind(step: number): boolean {
     this.#results.fill('null', step);
     this.#errors.fill('null', step);
+    this.#recorder?.rewind(step);
     return true;
   }
 
   /** Returns the result of the batch as JSON. */
   text(): Text {
     const lists = [joined(this.#results, ','), joined(this.#errors, ',')];
-    return enclosed('{"step_results":[', joined(lists, '],"step_errors":['), ']}');
+    const effects = this.#recorder ? `,"effects":${JSON.stringify(this.#recorder.effects)}` : '';
+    return enclosed('{"step_results":[', joined(lists, '],"step_errors":['), `]${effects}}`);
   }
 }

@@ -1,0 +1,46 @@
+import type { BatchEffects, StepEffect } from '../../../protocol/batch-effects.ts';
+import type { ClientSession } from '../../forwarding/client-session.ts';
+
+/** Records what became of each step of a batch, for a client that sets `want_effects`. */
+export class EffectRecorder {
+  readonly #session: ClientSession;
+  readonly #steps: (StepEffect | null)[];
+
+  constructor(session: ClientSession, count: number) {
+    this.#session = session;
+    this.#steps = new Array(count).fill(null);
+  }
+
+  /** Runs a step, and records its effect whether or not it succeeds. */
+  async observe<T>(step: number, run: () => Promise<T>): Promise<T> {
+    const session = this.#session;
+    const { commits, inTransaction, state } = session;
+    try {
+      const result = await run();
+      const committed = session.commits > commits;
+      this.#steps[step] = { committed, is_autocommit: !session.inTransaction };
+      return result;
+    } catch (error) {
+      // ON CONFLICT FAIL keeps the rows before the one that failed. A statement that fails before it
+      // runs leaves `changes` as it was, but does not add to `totalChanges`.
+      const { changes, totalChanges } = session.state;
+      const kept = totalChanges > state.totalChanges ? Number(changes) : 0;
+      this.#steps[step] = {
+        committed: kept > 0 && !inTransaction,
+        is_autocommit: !session.inTransaction,
+        kept_row_count: kept,
+      };
+      throw error;
+    }
+  }
+
+  /** Forgets this step and all later ones. */
+  rewind(step: number): void {
+    this.#steps.fill(null, step);
+  }
+
+  get effects(): BatchEffects {
+    const { irreplaceable, settings } = this.#session.state;
+    return { steps: this.#steps, settings, has_temporary: irreplaceable === 1 };
+  }
+}

@@ -1,0 +1,19 @@
+/** What became of one step of a libSQL batch. */
+export interface StepEffect {
+  /** Whether the step committed: a write outside a transaction, or the end of a transaction. */
+  readonly committed: boolean;
+  /** Whether no transaction was open after the step. */
+  readonly is_autocommit: boolean;
+  /** If the step failed, the number of its changed rows that SQLite did not undo. */
+  readonly kept_row_count?: number;
+}
+
+/** The `effects` in the result of a libSQL batch that sets `want_effects`. This is our extension. */
+export interface BatchEffects {
+  /** Null for a step that did not run. */
+  readonly steps: readonly (StepEffect | null)[];
+  /** The PRAGMA statements whose effect ends with the connection. */
+  readonly settings: readonly string[];
+  /** Whether the connection has further state, such as temporary tables. */
+  readonly has_temporary: boolean;
+}
