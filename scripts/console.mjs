@@ -17,7 +17,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 
@@ -36,7 +36,9 @@ export async function buildConsole(root = checkout) {
     absWorkingDir: directory,
     entryPoints: { app: 'src/main.tsx' },
     outdir: 'dist',
+    entryNames: '[name]-[hash]',
     bundle: true,
+    splitting: true,
     minify: true,
     write: false,
     metafile: true,
@@ -51,10 +53,9 @@ export async function buildConsole(root = checkout) {
   const fresh = join(directory, `dist.${process.pid}`);
   mkdirSync(fresh, { recursive: true });
   let page = readFileSync(join(directory, 'src/index.html'), 'utf8');
-  for (const { path, contents, hash } of outputFiles) {
-    const [, name, ending] = /([^/]+)\.(\w+)$/.exec(path);
-    const file = `${name}-${hash.replaceAll(/\W/g, '')}.${ending}`;
-    page = page.replace(`${name}.${ending}`, file);
+  for (const { path, contents } of outputFiles) {
+    const file = basename(path);
+    page = page.replace(`/${file.replace(/-\w+\./, '.')}"`, `/${file}"`);
     writeFileSync(join(fresh, `${file}.gz`), gzipSync(contents, { level: 9 }));
   }
   writeFileSync(join(fresh, 'index.html'), page);

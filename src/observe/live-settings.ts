@@ -7,6 +7,8 @@ export type SettingStatus = {
   readonly name: SettingName;
   /** The value as an operator would write it. Undefined if the setting is not set. */
   readonly value: string | undefined;
+  /** The unit of a value that is written as a bare number, if that is a time in milliseconds. */
+  readonly unit?: 'ms';
   /** A one-sentence description, without a final period. */
   readonly doc: string;
   /** Whether the setting can be changed at runtime. */
@@ -59,6 +61,7 @@ export class LiveSettings {
       return {
         name,
         value: value === undefined ? undefined : kind.print(value),
+        ...(kind.placeholder === 'MS' && { unit: 'ms' }),
         doc,
         live: live === true,
         changed: value !== this.#config[name],

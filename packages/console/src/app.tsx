@@ -1,7 +1,7 @@
-import type { ComponentType } from 'preact';
+import { type ComponentType, Fragment } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { addressOf, useAddress } from './address.ts';
-import type { Viewer } from './api.ts';
+import type { Status, Viewer } from './api.ts';
 import { Notice } from './components/notice.tsx';
 import { useLive, usePolled } from './live.ts';
 import { Activity } from './pages/activity.tsx';
@@ -67,7 +67,10 @@ export function App() {
       </header>
       <main id="content" tabIndex={-1}>
         {live?.problem && (
-          <Notice tone="bad">{live.problem} This page shows the last known state.</Notice>
+          <Notice tone="bad">
+            {live.problem} This page shows the last known state.{' '}
+            <OtherConsoles status={live.status} />
+          </Notice>
         )}
         {typeof response === 'string' && <Notice tone="bad">{response}</Notice>}
         {live ? (
@@ -76,6 +79,22 @@ export function App() {
           <p class="quiet">Connecting…</p>
         )}
       </main>
+    </>
+  );
+}
+
+/** Links to the same page on the other members, for when this server does not respond. */
+function OtherConsoles({ status: { id, servers } }: { status: Status }) {
+  // A browser cannot reach a Unix socket.
+  const others = servers.filter((one) => one.id !== id && !one.address.startsWith('@'));
+  return (
+    <>
+      {others.map(({ address }, at) => (
+        <Fragment key={address}>
+          {at === 0 ? 'Try another member: ' : ', '}
+          <a href={`//${address}/${location.hash}`}>{address}</a>
+        </Fragment>
+      ))}
     </>
   );
 }

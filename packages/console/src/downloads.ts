@@ -1,32 +1,76 @@
-import { CsvPrinter, SpreadsheetPrinter } from '../../../src/formats/csv-printer.ts';
+import { CsvPrinter } from '../../../src/formats/csv-printer.ts';
 import { ObjectsPrinter } from '../../../src/formats/json-printers.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { type Cell, type Result, textOf } from './sql.ts';
 
-/** The files that a result can be saved as. They are printed by the server's own code. */
-export const downloads = [
-  { title: 'CSV', ending: '.csv', Printer: CsvPrinter },
-  { title: 'Spreadsheet', ending: '.spreadsheet.csv', Printer: SpreadsheetPrinter },
-  { title: 'JSON', ending: '.json', Printer: ObjectsPrinter },
-] as const;
+/** A kind of file that a result can be saved as. */
+export interface Download {
+  readonly title: string;
+  readonly ending: string;
+  /** What the user should know about the file. Commands are between backticks. */
+  readonly note: string;
+  readonly make: (result: Result) => Promise<Blob>;
+}
 
-/** Makes the browser save the rows as a file. */
+export const downloads: readonly Download[] = [
+  {
+    title: 'Spreadsheet (XLSX)',
+    ending: '.xlsx',
+    note: 'Text stays text. So do integers of more than 15 digits, which a spreadsheet would round.',
+    make: async (result) => {
+      const { xlsxOf } = await import('./xlsx.ts').catch(() => Promise.reject(notLoaded()));
+      return xlsxOf(result);
+    },
+  },
+  {
+    title: 'CSV for programs',
+    ending: '.csv',
+    note: "A spreadsheet would alter these values, and run any formulas. To read them back, run `dqlited import DATABASE FILE --table TABLE --null ''`.",
+    make: (result) => printed(CsvPrinter, result),
+  },
+  {
+    title: 'JSON',
+    ending: '.json',
+    note: 'To read it back, run `dqlited import DATABASE FILE --table TABLE`. If it has blobs, add `--blobs base64`.',
+    make: (result) => printed(ObjectsPrinter, result),
+  },
+];
+
+/**
+ * Makes the browser save the rows as a file.
+ * @throws Error, with a message for the user
+ */
 export async function download(
-  { ending, Printer }: (typeof downloads)[number],
+  { ending, make }: Download,
   name: string,
-  { cols, rows }: Result,
+  result: Result,
 ): Promise<void> {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(await make(result));
+  link.download = name + ending;
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
+}
+
+function notLoaded(): Error {
+  return new Error(
+    'The code for this format could not be loaded from the server. Reload the page.',
+  );
+}
+
+/** Prints a result with the server's own code. */
+async function printed(
+  Printer: typeof CsvPrinter | typeof ObjectsPrinter,
+  { cols, rows }: Result,
+): Promise<Blob> {
   const pieces: string[] = [];
   const write = async (piece: string): Promise<void> => void pieces.push(piece);
   const printer = new Printer({ write, isTerminal: false, dim: String });
   await printer.begin(cols.map((column) => column.name ?? ''));
-  for (const row of rows) await printer.row(row.map((cell) => printable(cell, ending === '.json')));
+  for (const row of rows)
+    await printer.row(row.map((cell) => printable(cell, Printer === ObjectsPrinter)));
   await printer.end();
-  const link = document.createElement('a');
-  link.href = URL.createObjectURL(new Blob(pieces));
-  link.download = name + ending;
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
+  return new Blob(pieces);
 }
 
 function printable(cell: Cell, isJson: boolean): Value {

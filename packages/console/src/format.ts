@@ -4,12 +4,12 @@ export function number(value: number): string {
   return value.toLocaleString('en-US', { maximumFractionDigits: digits });
 }
 
-/** Formats a size, such as `12 kB`. */
+/** Formats a size, such as `12 kB`. As in the settings, the units are powers of 1024. */
 export function bytes(value: number): string {
   const units = ['B', 'kB', 'MB', 'GB', 'TB'];
   let [size, unit] = [value, 0];
   while (size >= 1000 && unit < units.length - 1) {
-    size /= 1000;
+    size /= 1024;
     unit++;
   }
   return `${size < 10 && unit > 0 ? size.toFixed(1) : Math.round(size)} ${units[unit]}`;

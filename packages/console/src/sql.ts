@@ -1,6 +1,7 @@
 import { internalHint } from '../../../src/base/sql-hints.ts';
 import { onlyReads } from '../../../src/base/sql-kinds.ts';
 import { textOf as printed } from '../../../src/formats/cells.ts';
+import type { BatchEffects } from '../../../src/protocol/batch-effects.ts';
 import { RequestFailed, sendCommand, sendQuery } from './api.ts';
 
 /**
@@ -34,43 +35,35 @@ interface StepError {
 interface BatchResult {
   readonly step_results: readonly (Result | null)[];
   readonly step_errors: readonly (StepError | null)[];
+  readonly effects: BatchEffects;
 }
 
 type Reply =
-  | { readonly type: 'ok'; readonly response: { readonly result?: BatchResult } }
+  | { readonly type: 'ok'; readonly response: { readonly result: BatchResult } }
   | { readonly type: 'error'; readonly error: StepError };
 
-/** Thrown if a statement fails, or if the script ends with a transaction still open. */
-export class ScriptStopped extends RequestFailed {
-  /** The zero-based index of the statement that failed, or undefined if none did. */
-  readonly failed: number | undefined;
-  /** Whether an open transaction was rolled back. */
-  readonly wasOpen: boolean;
+/** Thrown if the server reports that a statement has failed. */
+export class ScriptStopped extends RequestFailed {}
+
+/** The server's account of a script. */
+export interface Report {
   /** The results of the statements that succeeded. */
   readonly results: readonly Result[];
-
-  constructor(
-    { code, message }: StepError,
-    { failed, results, wasOpen }: Pick<ScriptStopped, 'failed' | 'results' | 'wasOpen'>,
-  ) {
-    super(message, code);
-    this.failed = failed;
-    this.wasOpen = wasOpen;
-    this.results = results;
-  }
+  /** The error of the statement after those, if it failed. */
+  readonly error: ScriptStopped | undefined;
+  readonly effects: BatchEffects;
 }
 
 /**
  * Runs statements sequentially in one session over the libSQL protocol, stopping at the first
  * error. A transaction that is still open at the end is rolled back.
- * @throws ScriptStopped if the server reported the outcome of the statements, and RequestFailed
- * otherwise
+ * @throws RequestFailed if the server has not reported on the statements
  */
-export async function runSql(
+export async function runScript(
   database: string,
   statements: readonly (string | Statement)[],
   signal?: AbortSignal,
-): Promise<readonly Result[]> {
+): Promise<Report> {
   const all = statements.map((one) => (typeof one === 'string' ? { sql: one } : one));
   const steps = [
     ...all.map((statement, i) => ({
@@ -79,24 +72,31 @@ export async function runSql(
     })),
     { condition: { type: 'not', cond: { type: 'is_autocommit' } }, stmt: { sql: 'ROLLBACK' } },
   ];
-  const requests = [{ type: 'batch', batch: { steps } }, { type: 'close' }];
+  const requests = [{ type: 'batch', batch: { steps, want_effects: true } }, { type: 'close' }];
   const path = `/db/${encodeURIComponent(database)}/v3/pipeline`;
-  const response: { results: readonly Reply[] } = all.every(({ sql }) => onlyReads(sql))
+  const response: { results: readonly [Reply] } = all.every(({ sql }) => onlyReads(sql))
     ? await sendQuery(path, { requests }, signal)
     : await sendCommand('POST', path, { requests }, signal);
   const [reply] = response.results;
-  if (reply?.type === 'error') throw new RequestFailed(reply.error.message, reply.error.code);
-  const { step_errors: errors = [], step_results: replies = [] } = reply?.response.result ?? {};
-  const wasOpen = Boolean(replies[all.length] ?? errors[all.length]);
+  if (reply.type === 'error') throw new RequestFailed(reply.error.message, reply.error.code);
+  const { effects, step_errors: errors, step_results: replies } = reply.response.result;
   const results = replies.slice(0, all.length).filter((result) => result !== null);
-  const failed = errors.slice(0, all.length).findIndex((error) => error !== null);
-  const error = errors[failed];
-  if (error) throw new ScriptStopped(error, { failed, results, wasOpen });
-  if (!wasOpen) return results;
-  throw new ScriptStopped(
-    { message: 'COMMIT is missing' },
-    { failed: undefined, results, wasOpen },
-  );
+  const error = results.length < all.length ? errors[results.length] : null;
+  return {
+    results,
+    error: error ? new ScriptStopped(error.message, error.code) : undefined,
+    effects,
+  };
+}
+
+/**
+ * Like `runScript`, for statements that must all succeed.
+ * @throws ScriptStopped if one fails, and RequestFailed if the server has not reported on them
+ */
+export async function runSql(...script: Parameters<typeof runScript>): Promise<readonly Result[]> {
+  const { error, results } = await runScript(...script);
+  if (error !== undefined) throw error;
+  return results;
 }
 
 /** Like `runSql`, for the console's own queries, which stay out of the statement statistics. */

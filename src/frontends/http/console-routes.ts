@@ -12,6 +12,8 @@ import type { Route } from './route.ts';
 const contentPolicy = [
   "default-src 'none'",
   "script-src 'self'",
+  // A large XLSX file is compressed in a worker that the page's own script creates.
+  'worker-src blob:',
   "style-src 'self'",
   "img-src 'self' data:",
   "connect-src 'self'",
@@ -29,7 +31,7 @@ const types: { readonly [ending: string]: string } = {
 const notBuilt = `<!doctype html><meta charset="utf-8"><meta http-equiv="refresh" content="1">
 <title>dqlited</title><p>The console is being built. This page will reload when it is ready.\n`;
 
-/** Serves the console, a single page with a script and a style sheet. */
+/** Serves the console, a single page with its scripts and its style sheet. */
 export function consoleRoutes(): readonly Route[] {
   return [
     // The page contains no data of its own. The API requests that it makes are authorized

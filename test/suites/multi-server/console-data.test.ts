@@ -88,9 +88,8 @@ t.test(
       t.equal(await orders(), '7,7,7,7');
     });
 
-    await t.test('downloads have every column, and no formula', async (t) => {
+    await t.test('a JSON download has every column', async (t) => {
       await run(`SELECT '=1+1' AS a, -1 AS a, '@b;c' AS "+c", -1.5 AS "1"`, '=1+1');
-      t.equal(await download('Spreadsheet'), `\ufeffa,a,"'+c","'1"\n"'=1+1",-1,"'@b;c",-1.5\n`);
       t.equal(
         (await download('JSON')).replaceAll(/\s/g, ''),
         '[{"a:1":"=1+1","a":-1,"+c":"@b;c","1":-1.5}]',

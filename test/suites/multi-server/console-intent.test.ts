@@ -1,7 +1,7 @@
 // Plan: long
 
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
 import type { BrowserContextOptions, Page } from 'playwright-core';
@@ -14,33 +14,12 @@ import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { browserProgram } from '../interop/tools.ts';
+import { cells, click, download, editor, goTo, run, type } from './console-page.ts';
 
 t.setTimeout(900_000);
 
 const endless = (name: string): string =>
   `WITH c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) AS ${name} FROM c`;
-const click = (page: Page, name: string | RegExp) =>
-  page.getByRole('button', { name, exact: true }).click();
-const goTo = (page: Page, path: string) => page.evaluate(`location.hash = '#/${path}'`);
-const editor = (page: Page) => page.getByRole('textbox', { name: 'SQL' });
-const cells = (page: Page) => page.locator('.result td').allTextContents();
-
-async function type(page: Page, script: string): Promise<void> {
-  await editor(page).press('Control+a');
-  await page.keyboard.insertText(script);
-}
-
-/** Runs a script in the editor, and waits until the page shows `outcome`. */
-async function run(page: Page, script: string, outcome: string): Promise<void> {
-  await type(page, script);
-  await click(page, /^Run/);
-  await page.locator('[aria-live]').getByText(outcome).first().waitFor();
-}
-
-async function download(page: Page, name: string): Promise<string> {
-  const [file] = await Promise.all([page.waitForEvent('download'), click(page, name)]);
-  return readFileSync(await file.path(), 'utf8');
-}
 
 /** Holds the page's first INSERT until `open` is called: on its way there, or on its way back. */
 async function gate(page: Page, holds: 'request' | 'response') {
@@ -207,6 +186,9 @@ t.test(
       t.equal(await stored(), '1,2');
       t.match(await page.getByRole('alert').innerText(), 'outcome is unknown');
       t.ok(await page.getByRole('button', { name: 'Add', exact: true }).isDisabled());
+      await click(page, 'Add again');
+      await page.getByText('Added a row').waitFor();
+      t.equal(await stored(), '1,2,2', 'but a button of its own does');
     });
 
     await t.test('a failed script shows its earlier results, and what was committed', async (t) => {
@@ -261,7 +243,7 @@ t.test(
       await click(page, 'n');
       await run(page, 'SELECT value AS n FROM generate_series(1, 3) ORDER BY n DESC', '3 rows');
       t.strictSame(await cells(page), ['3', '2', '1']);
-      t.match(await download(page, 'CSV'), /3\s+2\s+1/);
+      t.match(await download(page, 'CSV for programs'), /3\s+2\s+1/);
     });
 
     await t.test('values are sorted, shown and downloaded exactly', async (t) => {
@@ -272,18 +254,21 @@ t.test(
       await click(page, 'n');
       const big = ['9007199254740992', '9007199254740993'];
       t.strictSame(await cells(page), ['-0.0', '1.0', ...big, 'Inf', 'a', "x'00ff'"]);
-      for (const format of ['JSON', 'CSV']) {
-        const url = `http://${leader.address}/shop?format=${format.toLowerCase()}`;
+      for (const [format, title] of [
+        ['json', 'JSON'],
+        ['csv', 'CSV for programs'],
+      ]) {
+        const url = `http://${leader.address}/shop?format=${format}`;
         const response = await fetch(url, { method: 'POST', body: query });
-        t.equal(await download(page, format), await response.text());
+        t.equal(await download(page, title), await response.text());
       }
     });
 
-    await t.test('one CSV file imports exactly, and in the other text stays text', async (t) => {
+    await t.test('a CSV file imports exactly', async (t) => {
       const page = await open(t, 'sql/shop');
       await run(page, "SELECT '01234' AS zip, '+49 170' AS phone, 5 AS n", '1 row');
       const file = join(await temporaryDirectory(t), 'people.csv');
-      writeFileSync(file, await download(page, 'CSV'));
+      writeFileSync(file, await download(page, 'CSV for programs'));
       const imported = await dqlited([
         'import',
         'shop',
@@ -297,7 +282,6 @@ t.test(
       t.same(await database.query('SELECT * FROM people').all(), [
         { zip: '01234', phone: '+49 170', n: 5 },
       ]);
-      t.equal(await download(page, 'Spreadsheet'), `\ufeffzip,phone,n\n"'01234","'+49 170",5\n`);
     });
 
     await t.test(
@@ -440,6 +424,14 @@ t.test(
       await click(page, 'Size');
       await links.first().getByText('paged61').waitFor();
       await page.getByText('Page 1 of 2').waitFor();
+      await click(page, 'Name');
+      await links.first().getByText('paged10').waitFor();
+      await click(page, 'Next');
+      await links.first().getByText('paged60').waitFor();
+      await page.getByRole('link', { name: 'Databases' }).click();
+      await links.first().getByText('paged61').waitFor();
+      await page.getByText('Page 1 of 2').waitFor();
+      t.equal(await page.getByRole('alert').count(), 0, "so does the header's link");
     });
 
     await t.test('after the leader hangs, each overview gives one account', async (t) => {

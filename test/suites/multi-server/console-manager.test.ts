@@ -2,6 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { BrowserContextOptions } from 'playwright-core';
 import t from 'tap';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { browserFor } from '../../support/browser.ts';
@@ -10,6 +11,7 @@ import { temporaryDirectory } from '../../support/daemon.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { browserProgram } from '../interop/tools.ts';
+import { run } from './console-page.ts';
 
 t.setTimeout(600_000);
 
@@ -132,6 +134,22 @@ t.test(
       t.notMatch(await sessions.innerText(), 'rival');
       for (const { id } of running) await asAdmin('kill', String(id));
       await Promise.all(queries);
+    });
+
+    await t.test('a wrong password gets no page, and a certificate logs in', async (t) => {
+      const origin = `https://${follower.address}`;
+      const open = async (options: BrowserContextOptions) => {
+        const other = await browser.newPage({ ignoreHTTPSErrors: true, ...options });
+        t.teardown(() => other.close());
+        other.setDefaultTimeout(90_000);
+        return { other, response: await other.goto(`${origin}/#/sql/rival`) };
+      };
+      const wrong = await open({ httpCredentials: { username: 'ann', password: 'let me in' } });
+      t.equal(wrong.response?.status(), 401);
+      const [certPath, keyPath] = ['tls.crt', 'tls.key'].map((name) => join(certs, 'admin', name));
+      const { other } = await open({ clientCertificates: [{ origin, certPath, keyPath }] });
+      await run(other, "UPDATE t SET v = 'by certificate'", '1 row changed. Committed.');
+      t.match((await asAdmin('sql', 'rival', 'SELECT v FROM t')).out, 'by certificate');
     });
 
     await t.test('a witness sends her to another server', async () => {

@@ -131,7 +131,7 @@ t.test(
       await page.getByText('Someone else changed this row').waitFor();
       await page.getByText('Now in the database: theirs').waitFor();
       t.equal(await inSql('SELECT item FROM orders WHERE id = 1'), 'theirs');
-      await finish('Save');
+      await finish('Overwrite');
       await shows('1|mine|5|10');
       await click('Edit row 1');
       await field('item').waitFor();
@@ -155,7 +155,7 @@ t.test(
       await click('Save');
       await page.getByText('Someone else changed this row').waitFor();
       t.equal(await inSql('SELECT n FROM large'), 1);
-      await finish('Save');
+      await finish('Overwrite');
       t.equal(await inSql('SELECT substr(body, -1) || n FROM large'), 'b2');
       await database.exec('DROP TABLE large');
     });
@@ -163,7 +163,7 @@ t.test(
     await t.test('values, keys and names stay exact', async (t) => {
       await goTo('databases', 'shop', odd);
       await shows(
-        `9007199254740992|\ufffd␀|NULL|x'${'0'.repeat(24)}…' 300 kB`,
+        `9007199254740992|\ufffd␀|NULL|x'${'0'.repeat(24)}…' 293 kB`,
         '9007199254740993|\ufffd␀|1.0|a↵b',
         "0.1|x'00'|NULL|-Inf",
       );
@@ -391,6 +391,7 @@ t.test(
       await page.getByText('This database has no tables').waitFor();
       await click('Import…');
       await field('File').setInputFiles(file);
+      await page.getByLabel('name to confirm').fill('empty');
       await finish('Replace');
       await page.getByRole('link', { name: 'notes' }).waitFor();
 

@@ -156,13 +156,14 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     await page.getByText('No running statements').waitFor();
 
     await goTo(page, 'server');
-    const field = page.getByRole('textbox', { name: 'slow-statement' });
-    await field.fill('250');
+    await page.getByTitle('Change slow-statement').click();
+    const field = page.getByRole('textbox', { name: 'Value' });
+    await field.fill('250 ms');
     // The page re-renders every second, so wait through two updates to check that they keep the
     // typed value.
     await page.waitForTimeout(2500);
-    t.equal(await field.inputValue(), '250', 'what is typed stays');
-    await field.press('Tab');
+    t.equal(await field.inputValue(), '250 ms', 'what is typed stays');
+    await field.press('Enter');
     await page
       .getByRole('cell', { name: /slow-statement was changed|a setting was changed/ })
       .waitFor();

@@ -1,8 +1,14 @@
 import { useState } from 'preact/hooks';
 import { addressOf } from '../address.ts';
-import { noTimeout, RequestFailed, sendCommand } from '../api.ts';
+import { noTimeout, sendCommand } from '../api.ts';
 import { Confirm } from './confirm.tsx';
-import { ImportDatabase, managedPath, nameIn } from './database-dialogs.tsx';
+import {
+  checkTypedName,
+  ImportDatabase,
+  managedPath,
+  nameIn,
+  TypedName,
+} from './database-dialogs.tsx';
 import { Dialog } from './dialog.tsx';
 import { Notice } from './notice.tsx';
 
@@ -20,7 +26,7 @@ export function DatabaseActions({ database }: { database: string }) {
     location.hash = addressOf('databases', name);
   };
   const drop = async (form: FormData): Promise<void> => {
-    if (form.get('name') !== database) throw new RequestFailed('That is not its name.');
+    checkTypedName(form, database);
     await sendCommand('DELETE', path);
     location.hash = addressOf('databases');
   };
@@ -60,9 +66,7 @@ export function DatabaseActions({ database }: { database: string }) {
       {action === 'Drop' && (
         <Dialog title={`Drop ${database}?`} action="Drop" isDangerous run={drop} close={close}>
           <p>All of its tables and settings will be deleted.</p>
-          <label>
-            Type its name to confirm <input name="name" required autocomplete="off" />
-          </label>
+          <TypedName />
         </Dialog>
       )}
     </section>

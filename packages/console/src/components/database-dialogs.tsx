@@ -31,6 +31,7 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
   const loaded = useRef<{ name: string; warnings: string[] } | undefined>(undefined);
   const [isWarning, setWarning] = useState(false);
   const load = async (form: FormData): Promise<void> => {
+    if (database !== undefined) checkTypedName(form, database);
     const name = database ?? nameIn(form);
     const headers = database === undefined ? { 'if-none-match': '*' } : {};
     const file = form.get('file') as File;
@@ -87,10 +88,13 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
           />
         </label>
       ) : (
-        <p>
-          All existing tables and rows will be deleted. Clients continue to see them until the
-          import is complete.
-        </p>
+        <>
+          <p>
+            All existing tables and rows will be deleted. Clients continue to see them until the
+            import is complete.
+          </p>
+          <TypedName />
+        </>
       )}
       <p class="quiet">
         The file is validated first. If it has a <code>-wal</code> file, use{' '}
@@ -98,6 +102,20 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
       </p>
     </Dialog>
   );
+}
+
+/** Asks for the name of a database whose data is about to be deleted. See `checkTypedName`. */
+export function TypedName() {
+  return (
+    <label>
+      Type the database's name to confirm <input name="name" required autocomplete="off" />
+    </label>
+  );
+}
+
+/** @throws RequestFailed unless the user has typed the database's name into `TypedName` */
+export function checkTypedName(form: FormData, database: string): void {
+  if (form.get('name') !== database) throw new RequestFailed('That is not its name.');
 }
 
 /** @throws RequestFailed unless the form's field `name` can name a database */

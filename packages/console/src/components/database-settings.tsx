@@ -63,6 +63,7 @@ export function DatabaseSettings({
         <Dialog
           title={`Change ${edited}`}
           action="Save"
+          isRepeatable
           run={save}
           close={() => setEdited(undefined)}
         >

@@ -15,6 +15,10 @@ export interface DialogProps {
   readonly isDangerous?: boolean;
   readonly isWide?: boolean;
   readonly otherButtons?: ComponentChildren;
+  /** A riskier way to finish, on a button of its own, which Enter never presses. */
+  readonly override?: { readonly action: string; readonly run: () => Promise<unknown> } | undefined;
+  /** Whether running the action twice does no more than running it once. */
+  readonly isRepeatable?: boolean;
   /** The label of the button that closes the dialog without running its action. */
   readonly cancelText?: string;
   /** Whether there are unsaved changes. If so, Escape and navigation ask first. */
@@ -26,17 +30,20 @@ export interface DialogProps {
 
 /**
  * A modal form. If its action fails, it stays open and shows the error. An action that may have
- * taken effect nevertheless cannot be repeated.
+ * taken effect nevertheless is repeated only by a separate button.
  */
 export function Dialog(props: DialogProps) {
   const { title, children, action, isDangerous, isWide, otherButtons, run, close } = props;
   const { cancelText = action === undefined ? 'Close' : 'Cancel', hasEdits = false } = props;
+  const form = useRef<HTMLFormElement>(null);
   const dialog = useRef<HTMLDialogElement>(null);
   const [isAsking, setAsking] = useState(false);
   const titleId = useId();
   const [problem, setProblem] = useState<Error>();
   const [isBusy, setBusy] = useState(false);
-  const mayRun = !isBusy && !isUnknownOutcome(problem);
+  const isInDoubt = isUnknownOutcome(problem) && !props.isRepeatable;
+  const mayRun = !isBusy && !isInDoubt;
+  const override = isInDoubt && run ? { action: `${action} again`, run } : props.override;
   useLeaveGuard(hasEdits);
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const isClosed = useRef(false);
@@ -50,15 +57,18 @@ export function Dialog(props: DialogProps) {
     // that event later, possibly after the next key press.
     close();
   };
-  const submit = (event: SubmitEvent): void => {
-    event.preventDefault();
-    if (!mayRun || run === undefined) return;
+  const perform = (work: NonNullable<DialogProps['run']>): void => {
+    if (!form.current?.reportValidity()) return;
     setBusy(true);
     setProblem(undefined);
-    run(new FormData(event.currentTarget as HTMLFormElement)).then(end, (error: Error) => {
+    work(new FormData(form.current)).then(end, (error: Error) => {
       setProblem(error);
       setBusy(false);
     });
+  };
+  const submit = (event: SubmitEvent): void => {
+    event.preventDefault();
+    if (mayRun && run !== undefined) perform(run);
   };
   const dismiss = (event: Event): void => {
     event.preventDefault();
@@ -88,12 +98,22 @@ export function Dialog(props: DialogProps) {
         onCancel={dismiss}
         onKeyDown={dismissOnEscape}
       >
-        <form onSubmit={submit}>
+        <form ref={form} onSubmit={submit}>
           <h2 id={titleId}>{title}</h2>
           <div class="content">{children}</div>
           {problem && <Notice tone="bad">{problem.message}</Notice>}
-          <div class="buttons">
+          <div class="buttons" onClickCapture={ignoreSecondClick}>
             {otherButtons}
+            {override && (
+              <button
+                type="button"
+                class="danger"
+                disabled={isBusy}
+                onClick={() => perform(override.run)}
+              >
+                {override.action}
+              </button>
+            )}
             <span class="space" />
             <button type="button" disabled={isBusy} onClick={end}>
               {isUnknownOutcome(problem) ? 'Close' : cancelText}
@@ -109,6 +129,13 @@ export function Dialog(props: DialogProps) {
       {isAsking && <DiscardQuestion answered={answered} />}
     </>
   );
+}
+
+/** The second click of a double click would answer something that the user has not read yet. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
 }
 
 /**

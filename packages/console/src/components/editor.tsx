@@ -1,20 +1,35 @@
-import { autocompletion, closeBrackets, completionKeymap } from '@codemirror/autocomplete';
+import {
+  acceptCompletion,
+  autocompletion,
+  currentCompletions,
+  selectedCompletionIndex,
+  setSelectedCompletion,
+} from '@codemirror/autocomplete';
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
-import { SQLite, type SQLNamespace, sql } from '@codemirror/lang-sql';
+import type { SQLNamespace } from '@codemirror/lang-sql';
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from '@codemirror/language';
 import { Compartment, EditorState } from '@codemirror/state';
-import { drawSelection, EditorView, keymap, placeholder } from '@codemirror/view';
+import { drawSelection, EditorView, keymap, lineNumbers, placeholder } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
+import type { RefObject } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import { sqliteLanguage } from '../script/sqlite-language.ts';
+
+export interface EditorHandle {
+  /** Returns the selection, or the whole text if nothing is selected. */
+  chosen(): { readonly text: string; readonly firstLine: number };
+}
 
 interface EditorProps {
+  /** Set once the editor exists. */
+  readonly handle: RefObject<EditorHandle | null>;
   /** The initial text. After that, the editor manages its own state. */
   readonly text: string;
   /** The tables and their columns, for autocompletion. */
   readonly schema: SQLNamespace;
   readonly changed: (text: string) => void;
-  /** Called with the selected text, which may be empty, whenever it changes. */
-  readonly selected: (text: string) => void;
+  /** Called whenever the selection may have changed. */
+  readonly selected: (hasSelection: boolean) => void;
   /** Called on Ctrl+Enter. */
   readonly run: () => void;
 }
@@ -34,6 +49,13 @@ const theme = EditorView.theme({
     minHeight: '7em',
     padding: '10px',
   },
+  '.cm-gutters': {
+    fontFamily: 'var(--mono)',
+    background: 'none',
+    color: 'var(--muted)',
+    borderColor: 'var(--line)',
+  },
+  '.cm-lineNumbers .cm-gutterElement': { padding: '0 8px' },
   '.cm-cursor': { borderLeftColor: 'var(--text)' },
   '.cm-selectionBackground': {
     background: 'color-mix(in srgb, var(--read) 30%, transparent) !important',
@@ -53,15 +75,11 @@ const theme = EditorView.theme({
 
 const language = new Compartment();
 
-function languageOf(schema: SQLNamespace) {
-  return language.of(sql({ dialect: SQLite, schema, upperCaseKeywords: true }));
-}
-
 /**
  * An SQL editor. It lives in a shadow DOM, because the content security policy allows its styles
  * there but not in the main document.
  */
-export function Editor({ changed, run, schema, selected, text }: EditorProps) {
+export function Editor({ changed, handle, run, schema, selected, text }: EditorProps) {
   const container = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView | undefined>(undefined);
   const calls = useRef({ changed, run, selected });
@@ -79,42 +97,54 @@ export function Editor({ changed, run, schema, selected, text }: EditorProps) {
       extensions: [
         keymap.of([
           { key: 'Mod-Enter', run: runNow },
-          ...completionKeymap,
+          { key: 'Tab', run: complete },
           ...defaultKeymap,
           ...historyKeymap,
         ]),
         history(),
         // The selection decides what runs, so it must stay visible when a button takes the focus.
         drawSelection(),
-        closeBrackets(),
+        lineNumbers(),
         bracketMatching(),
-        autocompletion({ icons: false }),
+        // Enter accepts the selected completion, so none is selected until the user picks one.
+        autocompletion({ icons: false, selectOnOpen: false, interactionDelay: 0 }),
         EditorView.lineWrapping,
         syntaxHighlighting(colours),
         theme,
-        languageOf(schema),
+        language.of(sqliteLanguage(schema)),
         placeholder('SELECT …'),
         replaceSelected,
         EditorView.contentAttributes.of({ 'aria-label': 'SQL' }),
         EditorView.updateListener.of(({ docChanged, selectionSet, state }) => {
           if (docChanged) calls.current.changed(state.doc.toString());
-          const { from, to } = state.selection.main;
-          if (docChanged || selectionSet) calls.current.selected(state.sliceDoc(from, to));
+          if (docChanged || selectionSet) calls.current.selected(!state.selection.main.empty);
         }),
       ],
     });
     const made = new EditorView({ state, root, parent: root });
     view.current = made;
+    handle.current = { chosen: () => chosenIn(made.state) };
     // Do not focus the editor on a phone, where the on-screen keyboard would cover the results.
     if (matchMedia('(hover: hover)').matches) made.focus();
     return () => made.destroy();
   }, []);
   useEffect(() => {
-    view.current?.dispatch({
-      effects: language.reconfigure(sql({ dialect: SQLite, schema, upperCaseKeywords: true })),
-    });
+    view.current?.dispatch({ effects: language.reconfigure(sqliteLanguage(schema)) });
   }, [schema]);
   return <div class="editor" ref={container} />;
+}
+
+function chosenIn({ doc, selection: { main } }: EditorState): ReturnType<EditorHandle['chosen']> {
+  const { from, to } = main.empty ? { from: 0, to: doc.length } : main;
+  return { text: doc.sliceString(from, to), firstLine: doc.lineAt(from).number };
+}
+
+/** Accepts the selected completion, or else the first. Returns false if there are none. */
+function complete(view: EditorView): boolean {
+  if (currentCompletions(view.state).length === 0) return false;
+  view.dispatch({ effects: setSelectedCompletion(selectedCompletionIndex(view.state) ?? 0) });
+  acceptCompletion(view);
+  return true;
 }
 
 /**

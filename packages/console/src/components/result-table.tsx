@@ -1,7 +1,9 @@
 import { useMemo, useState } from 'preact/hooks';
-import { download, downloads } from '../downloads.ts';
+import { type Download, download, downloads } from '../downloads.ts';
 import { counted } from '../format.ts';
 import { type Cell, type Result, textOf } from '../sql.ts';
+import { WithCode } from './conditions.tsx';
+import { Notice } from './notice.tsx';
 
 /**
  * The maximum number of rows rendered, since more would slow the page down. Exports include all
@@ -22,6 +24,9 @@ export function ResultTable({ result, name }: { result: Result; name: string }) 
   const rows = useMemo(() => sorted(result.rows, order), [result, order]);
   const sortBy = (column: number): void =>
     setOrder({ column, falls: order?.column === column && !order.falls });
+  const [saved, setSaved] = useState<Download | Error>();
+  const save = (format: Download): Promise<void> =>
+    download(format, name, { ...result, rows }).then(() => setSaved(format), setSaved);
   const more = rows.length > maxShown ? `, showing the first ${maxShown}` : '';
   return (
     <section class="result" aria-label="Result">
@@ -34,12 +39,22 @@ export function ResultTable({ result, name }: { result: Result; name: string }) 
           <button
             key={format.title}
             type="button"
-            onClick={() => download(format, name, { ...result, rows })}
+            title={format.note.replaceAll('`', '')}
+            onClick={() => save(format)}
           >
             {format.title}
           </button>
         ))}
       </div>
+      {saved instanceof Error ? (
+        <Notice tone="bad">{saved.message}</Notice>
+      ) : (
+        saved && (
+          <p class="quiet note">
+            <WithCode text={saved.note} />
+          </p>
+        )
+      )}
       <div class="scroll">
         <table>
           <thead>

@@ -37,6 +37,12 @@ const questions = {
   },
 } as const;
 
+type Endable = Listed & { readonly doing: keyof typeof questions };
+
+function isEndable(session: Listed): session is Endable {
+  return Object.hasOwn(questions, session.doing);
+}
+
 /** Shows what clients are currently doing, and which statements have cost the most. */
 export function Activity({ live, viewer }: PageProps) {
   return (
@@ -53,10 +59,10 @@ function Sessions({ mayEnd, status }: { mayEnd: boolean; status: Status }) {
   const peers = usePolled<Json<PeerSessions>>('/api/peers/sessions', 1000);
   const value: Listed[] = [...(own.value ?? []), ...(peers.value?.sessions ?? [])];
   const problem = own.problem ?? peers.problem;
-  const [ending, setEnding] = useState<Listed>();
+  const [ending, setEnding] = useState<Endable>();
   const [showsAll, setShowsAll] = useState(false);
   const busy = value
-    .filter(({ doing }) => doing === 'statement' || doing === 'transaction')
+    .filter(({ doing }) => ['statement', 'transaction', 'import'].includes(doing))
     .sort((a, b) => (b.forMs ?? 0) - (a.forMs ?? 0));
   const idle = value.length - busy.length;
   return (
@@ -97,7 +103,7 @@ function Sessions({ mayEnd, status }: { mayEnd: boolean; status: Status }) {
             title: 'End',
             isAction: true,
             cell: (session) =>
-              session.doing !== 'nothing' && (
+              isEndable(session) && (
                 <button type="button" disabled={!mayEnd} onClick={() => setEnding(session)}>
                   End
                 </button>
@@ -112,7 +118,7 @@ function Sessions({ mayEnd, status }: { mayEnd: boolean; status: Status }) {
       )}
       {ending && (
         <Confirm
-          {...questions[ending.doing === 'nothing' ? 'statement' : ending.doing]}
+          {...questions[ending.doing]}
           sql={ending.sql}
           run={() => end(ending)}
           close={() => {
@@ -143,6 +149,7 @@ async function end({ doing, id, server, work }: Listed): Promise<void> {
 
 function Doing({ session: { doing, sql, subscription } }: { session: Session }) {
   if (doing === 'transaction') return <em>open transaction</em>;
+  if (doing === 'import') return <em>import of a file</em>;
   if (doing === 'relay') return <em>relayed to the leader</em>;
   if (subscription === 'follow') return <em>dqlited follow</em>;
   if (subscription === 'changes') return <em>change feed</em>;
@@ -152,6 +159,9 @@ function Doing({ session: { doing, sql, subscription } }: { session: Session }) 
 function stateOf({ doing, holdsWriteLock, isRunning, waitsFor }: Session): string {
   if (doing === 'nothing' || doing === 'relay') return '–';
   const awaited = doing === 'transaction' ? 'its client' : waitsFor;
-  const state = isRunning ? 'running' : `waiting for ${awaited}`;
+  const state =
+    isRunning || (doing === 'import' && awaited === undefined)
+      ? 'running'
+      : `waiting for ${awaited}`;
   return holdsWriteLock ? `${state}; holds the write lock` : state;
 }

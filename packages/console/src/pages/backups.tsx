@@ -6,13 +6,15 @@ import { Figure } from '../components/figure.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { bytes, number, time } from '../format.ts';
-import { usePolled } from '../live.ts';
+import { type Live, usePolled } from '../live.ts';
+import { problemOf } from '../state.ts';
 import type { PageProps } from './page-props.ts';
 
 const pollMs = 500;
 
 /** Shows what the archive can restore, and lets an administrator add a snapshot. */
-export function Backups({ live: { conditions, status }, viewer }: PageProps) {
+export function Backups({ live, viewer }: PageProps) {
+  const { conditions, status } = live;
   const { again, problem, value } = usePolled<ArchiveContents>('/api/backups', 10_000);
   const { isRunning, progress, start } = useSnapshot(again);
   const { archive } = status;
@@ -41,7 +43,7 @@ export function Backups({ live: { conditions, status }, viewer }: PageProps) {
         </div>
         {progress && <Progress {...progress} />}
         <Conditions conditions={conditions.filter(({ name }) => name.startsWith('archive_'))} />
-        <Summary archive={archive} sizeBytes={value?.sizeBytes} />
+        <Summary archive={archive} writing={writingOf(live)} sizeBytes={value?.sizeBytes} />
       </section>
       <section class="panel">
         <h2>Restorable ranges</h2>
@@ -74,18 +76,32 @@ export function Backups({ live: { conditions, status }, viewer }: PageProps) {
   );
 }
 
+/** Says who is writing the archive. A dead writer keeps its lease until another server takes over. */
+function writingOf({ problem, status: { archive, servers } }: Live): string {
+  const writer = archive?.writer;
+  if (writer === undefined) return 'No server is writing it.';
+  if (problem !== undefined) return `Its last known writer was ${writer}.`;
+  const member = servers.find(({ address }) => address === writer);
+  const trouble = member === undefined ? 'not a member' : problemOf(member);
+  return trouble === undefined
+    ? `${writer} is writing it.`
+    : `Its last writer was ${writer} (${trouble}).`;
+}
+
 function Summary({
   archive,
   sizeBytes,
+  writing,
 }: {
   archive: NonNullable<Status['archive']>;
   sizeBytes: number | undefined;
+  writing: string;
 }) {
-  const { ageMs, damagedAgeMs, to, unreadable, verifiedAgeMs, writer } = archive;
+  const { ageMs, damagedAgeMs, to, unreadable, verifiedAgeMs } = archive;
   return (
     <>
       <p>
-        The archive is in <code>{to}</code>, and {writer ?? 'no server'} is writing it.
+        The archive is in <code>{to}</code>. {writing}
         {damagedAgeMs !== undefined && ` Damage was last found ${time(damagedAgeMs)} ago.`}
         {unreadable !== undefined && ` Older objects that cannot be read: ${unreadable.count}.`}
       </p>

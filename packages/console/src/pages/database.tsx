@@ -58,16 +58,24 @@ export function DatabasePage({ database, status }: DatabasePageProps) {
             <a class="button" href={addressOf('sql', database)}>
               SQL editor
             </a>
-            <a class="button" href={`${managedPath(database)}/file`} download={`${database}.db`}>
-              Download
-            </a>
-            <a
-              class="button"
-              href={`/db/${encodeURIComponent(database)}/dump`}
-              download={`${database}.sql`}
-            >
-              Download as SQL
-            </a>
+            {(usage?.access !== 'none' || usage.mayManage) && (
+              <>
+                <a
+                  class="button"
+                  href={`${managedPath(database)}/file`}
+                  download={`${database}.db`}
+                >
+                  Download
+                </a>
+                <a
+                  class="button"
+                  href={`/db/${encodeURIComponent(database)}/dump`}
+                  download={`${database}.sql`}
+                >
+                  Download as SQL
+                </a>
+              </>
+            )}
             <button type="button" class="main" onClick={() => setShowsUrls(true)}>
               Connect…
             </button>
@@ -93,7 +101,10 @@ function Usage({ lastWrite, maxSizeBytes, reads, sizeBytes, spentMs, writes }: D
     <dl class="figures usage">
       <Figure name="Size" value={bytes(sizeBytes)} />
       {maxSizeBytes && (
-        <Figure name="Share of max-size" value={`${number((100 * sizeBytes) / maxSizeBytes)} %`} />
+        <Figure
+          name="Share of max-size"
+          value={`${number((100 * sizeBytes) / maxSizeBytes)} % of ${bytes(maxSizeBytes)}`}
+        />
       )}
       <Figure name="Reads on the leader" value={number(reads)} />
       <Figure name="Writes" value={number(writes)} />

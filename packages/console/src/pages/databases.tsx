@@ -36,15 +36,19 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
   const [dialog, setDialog] = useState<'create' | 'import'>();
   const close = (): void => setDialog(undefined);
   /** The cursors of the pages after the first, up to the one that is shown. */
-  const [cursors, setCursors] = useState<readonly string[]>([]);
+  const cursors = parameters.getAll('after');
   const view = { search: parameters.get('search') ?? '', sort: parameters.get('sort') ?? 'size' };
-  const change = (part: Partial<typeof view>): void => {
-    setCursors([]);
+  const change = (part: Partial<typeof view>): void =>
     setParameters(new URLSearchParams({ ...view, ...part }));
-  };
+  const setCursors = (all: readonly string[]): void =>
+    setParameters(
+      new URLSearchParams([...Object.entries(view), ...all.map((one) => ['after', one])]),
+    );
   const cursor = cursors.at(-1);
   const query = new URLSearchParams({ ...view, limit: `${pageSize}`, ...(cursor && { cursor }) });
-  const { isCurrent, problem, value } = usePolled<UsagePage>(`/v1/namespaces?${query}`, 2000);
+  const { isCurrent, problem, value: last } = usePolled<UsagePage>(`/v1/namespaces?${query}`, 2000);
+  // The rows of another search or order may stay while the next ones load, but not in their place.
+  const value = isCurrent || problem === undefined ? last : undefined;
   const next = isCurrent ? value?.next : undefined;
   const sorting = (sort: NonNullable<UsageQuery['sort']>) => ({
     isActive: view.sort === sort,

@@ -76,7 +76,7 @@ export function Members({ live: { status }, viewer }: PageProps) {
           ]}
         />
       </section>
-      <AddServer status={status} mayChange={mayChange} />
+      <AddServer status={status} mayChange={mayChange} propose={setChange} />
       {change && <Confirm {...change} close={() => setChange(undefined)} />}
     </>
   );
@@ -109,23 +109,27 @@ function removalOf({ address, id }: Member): Change {
   };
 }
 
+interface AddServerProps {
+  readonly status: Status;
+  readonly mayChange: boolean;
+  readonly propose: (change: Change) => void;
+}
+
 /**
  * A form for adding a server that was started with --no-bootstrap. Servers started without that
  * flag join the cluster automatically.
  */
-function AddServer({ mayChange, status }: { mayChange: boolean; status: Status }) {
-  const [problem, setProblem] = useState<string>();
+function AddServer({ mayChange, propose, status }: AddServerProps) {
   const add = (event: SubmitEvent): void => {
     event.preventDefault();
     const form = event.currentTarget as HTMLFormElement;
     const { address, id } = Object.fromEntries(new FormData(form));
-    sendCommand('POST', '/api/members', { id, address }).then(
-      () => {
-        setProblem(undefined);
-        form.reset();
-      },
-      (error: Error) => setProblem(error.message),
-    );
+    propose({
+      title: `Add server ${id}?`,
+      text: `The server at ${address} will become a member, and may receive a copy of every database.`,
+      action: 'Add server',
+      run: () => sendCommand('POST', '/api/members', { id, address }).then(() => form.reset()),
+    });
   };
   return (
     <section class="panel">
@@ -143,10 +147,9 @@ function AddServer({ mayChange, status }: { mayChange: boolean; status: Status }
           Address <input name="address" placeholder="10.0.0.4:9001" required />
         </label>
         <button type="submit" disabled={!mayChange}>
-          Add
+          Add…
         </button>
       </form>
-      {problem && <Notice tone="bad">{problem}</Notice>}
     </section>
   );
 }

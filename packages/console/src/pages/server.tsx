@@ -1,5 +1,7 @@
 import { useState } from 'preact/hooks';
-import { type LogEntry, type Setting, sendCommand } from '../api.ts';
+import { parseCount } from '../../../../src/base/quantities.ts';
+import { type LogEntry, RequestFailed, type Setting, sendCommand } from '../api.ts';
+import { Dialog } from '../components/dialog.tsx';
 import { Extensions } from '../components/extensions.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
@@ -64,6 +66,11 @@ function Log() {
 
 function Settings({ mayChange }: { mayChange: boolean }) {
   const { again, problem, value = [] } = usePolled<Setting[]>('/api/settings', 10_000);
+  const [edited, setEdited] = useState<Setting>();
+  const close = (): void => {
+    setEdited(undefined);
+    again();
+  };
   return (
     <section class="panel">
       <h2>Settings</h2>
@@ -80,14 +87,22 @@ function Settings({ mayChange }: { mayChange: boolean }) {
             title: 'Value',
             cell: (setting) =>
               setting.live && mayChange ? (
-                <Edit setting={setting} changed={again} />
+                <button
+                  type="button"
+                  class="plain setting"
+                  title={`Change ${keyOf(setting.name)}`}
+                  onClick={() => setEdited(setting)}
+                >
+                  {textOf(setting)}
+                </button>
               ) : (
-                (setting.value ?? '–')
+                textOf(setting)
               ),
           },
           { title: 'Description', minor: true, cell: ({ doc }) => doc },
         ]}
       />
+      {edited && <EditSetting setting={edited} close={close} />}
     </section>
   );
 }
@@ -97,35 +112,27 @@ function keyOf(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-function Edit({
-  changed,
-  setting: { name, value = '' },
-}: {
-  setting: Setting;
-  changed: () => void;
-}) {
-  const [problem, setProblem] = useState<string>();
-  const change = (event: Event): void => {
-    const text = (event.currentTarget as HTMLInputElement).value;
-    sendCommand('PUT', `/api/settings/${name}`, text).then(
-      () => {
-        setProblem(undefined);
-        changed();
-      },
-      (error: Error) => setProblem(error.message),
-    );
+/** Formats a setting's value, with its unit if it is a bare number. */
+function textOf({ unit, value = '–' }: Setting): string {
+  return unit !== undefined && /^[1-9]\d*$/.test(value) ? `${value} ${unit}` : value;
+}
+
+function EditSetting({ close, setting }: { setting: Setting; close: () => void }) {
+  const { doc, name, unit } = setting;
+  const save = async (form: FormData): Promise<void> => {
+    const text = String(form.get('value')).trim();
+    // The server would read it as milliseconds, where the user may mean seconds.
+    if (unit !== undefined && (parseCount(text) ?? 0) > 0)
+      throw new RequestFailed(`Add a unit, as in ${text} ms or ${text} s.`);
+    await sendCommand('PUT', `/api/settings/${name}`, text);
   };
   return (
-    <>
-      {/* With `value`, every rerender would discard what the user is typing. */}
-      <input
-        key={value}
-        defaultValue={value}
-        aria-label={keyOf(name)}
-        size={10}
-        onChange={change}
-      />
-      {problem && <Notice tone="bad">{problem}</Notice>}
-    </>
+    <Dialog title={`Change ${keyOf(name)}`} action="Save" isRepeatable run={save} close={close}>
+      <p>
+        <input name="value" aria-label="Value" required defaultValue={textOf(setting)} />
+      </p>
+      <p class="quiet">{doc}.</p>
+      <p class="quiet">The change applies to this server at once, and lasts until it restarts.</p>
+    </Dialog>
   );
 }

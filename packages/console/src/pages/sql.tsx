@@ -5,9 +5,11 @@ import { addressOf } from '../address.ts';
 import { useAfterWrites } from '../after-writes.ts';
 import type { Status } from '../api.ts';
 import { Confirm } from '../components/confirm.tsx';
-import { Editor } from '../components/editor.tsx';
+import { Editor, type EditorHandle } from '../components/editor.tsx';
+import { Notice } from '../components/notice.tsx';
+import { draftOf, saveDraft } from '../script/drafts.ts';
 import { Results } from '../script/results.tsx';
-import { ScriptRun } from '../script/script-run.ts';
+import { type Script, ScriptRun } from '../script/script-run.ts';
 import { runInternalSql, textOf } from '../sql.ts';
 import type { PageProps } from './page-props.ts';
 
@@ -58,42 +60,33 @@ interface WorkbenchProps {
 }
 
 function Workbench({ database, draft, status, table }: WorkbenchProps) {
-  // The tab's own copy comes first, because another tab may have edited the same draft.
-  const [kept] = useState(() => sessionStorage.getItem(draft) ?? localStorage.getItem(draft));
-  const text = useRef(kept || (table ? `SELECT * FROM ${quotedName(table)} LIMIT 100` : ''));
-  const selection = useRef('');
+  const [kept] = useState(() => draftOf(draft));
+  const editor = useRef<EditorHandle>(null);
   const [hasSelection, setHasSelection] = useState(false);
-  const [doubt, setDoubt] = useState<string>();
+  const [isStored, setStored] = useState(true);
+  const [doubt, setDoubt] = useState<{ reason: string; script: Script }>();
   const [, setRevision] = useState(0);
   const rerender = (): void => setRevision((last) => last + 1);
   const schema = useSchema(database, status);
   const current = runs.get(draft);
   const isRunning = current !== undefined && current.outcome === undefined;
   useEffect(() => void current?.finished.then(rerender), [current]);
-  const script = (): string => selection.current || text.current;
-  const start = (prefix = ''): void => {
-    runs.set(draft, new ScriptRun(database, script(), prefix));
+  const start = (script: Script): void => {
+    runs.set(draft, new ScriptRun(database, script));
     rerender();
   };
   const run = (prefix = ''): void => {
     const last = runs.get(draft);
-    if (last !== undefined && last.outcome === undefined) return;
-    const reason = last?.doubtAbout(prefix + script());
-    if (reason === undefined) start(prefix);
-    else setDoubt(reason);
+    if (editor.current === null || (last !== undefined && last.outcome === undefined)) return;
+    const script = { ...editor.current.chosen(), prefix };
+    const reason = last?.doubtAbout(script);
+    if (reason === undefined) start(script);
+    else setDoubt({ reason, script });
   };
   // A table's query runs when the page opens, unless the user has edited it.
   useEffect(() => {
     if (table && !kept) run();
   }, []);
-  const changed = (next: string): void => {
-    text.current = next;
-    for (const storage of [sessionStorage, localStorage]) storage.setItem(draft, next);
-  };
-  const selected = (next: string): void => {
-    selection.current = next;
-    setHasSelection(next !== '');
-  };
   const { databases } = status;
   const names = databases.includes(database) ? databases : [database, ...databases];
   return (
@@ -125,11 +118,23 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
           Explain
         </button>
       </div>
-      <Editor text={text.current} schema={schema} changed={changed} selected={selected} run={run} />
+      <Editor
+        handle={editor}
+        text={kept || (table ? `SELECT * FROM ${quotedName(table)} LIMIT 100` : '')}
+        schema={schema}
+        changed={(text) => setStored(saveDraft(draft, text))}
+        selected={setHasSelection}
+        run={run}
+      />
       <p class="quiet hint">
-        Ctrl+Enter runs the script or the selection. Ctrl+Space shows completions. To leave the
-        editor, press Escape and then Tab.
+        Ctrl+Enter runs the script or the selection. Tab accepts a completion, and Ctrl+Space shows
+        them. To leave the editor, press Escape and then Tab.
       </p>
+      {!isStored && (
+        <Notice tone="warn">
+          The browser cannot store this text, so a reload will discard it.
+        </Notice>
+      )}
       <div aria-live="polite">
         {isRunning && (
           <p class="buttons">
@@ -140,15 +145,20 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
           </p>
         )}
         {current?.outcome && (
-          <Results key={current} outcome={current.outcome} database={database} />
+          <Results
+            key={current}
+            outcome={current.outcome}
+            tookMs={current.tookMs}
+            database={database}
+          />
         )}
       </div>
       {doubt && (
         <Confirm
           title="Run this script again?"
-          text={doubt}
+          text={doubt.reason}
           action="Run again"
-          run={async () => start()}
+          run={async () => start(doubt.script)}
           close={() => setDoubt(undefined)}
         />
       )}

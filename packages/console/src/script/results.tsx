@@ -1,28 +1,33 @@
+import { WithCode } from '../components/conditions.tsx';
 import { Notice } from '../components/notice.tsx';
 import { ResultTable } from '../components/result-table.tsx';
-import { counted, time } from '../format.ts';
-import type { Outcome } from './script-run.ts';
+import { time } from '../format.ts';
+import type { Outcome } from './outcome.ts';
 
-const fateTexts = {
-  committed: ' Committed.',
-  'rolled back': ' Rolled back.',
-  open: ' It is unknown whether this was committed.',
-} as const;
+interface ResultsProps {
+  readonly database: string;
+  readonly outcome: Outcome;
+  readonly tookMs: number;
+}
 
 /** Shows the result of each statement that succeeded, and why the script stopped if it did. */
-export function Results({ database, outcome }: { outcome: Outcome; database: string }) {
-  const { problem, steps, tookMs } = outcome;
+export function Results({ database, outcome, tookMs }: ResultsProps) {
+  const { problem, reminder, steps } = outcome;
   const isScript = steps.length > 1 || problem !== undefined;
   return (
     <>
       {problem && <Notice tone="bad">{problem}</Notice>}
-      {steps.map(({ fate, line, result }, at) => (
+      {reminder && (
+        <Notice tone="warn">
+          <WithCode text={reminder} />
+        </Notice>
+      )}
+      {steps.map(({ isInVain, line, result, summary }, at) => (
         <div key={`result ${at}`}>
-          {(fate !== undefined || result.cols.length === 0) && (
-            <p class={fate === undefined || fate === 'committed' ? 'quiet' : 'warn'}>
+          {summary && (
+            <p class={isInVain ? 'warn' : 'quiet'}>
               {isScript && `Line ${line}: `}
-              {fate ? `${counted(result.affected_row_count, 'row')} changed.` : 'Done.'}
-              {fate && fateTexts[fate]}
+              {summary}
             </p>
           )}
           {result.cols.length > 0 && <ResultTable result={result} name={database} />}

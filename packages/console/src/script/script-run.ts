@@ -1,21 +1,15 @@
 import { statementSpans } from '../../../../src/base/sql-statements.ts';
 import { isUnknownOutcome } from '../api.ts';
-import { type Result, runSql, ScriptStopped } from '../sql.ts';
-import { type Fate, fatesOf } from './fates.ts';
+import { runScript } from '../sql.ts';
+import { type Outcome, outcomeOf } from './outcome.ts';
 
-interface Statement {
-  readonly sql: string;
-  readonly line: number;
-}
-
-/** How a script ended. */
-export interface Outcome {
-  /** The statements that succeeded. */
-  readonly steps: readonly { result: Result; line: number; fate: Fate | undefined }[];
-  readonly problem: string | undefined;
-  /** Whether the script may have committed more than `steps` shows. */
-  readonly isUnknown: boolean;
-  readonly tookMs: number;
+/** What the user has asked to run. */
+export interface Script {
+  readonly text: string;
+  /** The line of the editor in which `text` starts. */
+  readonly firstLine: number;
+  /** SQL to put in front of each statement. */
+  readonly prefix: string;
 }
 
 /** A request to repeat a write this soon is probably a double click, or a key that is held down. */
@@ -25,73 +19,53 @@ const accidentMs = 1000;
 export class ScriptRun {
   /** Undefined while the script is running. */
   outcome: Outcome | undefined;
+  tookMs = 0;
   readonly finished: Promise<void>;
-  readonly #text: string;
+  readonly #script: Script;
   readonly #stopped = new AbortController();
   #touchedAt = 0;
 
-  /** @param prefix SQL to put in front of each statement */
-  constructor(database: string, script: string, prefix: string) {
-    this.#text = prefix + script;
-    const statements = Array.from(statementSpans(script), ({ end, line, start }) => ({
-      sql: prefix + script.slice(start, end),
-      line,
-    }));
-    this.finished = outcomeOf(database, statements, this.#stopped.signal).then((outcome) => {
-      this.outcome = outcome;
-      this.#touchedAt = Date.now();
-    });
+  constructor(database: string, script: Script) {
+    this.#script = script;
+    this.finished = this.#run(database);
   }
 
   stop(): void {
     this.#stopped.abort();
   }
 
-  /** Notes a request to run `text` next, and returns why it might repeat a write by accident. */
-  doubtAbout(text: string): string | undefined {
-    if (text !== this.#text) return undefined;
+  /** Notes a request to run a script next, and returns why it might repeat a write by accident. */
+  doubtAbout({ prefix, text }: Script): string | undefined {
+    if (text !== this.#script.text || prefix !== this.#script.prefix) return undefined;
     if (this.outcome?.isUnknown) return 'Its last run may or may not have been committed.';
     const isSoon = Date.now() - this.#touchedAt < accidentMs;
     this.#touchedAt = Date.now();
-    const hasWritten = this.outcome?.steps.some(({ fate }) => fate === 'committed');
-    return isSoon && hasWritten ? 'It has just run, and its writes are committed.' : undefined;
+    const isAccident = isSoon && this.outcome?.hasCommitted;
+    return isAccident ? 'It has just run, and its writes are committed.' : undefined;
   }
-}
 
-async function outcomeOf(
-  database: string,
-  statements: readonly Statement[],
-  signal: AbortSignal,
-): Promise<Outcome> {
-  const began = performance.now();
-  const texts = statements.map(({ sql }) => sql);
-  let error: Error | undefined;
-  const results = await runSql(database, texts, signal).catch((thrown: Error) => {
-    error = thrown;
-    return thrown instanceof ScriptStopped ? thrown.results : [];
-  });
-  const isUnknown = isUnknownOutcome(error);
-  const fates = fatesOf(texts.slice(0, results.length));
-  const steps = results.map((result, at) => ({
-    result,
-    line: statements[at]?.line ?? 1,
-    fate: fates[at] === 'open' && !isUnknown ? ('rolled back' as const) : fates[at],
-  }));
-  const stopped = isUnknown
-    ? 'The outcome is unknown: the script may have committed some or all of its writes before it stopped.'
-    : 'Stopped.';
-  const problem = error && (signal.aborted ? stopped : problemOf(error, statements));
-  return { steps, problem, isUnknown, tookMs: performance.now() - began };
-}
+  async #run(database: string): Promise<void> {
+    const { firstLine, prefix, text } = this.#script;
+    const statements = Array.from(statementSpans(text), ({ end, line, start }) => ({
+      sql: prefix + text.slice(start, end),
+      line: firstLine + line - 1,
+    }));
+    const texts = statements.map(({ sql }) => sql);
+    const began = performance.now();
+    this.outcome = await runScript(database, texts, this.#stopped.signal).then(
+      (report) => outcomeOf(statements, report),
+      (error: Error) => this.#withoutReport(error),
+    );
+    this.tookMs = performance.now() - began;
+    this.#touchedAt = Date.now();
+  }
 
-/** Describes where a script failed, and what happened to its other statements. */
-function problemOf(error: Error, statements: readonly Statement[]): string {
-  if (!(error instanceof ScriptStopped)) return error.message;
-  const { failed, message, wasOpen } = error;
-  if (failed === undefined) return `${message}, so the open transaction was rolled back.`;
-  if (statements.length === 1) return message;
-  const location = `Statement ${failed + 1} of ${statements.length}, line ${statements[failed]?.line}`;
-  const rolledBack =
-    wasOpen && !isUnknownOutcome(error) ? ', and its open transaction was rolled back' : '';
-  return `${location}: ${message}. The script stopped there${rolledBack}.`;
+  #withoutReport(error: Error): Outcome {
+    const isUnknown = isUnknownOutcome(error);
+    const stopped = isUnknown
+      ? 'The outcome is unknown: the script may have committed some or all of its writes before it stopped.'
+      : 'Stopped.';
+    const problem = this.#stopped.signal.aborted ? stopped : error.message;
+    return { steps: [], problem, reminder: undefined, hasCommitted: false, isUnknown };
+  }
 }

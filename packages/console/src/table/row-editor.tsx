@@ -1,5 +1,5 @@
-import { useState } from 'preact/hooks';
-import { RequestFailed } from '../api.ts';
+import { useRef, useState } from 'preact/hooks';
+import { isUnknownOutcome, RequestFailed } from '../api.ts';
 import { Confirm } from '../components/confirm.tsx';
 import { Dialog } from '../components/dialog.tsx';
 import type { Description } from './description.ts';
@@ -8,12 +8,17 @@ import { differs, type Entry } from './entry.ts';
 import { Field } from './field.tsx';
 import { problemOf, type StoredValue } from './values.ts';
 
+interface StoredRow {
+  readonly identity: string;
+  readonly values: readonly StoredValue[];
+}
+
 /** The row that is open in the editor. */
 export interface OpenRow {
   /** The table's schema at the time the row was opened. */
   readonly table: Description;
   /** Undefined for a new row. */
-  readonly stored?: { readonly identity: string; readonly values: readonly StoredValue[] };
+  readonly stored?: StoredRow;
   /** The index of the column to focus. */
   readonly column?: number | undefined;
 }
@@ -31,38 +36,50 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
   const { table } = row;
   const [stored, setStored] = useState(row.stored);
   const [entries, setEntries] = useState<ReadonlyMap<string, Entry>>(new Map());
-  const [isDeleting, setDeleting] = useState(false);
+  /** The row as it was shown when the user chose to delete it. */
+  const [deleting, setDeleting] = useState<StoredRow>();
+  /** Whether one of this editor's own writes may have changed the row. */
+  const mayHaveWritten = useRef(false);
   const edits = new RowEdits(database, table);
 
   /**
-   * Handles a write that affected no rows: reloads the row, and throws an error that explains why.
+   * Waits for a write that expects the row to be as in `seen`. If it affects no rows, reloads the
+   * row, and throws an error that explains why.
    */
-  const explain = async (again: string): Promise<never> => {
-    if (stored === undefined) throw ignored();
-    const values = await edits.read(stored.identity);
+  const expect = async (
+    write: Promise<boolean>,
+    seen: StoredRow,
+    advice: string,
+  ): Promise<void> => {
+    const isWritten = await write.catch((error: unknown) => {
+      mayHaveWritten.current ||= isUnknownOutcome(error);
+      throw error;
+    });
+    if (isWritten) return;
+    const who = mayHaveWritten.current ? 'Your earlier attempt or someone else' : 'Someone else';
+    const values = await edits.read(seen.identity);
     if (values === undefined)
-      throw new RequestFailed('Someone else deleted this row or changed its key.');
-    if (values.every(({ encoded }, at) => encoded === stored.values[at]?.encoded)) throw ignored();
-    setStored({ ...stored, values });
-    throw new RequestFailed(`Someone else changed this row, so nothing was written. ${again}`);
+      throw new RequestFailed(`${who} deleted this row or changed its key.`);
+    if (values.every(({ encoded }, at) => encoded === seen.values[at]?.encoded)) throw ignored();
+    setStored({ ...seen, values });
+    throw new RequestFailed(`${who} changed this row, so it was left as it is. ${advice}`);
   };
-  const save = async (): Promise<void> => {
+  const save = async (seen: StoredRow | undefined): Promise<void> => {
     for (const [name, entry] of entries) {
       const problem = problemOf(entry);
       if (problem !== undefined) throw new RequestFailed(`${name}: ${problem}`);
     }
-    if (stored === undefined) {
+    if (seen === undefined) {
       const added = await edits.insert(entries);
       if (added === undefined) throw ignored();
       onAdded(added);
-    } else if (entries.size > 0 && !(await edits.update(stored.identity, stored.values, entries))) {
-      await explain('Save again to overwrite their changes.');
+    } else if (entries.size > 0) {
+      const advice = 'Overwrite saves the fields that you edited over the new values.';
+      await expect(edits.update(seen.identity, seen.values, entries), seen, advice);
     }
   };
-  const remove = async (): Promise<void> => {
-    if (stored && !(await edits.delete(stored.identity, stored.values))) {
-      await explain('Cancel to see the new values.');
-    }
+  const remove = async (seen: StoredRow): Promise<void> => {
+    await expect(edits.delete(seen.identity, seen.values), seen, 'Cancel to see the new values.');
     close();
   };
   const enter = (name: string, entry: Entry | undefined): void =>
@@ -74,7 +91,7 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
     });
 
   const deleteButton = stored && mayWrite && (
-    <button type="button" class="danger" onClick={() => setDeleting(true)}>
+    <button type="button" class="danger" onClick={() => setDeleting(stored)}>
       Delete
     </button>
   );
@@ -82,6 +99,7 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
     const entry = entries.get(name);
     return entry !== undefined && differs(entry, stored?.values[at]);
   });
+  const isOvertaken = stored !== row.stored && entries.size > 0;
   const action = stored ? 'Save' : 'Add';
   return (
     <>
@@ -91,7 +109,9 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
         hasEdits={hasEdits}
         action={mayWrite ? action : undefined}
         otherButtons={deleteButton}
-        run={save}
+        isRepeatable={stored !== undefined}
+        run={() => save(row.stored)}
+        override={isOvertaken ? { action: 'Overwrite', run: () => save(stored) } : undefined}
         close={close}
       >
         {table.columns.map((column, at) => (
@@ -107,13 +127,13 @@ export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditor
           />
         ))}
       </Dialog>
-      {isDeleting && (
+      {deleting && (
         <Confirm
           title="Delete this row?"
           text="This cannot be undone. Foreign keys and triggers may also change other rows."
           action="Delete row"
-          run={remove}
-          close={() => setDeleting(false)}
+          run={() => remove(deleting)}
+          close={() => setDeleting(undefined)}
         />
       )}
     </>

@@ -1,0 +1,110 @@
+import { changesRows, pragmaOf, transactionControlOf } from '../../../../src/base/sql-kinds.ts';
+import { pragmaTraits } from '../../../../src/base/sql-pragmas.ts';
+import { isUnknownOutcome } from '../api.ts';
+import { counted } from '../format.ts';
+import type { Report, Result } from '../sql.ts';
+
+/** A statement of a script, with its line in the editor. */
+export interface PlacedStatement {
+  readonly sql: string;
+  readonly line: number;
+}
+
+/** A statement that succeeded. */
+export interface Step {
+  readonly line: number;
+  readonly result: Result;
+  /** What it changed, and whether that lasted. Empty if its rows say it all. */
+  readonly summary: string;
+  /** Whether its transaction is not known to have been committed. */
+  readonly isInVain: boolean;
+}
+
+/** How a script ended. */
+export interface Outcome {
+  readonly steps: readonly Step[];
+  readonly problem: string | undefined;
+  /** Names the settings and temporary tables that the next run will lack. */
+  readonly reminder: string | undefined;
+  readonly hasCommitted: boolean;
+  /** Whether the script may have committed more than `steps` shows. */
+  readonly isUnknown: boolean;
+}
+
+/** Puts the server's report into words. */
+export function outcomeOf(statements: readonly PlacedStatement[], report: Report): Outcome {
+  const { effects, error, results } = report;
+  const isUnknown = isUnknownOutcome(error);
+  const steps: Step[] = [];
+  /** Where the open transaction begins. */
+  let begin: number | undefined;
+  const undo = (fate: string, end: number): void => {
+    for (let at = begin ?? end; at < end; at++) {
+      const step = steps[at] as Step;
+      if (step.summary !== '')
+        steps[at] = { ...step, summary: `${step.summary} ${fate}`, isInVain: true };
+    }
+  };
+  for (const [at, result] of results.entries()) {
+    const { line, sql } = statements[at] as PlacedStatement;
+    const { committed = false, is_autocommit: isOutside = true } = effects.steps[at] ?? {};
+    const rows = changesRows(sql) ? `${counted(result.affected_row_count, 'row')} changed.` : '';
+    let summary = rows || (result.cols.length === 0 ? 'Done.' : '');
+    if (begin === undefined && !isOutside) {
+      begin = at + 1;
+      summary = 'Began a transaction.';
+    } else if (begin !== undefined && isOutside) {
+      if (!committed) undo('Rolled back.', at);
+      begin = undefined;
+      summary = committed ? 'Committed the transaction.' : 'Rolled back the transaction.';
+    } else if (committed) summary = `${rows} Committed.`.trim();
+    else if (begin !== undefined) summary = remarkInTransaction(sql) ?? summary;
+    steps.push({ line, result, summary, isInVain: false });
+  }
+  undo(isUnknown ? 'It is unknown whether this was committed.' : 'Rolled back.', steps.length);
+  return {
+    steps,
+    problem: problemOf(statements, report, begin !== undefined && !isUnknown),
+    reminder: reminderOf(report),
+    hasCommitted: effects.steps.some((effect) => effect?.committed),
+    isUnknown,
+  };
+}
+
+/** Explains the statements for which "Done" would hide what happened. */
+function remarkInTransaction(sql: string): string | undefined {
+  const pragma = pragmaOf(sql);
+  if (pragma?.argument !== undefined && pragmaTraits(pragma.name).setBefore === 'transaction')
+    return 'This has no effect inside a transaction.';
+  const isPartial = transactionControlOf(sql)?.action === 'rollback-to';
+  return isPartial ? 'Rolled back the changes since that savepoint.' : undefined;
+}
+
+/** Describes where a script failed, and what became of the failed statement and its transaction. */
+function problemOf(
+  statements: readonly PlacedStatement[],
+  { effects, error, results: { length: failed } }: Report,
+  isRolledBack: boolean,
+): string | undefined {
+  if (error === undefined)
+    return isRolledBack ? 'COMMIT is missing, so the open transaction was rolled back.' : undefined;
+  const { committed, kept_row_count: kept = 0 } = effects.steps[failed] ?? {};
+  const rest = committed
+    ? ` Before it failed, it changed ${counted(kept, 'row')}, and that was committed.`
+    : '';
+  const line = statements[failed]?.line;
+  if (statements.length === 1) return `Line ${line}: ${error.message}.${rest}`;
+  const location = `Statement ${failed + 1} of ${statements.length}, line ${line}`;
+  const rolledBack = isRolledBack ? ', and its open transaction was rolled back' : '';
+  return `${location}: ${error.message}.${rest} The script stopped there${rolledBack}.`;
+}
+
+function reminderOf({
+  effects: { has_temporary: hasTemporary, settings },
+}: Report): string | undefined {
+  const pragmas = settings.map((sql) => `\`${sql.replace(/;\s*$/, '')}\``);
+  const ended = [...pragmas, ...(hasTemporary ? ['the temporary tables'] : [])];
+  if (ended.length === 0) return undefined;
+  const list = new Intl.ListFormat('en').format(ended);
+  return `Each run has its own connection, so ${list} lasted only for this run. Statements that depend on that must be part of the same run.`;
+}
