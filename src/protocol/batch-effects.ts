@@ -8,7 +8,7 @@ export interface StepEffect {
   readonly kept_row_count?: number;
 }
 
-/** The `effects` in the result of a libSQL batch that sets `want_effects`. This is our extension. */
+/** The `effects` in the result of a libSQL batch that sets `want_effects`. */
 export interface BatchEffects {
   /** Null for a step that did not run. */
   readonly steps: readonly (StepEffect | null)[];

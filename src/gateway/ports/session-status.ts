@@ -39,8 +39,8 @@ export type SessionStatus = Dated & {
   readonly database: string | undefined;
   /**
    * `statement` means that an SQL request is in flight, and `transaction` that the client is idle
-   * in a transaction or with the write lock. `import` means that it is replacing the database with a
-   * file, and `relay` that this server relays the session to the leader.
+   * in a transaction or with the write lock. `import` means that it is replacing the database with
+   * a file, and `relay` that this server relays the session to the leader.
    */
   readonly doing: 'statement' | 'transaction' | 'import' | 'relay' | 'nothing';
   /** Identifies that statement or transaction among all that the connection ever has. */

@@ -21,8 +21,8 @@ export class EffectRecorder {
       this.#steps[step] = { committed, is_autocommit: !session.inTransaction };
       return result;
     } catch (error) {
-      // ON CONFLICT FAIL keeps the rows before the one that failed. A statement that fails before it
-      // runs leaves `changes` as it was, but does not add to `totalChanges`.
+      // ON CONFLICT FAIL keeps the rows before the one that failed. A statement that fails before
+      // it runs leaves `changes` as it was, but does not add to `totalChanges`.
       const { changes, totalChanges } = session.state;
       const kept = totalChanges > state.totalChanges ? Number(changes) : 0;
       this.#steps[step] = {
