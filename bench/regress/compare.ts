@@ -111,11 +111,16 @@ function inTurns(count: number): Round {
  * long operations that took turns would not be comparable.
  */
 async function atOnce(sides: readonly Side[], count = 1): ReturnType<Round> {
-  await Promise.all(sides.map(({ name, job }) => blaming(name, async () => job.prepare?.())));
   const meters = await Promise.all(
-    sides.map(async ({ name, site }) => ({ name, read: await site.measure() })),
+    sides.map(async (side) => {
+      const { job, name, site } = side;
+      await blaming(name, async () => job.prepare?.());
+      const read = await site.measure();
+      await operate(side, (done) => done < count);
+      return { name, read };
+    }),
   );
-  await Promise.all(sides.map((side) => operate(side, (done) => done < count)));
+  // The meters are read last, because a server that waits for a CPU looks quiet.
   return Promise.all(meters.map(async ({ name, read }) => [name, await blaming(name, read)]));
 }
 
