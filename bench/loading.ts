@@ -2,34 +2,38 @@
  * Measures how fast one server loads an SQL dump and a CSV file, relative to the `sqlite3` shell. Each
  * round starts a new server, and runs the shell twice, which gives the control.
  *
- * Usage: node --import=tsx bench/loading.ts [--rows N] [--rounds N] [--before COMMIT]
+ * Usage: node --import=tsx bench/loading.ts [--rows N] [--rounds N] [--before COMMIT] [FILE…]
+ *
+ * Each FILE is a further input, whose name ends with .sql or .csv.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { directoryUntilExit, program, startDaemon } from '../test/support/daemon.ts';
 import { table } from './comparison/table.ts';
 import { medianAndRange } from './shop/report.ts';
 import { checkoutOf } from './systems/kinds.ts';
 
-const { values: options } = parseArgs({
+const { positionals: files, values: options } = parseArgs({
+  allowPositionals: true,
   options: {
     rows: { type: 'string', default: '400000' },
-    rounds: { type: 'string', default: '5' },
+    rounds: { type: 'string', default: '3' },
     before: { type: 'string' },
   },
 });
 const directory = directoryUntilExit();
 
-/** The shell commands that load a file into `new.db`, and into the database `app` of a server. */
-const jobs = {
-  dump: { native: 'sqlite3 new.db < dump.sql', ours: 'sql app < dump.sql' },
-  CSV: {
-    native: "sqlite3 new.db '.import --csv orders.csv orders'",
-    ours: 'import app orders.csv --table orders',
-  },
-};
+/** Returns the shell commands that load a file into `new.db`, and into a server's database `app`. */
+function commandsFor(path: string): { readonly native: string; readonly ours: string } {
+  if (path.endsWith('.sql'))
+    return { native: `sqlite3 new.db < '${path}'`, ours: `sql app < '${path}'` };
+  return {
+    native: `sqlite3 new.db '.import --csv "${path}" t'`,
+    ours: `import app '${path}' --table t`,
+  };
+}
 
 function secondsOf(command: string): number {
   const startedAt = performance.now();
@@ -65,7 +69,8 @@ secondsOf("sqlite3 -csv -header source.db 'SELECT * FROM orders' > orders.csv");
 const earlier = options.before && join(checkoutOf(options.before), 'bin/dqlited');
 const head = ['', 'seconds', "the shell's seconds", 'relative speed', 'control'];
 const rows = [earlier ? [...head, 'relative speed before'] : head];
-for (const [name, { native, ours }] of Object.entries(jobs)) {
+for (const path of ['dump.sql', 'orders.csv', ...files.map((file) => resolve(file))]) {
+  const { native, ours } = commandsFor(path);
   const rounds: number[][] = [];
   while (rounds.length < Number(options.rounds)) {
     const shell = inShell(native);
@@ -75,6 +80,6 @@ for (const [name, { native, ours }] of Object.entries(jobs)) {
     rounds.push([seconds, shell, shell / seconds, shell / control, ...before]);
   }
   const columns = (rounds[0] ?? []).map((_, at) => rounds.map((round) => round[at] as number));
-  rows.push([name, ...columns.map((values) => medianAndRange(values))]);
+  rows.push([basename(path), ...columns.map((values) => medianAndRange(values))]);
 }
 process.stdout.write(table(rows));

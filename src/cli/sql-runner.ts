@@ -32,6 +32,8 @@ export interface Progress {
    * stopped partway through the batch to report its progress.
    */
   readonly error: unknown;
+  /** The number of statements that `error` may be due to, if that is more than the next one. */
+  readonly suspects?: number | undefined;
 }
 
 /** Opens the runner's database on the leader. */
@@ -59,6 +61,11 @@ export class SqlRunner {
 
   get inTransaction(): boolean {
     return this.#state.inTransaction;
+  }
+
+  /** Whether a transaction is open, and has survived any error. */
+  get canContinue(): boolean {
+    return this.inTransaction && !this.#state.isAborted && this.#connection?.usable === true;
   }
 
   get hasUncommittedWrites(): boolean {
@@ -133,13 +140,17 @@ export class SqlRunner {
    * statements must not return rows, or begin or end a transaction. Returns undefined if the first
    * statement must be sent on its own, for example because the server is C dqlite.
    */
-  runTogether(
+  async runTogether(
     statements: readonly SentStatement<Buffer>[],
     signal?: AbortSignal,
   ): Promise<Progress | undefined> {
-    return this.#onLeader(signal, (connection) =>
+    const progress = await this.#onLeader(signal, (connection) =>
       this.#sendTogether(connection, statements, signal),
     ).catch((error: unknown) => ({ count: 0, error }));
+    const error = progress?.error;
+    // If the outcome is unknown, any number of these statements may have been committed.
+    const isInDoubt = error instanceof ClientError && error.code === 'leadershipLost';
+    return isInDoubt ? { count: 0, error, suspects: statements.length } : progress;
   }
 
   /**
@@ -160,6 +171,8 @@ export class SqlRunner {
     all: readonly SentStatement<Buffer>[],
     signal: AbortSignal | undefined,
   ): Promise<Progress | undefined> {
+    // Some C servers would take the request for a PREPARE.
+    if (!connection.supportsBatches) return undefined;
     const state = this.#state;
     const firstToCheck = all.findIndex(({ effects }) => state.missesCounters(effects));
     const statements = firstToCheck < 0 ? all : all.slice(0, firstToCheck);
@@ -171,7 +184,6 @@ export class SqlRunner {
       .catch(async (error) => {
         throw await this.#failed(first.effects, error);
       });
-    if (ran === undefined) return undefined;
     const count = countIn(statements, ran.taken);
     state.ran(statements.slice(0, count).map(({ effects }) => effects));
     if (ran.code === 0) return { count, error: undefined };

@@ -204,7 +204,7 @@ export const requestTable = {
   script: {
     type: 4,
     schemas: [scriptSchema],
-    doc: 'Runs the statements in `sql` in order, until one fails or a time limit is reached. They take no parameters and return no rows. C servers of every version reject this request if it has two or more statements.',
+    doc: 'Runs the statements in `sql` in order, until one fails or a time limit is reached. They take no parameters and return no rows. Some C servers take this request for `prepare`, so send it only to a server that supports `batch`.',
     fields: { database: uint64, sql: onlySql },
   },
   exec: {

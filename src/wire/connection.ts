@@ -263,7 +263,7 @@ export class Connection {
       Error.captureStackTrace(error, this.expect);
       throw error;
     }
-    throw this.#unexpected(`received a response of type ${response.kind} instead of ${kind}`);
+    throw this.#unexpected(`a response of type ${response.kind} instead of ${kind}`);
   }
 
   /** Closes the connection as if the network had failed. */

@@ -1,9 +1,12 @@
 import { createHash } from 'node:crypto';
-import { symlinkSync } from 'node:fs';
+import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import type { Migration } from '../../src/cli/migrate/migration-files.ts';
 import { describeIgnored, readMigrationFolder } from '../../src/cli/migrate/migration-folder.ts';
+import { forwardSql, markerToolOf } from '../../src/cli/migrate/migration-markers.ts';
 import { planOf } from '../../src/cli/migrate/migration-plan.ts';
+import type { Statement } from '../../src/cli/sql/script-reader.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { type Files, journalOf, writeFolder } from '../support/migration-folders.ts';
 
@@ -30,7 +33,13 @@ const pendingOf = async (files: Files, applied?: Record<string, string>) =>
 /** Returns the statements of a file, each after its line number. */
 async function statementsOf(text: string): Promise<string[]> {
   const [file] = (await plan({ '1_a.sql': text })).pending;
-  return file.statements.map(({ line, sql }) => `${line} ${String(sql).replace(/\s*;$/, '')}`);
+  return (await allOf(file)).map(({ line, sql }) => `${line} ${String(sql).replace(/\s*;$/, '')}`);
+}
+
+async function allOf(file: Migration): Promise<Statement[]> {
+  const all: Statement[] = [];
+  for await (const statements of file.statements()) all.push(...statements);
+  return all;
 }
 
 t.test("drizzle-kit's journal decides the files and their order", async (t) => {
@@ -94,7 +103,7 @@ t.test('links to files and folders are followed', async (t) => {
   symlinkSync(target, join(target, 'loop'));
   const { migrations } = await readMigrationFolder(directory);
   t.strictSame(
-    migrations.map(({ name, statements }) => `${name} ${statements.length}`),
+    await Promise.all(migrations.map(async (file) => `${file.name} ${(await allOf(file)).length}`)),
     ['1/up.sql 1', '2.sql 1', '3.sql 0'],
   );
 });
@@ -225,4 +234,55 @@ t.test('a record stays valid whatever the folder now says about its files', asyn
   t.strictSame(await pendingOf({ ...others, '1_down.down.sql': reverse }, applied), ['3.sql']);
   await t.rejects(plan({ ...others, '1_down.down.sql': '' }, applied), /1_down.sql was applied/);
   t.equal((await plan({ '1.sql': 'SELECT 1' }, applied)).last, '2.sql', 'the folder may be older');
+});
+
+t.test('markers and comments mean the same wherever a chunk ends', async (t) => {
+  const refuse = (line: number, problem: string): never => {
+    throw new Error(`${line}: ${problem}`);
+  };
+  const outcome = async (chunks: string[]): Promise<string> => {
+    let sql = '';
+    try {
+      for await (const bytes of forwardSql(chunks, await markerToolOf(chunks), refuse))
+        sql += bytes;
+    } catch (error) {
+      return (error as Error).message;
+    }
+    return sql;
+  };
+  const long = 'x'.repeat(5000);
+  const files = [
+    ["SELECT 'a''\n-- down\n' /* -- */\n--> statement-breakpoint\nSELECT 2", /\n;-- statement/],
+    [
+      `-- +goose Up\nSELECT '${long}';\n-- +goose Down\nSELECT '${long}'`,
+      `;\nSELECT '${long}';\n;\n`,
+    ],
+    ["# it's\nSELECT 1;\n-- rollback\n-- how\nSELECT 2", /^3: "-- rollback" begins a down/],
+    ['-- rollback\n-- by hand\nSELECT 1;\n-- revert', /SELECT 1/],
+  ] as const;
+  for (const [text, expected] of files) {
+    const whole = await outcome([text]);
+    t.match(whole, expected);
+    for (const size of [1, 2, 3, 7])
+      t.equal(await outcome(text.match(new RegExp(`.{1,${size}}`, 'gs')) as string[]), whole);
+  }
+});
+
+t.test('a large file is read again when it runs, and must not have changed', async (t) => {
+  // The odd length of a line puts the end of some chunk between a CR and its LF.
+  const lines = (end: string): string => `SELECT 1;${end}`.repeat(70_000);
+  const directory = writeFolder(join(base, 'large'), {
+    '1.sql': `BEGIN;${lines('\r\n')}COMMIT; \n`,
+  });
+  const [file] = (await readMigrationFolder(directory)).migrations;
+  t.equal(
+    file.hash,
+    createHash('sha256')
+      .update(`BEGIN;${lines('\n')}COMMIT;`)
+      .digest('hex'),
+  );
+  const all = await allOf(file);
+  t.strictSame([all.length, all.at(-1)?.line], [70_000, 70_000]);
+  writeFileSync(join(directory, '1.sql'), lines('\n'));
+  await t.rejects(allOf(file), /changed while the command was running/);
 });

@@ -3,7 +3,11 @@ import type { SqlText } from '../../../src/base/sql-lexer.ts';
 import type { Batch } from '../../../src/protocol/batch.ts';
 import { nameOfText } from '../../../src/protocol/kinds.ts';
 import { openFlag, supportedFlag } from '../../../src/protocol/open-flags.ts';
-import { encodeParameters, maxParametersOfSchema0 } from '../../../src/protocol/parameters.ts';
+import {
+  encodeParameters,
+  maxParametersOfSchema0,
+  type Parameters,
+} from '../../../src/protocol/parameters.ts';
 import type { Request } from '../../../src/protocol/requests.ts';
 import type { Response, ResponseOf } from '../../../src/protocol/responses.ts';
 import type { Value } from '../../../src/protocol/values.ts';
@@ -19,8 +23,6 @@ import { notExecuted } from './retry.ts';
 
 /** The connection is closed if the server does not acknowledge an interrupt within this time. */
 const interruptGraceMs = 5000;
-/** The code with which servers reject an unsupported request. */
-const sqliteError = 1;
 /** The server's memory that the prepared statements of each connection may take. */
 const preparedBytes = 1024 * 1024;
 
@@ -206,21 +208,11 @@ export class DatabaseConnection {
   }
 
   /**
-   * Runs the statements in `sql`, of which there must be at least two. The response reports how
-   * many were executed, since an error or the server's time limit may stop them early. Returns
-   * undefined if the server does not support this request, as is the case with C dqlite. Nothing
-   * has been executed then.
+   * Runs the statements in `sql`. The response reports how many were executed, since an error or the
+   * server's time limit may stop them early. The server must support BATCH.
    */
-  async script(
-    sql: Uint8Array,
-    signal?: AbortSignal,
-  ): Promise<ResponseOf<'scriptRan'> | undefined> {
-    try {
-      return await this.#single({ kind: 'script', database: 0n, sql }, 'scriptRan', signal);
-    } catch (error) {
-      if (error instanceof ClientError && error.wire === sqliteError) return undefined;
-      throw error;
-    }
+  script(sql: Uint8Array, signal?: AbortSignal): Promise<ResponseOf<'scriptRan'>> {
+    return this.#single({ kind: 'script', database: 0n, sql }, 'scriptRan', signal);
   }
 
   /**
@@ -265,7 +257,7 @@ export class DatabaseConnection {
   /** Like `exec` for a single statement, which stays prepared on the server for later calls. */
   async execPrepared(
     sql: string,
-    values: readonly Value[],
+    values: readonly Value[] | Parameters,
     limit?: Limit,
   ): Promise<ResponseOf<'result'>> {
     const statement = this.#kept(sql) ?? (await this.#compile(sql, limit));
@@ -456,9 +448,9 @@ function sqlRequest(kind: 'execSql' | 'querySql', sql: SqlText, values: readonly
 function preparedRequest(
   kind: 'exec' | 'query',
   statement: number,
-  values: readonly Value[],
+  values: readonly Value[] | Parameters,
 ): Request {
-  const schema = values.length > maxParametersOfSchema0 ? 1 : 0;
-  const parameters = encodeParameters(values, new Writer());
+  const parameters = 'types' in values ? values : encodeParameters(values, new Writer());
+  const schema = parameters.types.length > maxParametersOfSchema0 ? 1 : 0;
   return { kind, schema, database: 0, statement, parameters };
 }

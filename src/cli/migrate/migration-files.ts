@@ -1,15 +1,26 @@
 import { isUtf8 } from 'node:buffer';
-import { createHash } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { buffer } from 'node:stream/consumers';
-import { isExpected, UsageError } from '../../base/errors.ts';
-import { leadingTokens, pragmaOf } from '../../base/sql-kinds.ts';
+import { Failure, isExpected, UsageError } from '../../base/errors.ts';
+import { firstKeyword, leadingTokens, pragmaOf } from '../../base/sql-kinds.ts';
 import { isOn, pragmaTraits } from '../../base/sql-pragmas.ts';
-import { scriptBytes } from '../sql/script-encoding.ts';
-import { ScriptReader, type Statement } from '../sql/script-reader.ts';
-import { forwardSql, type MarkerTool, markerToolOf, type Refuse } from './migration-markers.ts';
+import { readAhead } from '../sql/read-ahead.ts';
+import { type ScriptItem, ScriptReader, type Statement } from '../sql/script-reader.ts';
+import {
+  forwardSql,
+  type MarkerTool,
+  markerToolOf,
+  markerWords,
+  type Refuse,
+} from './migration-markers.ts';
 import { flywayName, isCode } from './migration-names.ts';
+import { bytesOf, TextHash, textOf, UnreadableMigrations } from './migration-text.ts';
+
+/** A run of a file's statements. They come in parts, because a file may be larger than memory. */
+export type Parts = AsyncIterable<readonly Statement[]> | Iterable<readonly Statement[]>;
+
+/** The statements of a file up to this size stay in memory, since it may go to many databases. */
+const maxKeptBytes = 256 * 1024;
+const dbmateDown = 'migrate:down';
 
 /** A migration file, rearranged so that it can run as one transaction. */
 export interface Migration {
@@ -18,7 +29,13 @@ export interface Migration {
   readonly hash: string;
   /** The pragmas that take effect only before the transaction. */
   readonly setup: readonly Statement[];
-  readonly statements: readonly Statement[];
+  /** Its CREATE, ALTER and DROP statements. */
+  readonly schemaStatements: readonly Pick<Statement, 'sql'>[];
+  /**
+   * Returns the statements that run inside the transaction.
+   * @throws Failure after the last part, if the file has changed since it was checked
+   */
+  statements(): Parts;
   /**
    * The pragma that turns foreign keys off for the whole file, or else its first DROP TABLE, because
    * nothing in one file shows whether a later one brings the table back.
@@ -39,87 +56,155 @@ export interface Migration {
 
 /** A file of the folder, which may or may not be a migration. */
 export interface MigrationFile extends Pick<Migration, 'name' | 'hash' | 'refusal'> {
-  /** The file's UTF-8, decoded as Latin-1 so that invalid bytes survive. */
-  readonly text: string;
+  /** Undefined if the file counts as empty. */
+  readonly path: string | undefined;
+  readonly sizeBytes: number;
   readonly tool: MarkerTool | undefined;
+  /** Whether the text has dbmate's down marker anywhere. */
+  readonly mentionsDown: boolean;
 }
 
-/** Reads a file. One in code counts as empty, so that edits to it contradict no baseline. */
-export async function readMigrationFile(directory: string, path: string): Promise<MigrationFile> {
+/**
+ * Reads a file. One in code counts as empty, so that edits to it contradict no baseline.
+ * @throws UnreadableMigrations
+ */
+export async function readMigrationFile(directory: string, place: string): Promise<MigrationFile> {
   // macOS may spell an accent in a name differently than other systems do.
-  const name = path.normalize();
-  const bytes = isCode(name) ? Buffer.alloc(0) : await readFile(join(directory, path));
+  const name = place.normalize();
+  const empty = { name, path: undefined, sizeBytes: 0, tool: undefined, mentionsDown: false };
+  if (isCode(name)) return { ...empty, hash: new TextHash().digest() };
+  const path = join(directory, place);
   try {
-    const text = (await buffer(scriptBytes([bytes]))).toString('latin1').replaceAll('\r\n', '\n');
-    return { name, hash: hashOf(text), text, tool: markerToolOf(text) };
+    const hash = new TextHash();
+    let [sizeBytes, mayHaveMarker, mentionsDown, tail] = [0, false, false, ''];
+    for await (const text of textOf(path)) {
+      hash.add(text);
+      sizeBytes += text.length;
+      const searched = tail + text;
+      mayHaveMarker ||= markerWords.some((word) => searched.includes(word));
+      mentionsDown ||= searched.includes(dbmateDown);
+      tail = searched.slice(-dbmateDown.length);
+    }
+    const tool = mayHaveMarker ? await markerToolOf(textOf(path)) : undefined;
+    return { name, hash: hash.digest(), path, sizeBytes, tool, mentionsDown };
   } catch (error) {
-    if (!isExpected(error)) throw error;
-    const refusal = `${name}: ${error.message}`;
-    return { name, hash: hashOf(bytes.toString('latin1')), text: '', tool: undefined, refusal };
+    if (!isRefusal(error)) throw error;
+    const hash = new TextHash();
+    for await (const bytes of bytesOf(path)) hash.add(bytes.toString('latin1'));
+    return { ...empty, hash: hash.digest(), refusal: `${name}: ${error.message}` };
   }
 }
 
 /** Parses a file, unless there is already a reason to refuse it. */
-export function migrationOf(file: MigrationFile, refusal = file.refusal): Migration {
-  if (refusal !== undefined) return { ...parse({ ...file, text: '' }), refusal };
+export async function migrationOf(file: MigrationFile, refusal = file.refusal): Promise<Migration> {
+  if (refusal !== undefined) return { ...(await parse({ ...file, path: undefined })), refusal };
   try {
-    return parse(file);
+    return await parse(file);
   } catch (error) {
-    if (!isExpected(error)) throw error;
+    if (!isRefusal(error)) throw error;
     return migrationOf(file, error.message);
   }
 }
 
-function hashOf(text: string): string {
-  return createHash('sha256')
-    .update(text.replace(/(?<![\t\n\r ])[\t\n\r ]+$/, ''), 'latin1')
-    .digest('hex');
+function isRefusal(error: unknown): error is Error {
+  return isExpected(error) && !(error instanceof UnreadableMigrations);
 }
 
-function parse({ hash, name, text, tool }: MigrationFile): Migration {
-  const refuse: Refuse = (line, problem) => {
+function refuserOf({ name }: MigrationFile): Refuse {
+  return (line, problem) => {
     throw new UsageError(`${name}, line ${line}: ${problem}`);
   };
+}
+
+/** @throws Failure at the end, if the text is not the one whose hash is recorded */
+async function* itemsOf(file: MigrationFile): AsyncGenerator<ScriptItem[]> {
+  const { path, tool } = file;
+  if (path === undefined) return;
+  const hash = new TextHash();
+  async function* hashed(path: string): AsyncGenerator<string> {
+    for await (const text of textOf(path)) {
+      hash.add(text);
+      yield text;
+    }
+  }
   const reader = new ScriptReader();
+  for await (const bytes of forwardSql(hashed(path), tool, refuserOf(file)))
+    yield reader.push(bytes);
+  if (hash.digest() !== file.hash)
+    throw new Failure(`${path} changed while the command was running: run it again`);
+  yield reader.end();
+}
+
+/** What a statement is for. Only the `body` runs inside the file's transaction. */
+function roleOf({ effects, sql }: Statement): 'body' | 'setup' | 'transaction' | 'keys' {
+  if (effects.changesRows) return 'body';
+  const action = effects.control?.action;
+  if (action === 'begin' || action === 'commit' || action === 'rollback') return 'transaction';
+  const pragma = pragmaOf(sql);
+  if (pragma === undefined) return 'body';
+  if (pragma.name === 'foreign_key_check') return 'keys';
+  if (pragma.name === 'foreign_keys' && pragma.argument !== undefined) return 'keys';
+  const { ignored, setBefore } = pragmaTraits(pragma.name);
+  return setBefore !== undefined || ignored ? 'setup' : 'body';
+}
+
+async function* bodyOf(file: MigrationFile): AsyncGenerator<Statement[]> {
+  for await (const items of readAhead(itemsOf(file)))
+    yield items.filter((item): item is Statement => 'sql' in item && roleOf(item) === 'body');
+}
+
+async function parse(file: MigrationFile): Promise<Migration> {
+  const { hash, name } = file;
+  const refuse: Refuse = refuserOf(file);
+  const isFlyway = flywayName.test(name);
   const setup: Statement[] = [];
-  const statements: Statement[] = [];
+  const schemaStatements: Pick<Statement, 'sql'>[] = [];
+  const kept: Statement[] | undefined = file.sizeBytes <= maxKeptBytes ? [] : undefined;
   let keysOffBy: Migration['keysOffBy'];
   let turnsKeysOn = false;
   let checksKeys = false;
   let begunAt: number | undefined;
   /** Whether the file has left a transaction that it expects its tool to begin, and so to commit. */
   let expectsTransaction = false;
-  for (const item of [...reader.push(forwardSql(text, tool, refuse)), ...reader.end()]) {
-    const { line } = item;
-    if (!('sql' in item)) return refuse(line, `${item.command} is a shell command, not SQL`);
-    if (item.sql.includes(0) || !isUtf8(item.sql))
-      refuse(line, 'the statement is not UTF-8 text: save the file as UTF-8');
-    if (leadingTokens(item.sql, 1)[0] === 'VACUUM')
-      refuse(line, 'VACUUM cannot run in a transaction: use `dqlited database vacuum` instead');
-    const placeholder = flywayName.test(name) && /\$\{[\w.:-]+\}/.exec(item.sql.toString());
-    if (placeholder)
-      refuse(
-        line,
-        `${placeholder[0]} is a placeholder of Flyway: write its value, or '$' || '{' to keep the text`,
-      );
-    if (leadingTokens(item.sql, 2).join() === 'DROP,TABLE')
-      keysOffBy ??= { statement: 'DROP TABLE', line };
-    const action = item.effects.control?.action;
-    const pragma = pragmaOf(item.sql);
-    const traits = pragma && pragmaTraits(pragma.name);
-    if (action === 'rollback') refuse(line, 'ROLLBACK would discard the migration: remove it');
-    else if (action === 'begin') begunAt = line;
-    else if (action === 'commit') {
-      expectsTransaction ||= begunAt === undefined;
-      begunAt = undefined;
-    } else if (pragma?.name === 'foreign_key_check') checksKeys = true;
-    else if (pragma?.name === 'foreign_keys' && pragma.argument !== undefined) {
-      if (isOn(pragma.argument)) turnsKeysOn = true;
-      else if (keysOffBy?.statement !== 'PRAGMA') keysOffBy = { statement: 'PRAGMA', line };
-    } else if (traits?.setBefore !== undefined || traits?.ignored) setup.push(item);
-    else statements.push(item);
+  for await (const items of itemsOf(file)) {
+    for (const item of items) {
+      const { line } = item;
+      if (!('sql' in item)) return refuse(line, `${item.command} is a shell command, not SQL`);
+      const { effects, sql } = item;
+      if (sql.includes(0) || !isUtf8(sql))
+        refuse(line, 'the statement is not UTF-8 text: save the file as UTF-8');
+      const keyword = effects.changesRows ? undefined : firstKeyword(sql);
+      if (keyword === 'VACUUM')
+        refuse(line, 'VACUUM cannot run in a transaction: use `dqlited database vacuum` instead');
+      const placeholder = isFlyway && /\$\{[\w.:-]+\}/.exec(sql.toString());
+      if (placeholder)
+        refuse(
+          line,
+          `${placeholder[0]} is a placeholder of Flyway: write its value, or '$' || '{' to keep the text`,
+        );
+      // What is kept gets a copy of its text, which would otherwise keep a whole chunk in memory.
+      if (keyword === 'CREATE' || keyword === 'ALTER' || keyword === 'DROP')
+        schemaStatements.push({ sql: Buffer.from(sql) });
+      if (keyword === 'DROP' && leadingTokens(sql, 2)[1] === 'TABLE')
+        keysOffBy ??= { statement: 'DROP TABLE', line };
+      const role = roleOf(item);
+      const action = effects.control?.action;
+      if (role === 'body') kept?.push(item);
+      else if (role === 'setup') setup.push({ ...item, sql: Buffer.from(sql) });
+      else if (role === 'keys') {
+        const { argument = '', name } = pragmaOf(sql) ?? {};
+        if (name === 'foreign_key_check') checksKeys = true;
+        else if (isOn(argument)) turnsKeysOn = true;
+        else if (keysOffBy?.statement !== 'PRAGMA') keysOffBy = { statement: 'PRAGMA', line };
+      } else if (action === 'begin') begunAt = line;
+      else if (action === 'commit') {
+        expectsTransaction ||= begunAt === undefined;
+        begunAt = undefined;
+      } else refuse(line, 'ROLLBACK would discard the migration: remove it');
+    }
   }
   if (begunAt !== undefined && !expectsTransaction)
     refuse(begunAt, 'this BEGIN has no COMMIT: is the file complete?');
-  return { name, hash, setup, statements, keysOffBy, turnsKeysOn, checksKeys };
+  const statements = (): Parts => (kept === undefined ? bodyOf(file) : [kept]);
+  return { name, hash, setup, schemaStatements, statements, keysOffBy, turnsKeysOn, checksKeys };
 }

@@ -9,6 +9,7 @@ import {
   readMigrationFile,
 } from './migration-files.ts';
 import { compareNames, flywayName, isCode, isTest, refusalsByName } from './migration-names.ts';
+import { UnreadableMigrations } from './migration-text.ts';
 
 /** An SQL file that is not a migration. */
 export interface IgnoredFile {
@@ -28,7 +29,9 @@ export interface MigrationFolder {
 
 /** The files that a layout takes for migrations, in order, and why it leaves out any other. */
 interface Selection {
-  readonly migrations: Migration[];
+  readonly files: readonly MigrationFile[];
+  /** Why the name of a file keeps it from running. */
+  readonly refusals?: ReadonlyMap<string, string>;
   readonly reasonFor: (name: string) => string;
 }
 
@@ -49,20 +52,23 @@ export async function readMigrationFolder(directory: string): Promise<MigrationF
   const programs = paths.filter((path) => isCode(path) && !isTest(path, paths));
   const files: MigrationFile[] = [];
   for (const path of [...placed, ...programs].sort(compareNames))
-    files.push(await readMigrationFile(directory, path).catch(unreadable));
-  const { migrations, reasonFor } = paths.includes(journalName)
+    files.push(await readMigrationFile(directory, path));
+  const selection = paths.includes(journalName)
     ? byJournal(
         files,
         await readFile(join(directory, journalName)).then(textOfFile).catch(unreadable),
       )
     : byNames(files);
+  const migrations: Migration[] = [];
+  for (const file of selection.files)
+    migrations.push(await migrationOf(file, selection.refusals?.get(file.name)));
   const selected = new Set(migrations.map(({ name }) => name));
   const hashes = new Map(files.map(({ hash, name }) => [name, hash]));
   const ignored = sqlPaths
     .map((path) => path.normalize())
     .filter((name) => !selected.has(name))
     .sort(compareNames)
-    .map((name) => ({ name, hash: hashes.get(name), reason: reasonFor(name) }));
+    .map((name) => ({ name, hash: hashes.get(name), reason: selection.reasonFor(name) }));
   if (migrations.length > 0) return { migrations, ignored };
   const lines = [`${directory} has no .sql files to apply`, ...describeIgnored(ignored)];
   throw new UsageError(lines.join('; '));
@@ -92,17 +98,17 @@ async function pathsIn(directory: string, prefix: string): Promise<string[]> {
 
 function byJournal(files: readonly MigrationFile[], journal: string): Selection {
   const unlisted = new Map(files.map((file) => [file.name, file]));
-  const migrations = tagsOf(journal).map((tag) => {
+  const listed = tagsOf(journal).map((tag) => {
     const name = `${tag}.sql`.normalize();
     const file = unlisted.get(name);
-    if (file !== undefined && unlisted.delete(name)) return migrationOf(file);
+    if (file !== undefined && unlisted.delete(name)) return file;
     throw new UsageError(
       files.some((one) => one.name === name)
         ? `${journalName} lists ${name} twice: remove one entry`
         : `${journalName} lists ${name}, which is missing: restore the file, or remove its entry`,
     );
   });
-  return { migrations, reasonFor: () => `what ${journalName} does not list` };
+  return { files: listed, reasonFor: () => `what ${journalName} does not list` };
 }
 
 function tagsOf(journal: string): string[] {
@@ -130,11 +136,11 @@ function byNames(files: readonly MigrationFile[]): Selection {
       : !needsNumber || isNumbered(name),
   );
   // dbmate compares names as text. It requires both markers in every file, so no other folder is its own.
-  if (selected.every((file) => file.tool === 'dbmate' && file.text.includes('migrate:down')))
+  if (selected.every((file) => file.tool === 'dbmate' && file.mentionsDown))
     selected.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
-  const refusals = refusalsByName(selected.map(({ name }) => name));
   return {
-    migrations: selected.map((file) => migrationOf(file, refusals.get(file.name))),
+    files: selected,
+    refusals: refusalsByName(selected.map(({ name }) => name)),
     reasonFor: (name) => {
       if (downName.test(name)) return 'down files';
       return name.includes('/') ? 'files in subfolders' : `files without a number, as ${tool} does`;
@@ -143,5 +149,5 @@ function byNames(files: readonly MigrationFile[]): Selection {
 }
 
 function unreadable(cause: Error): never {
-  throw new UsageError(`cannot read the migrations: ${cause.message}`, { cause });
+  throw new UnreadableMigrations(cause);
 }

@@ -1,4 +1,5 @@
-import { SqlLexer } from '../../base/sql-lexer.ts';
+import { type Comment, piecesOf } from './migration-comments.ts';
+import type { TextChunks } from './migration-text.ts';
 
 /** Rejects a file because of one of its lines. */
 export type Refuse = (line: number, problem: string) => never;
@@ -36,38 +37,55 @@ const rollbackWords =
 const unsupportedDirective =
   /^--\s*(atlas:(txtar|checkpoint|delimiter|import|assert)\b|precondition-\w|ignoreLines:|property\s+name[:=]|changeset\s.*\s((runAlways|runOnChange|ignore):true|failOnError:false|(context|contextFilter|labels|dbms):))/i;
 
-interface Comment {
-  readonly text: string;
-  readonly start: number;
-  /** Whether it stands on a line of its own, or after a complete statement. */
-  readonly standsAlone: boolean;
-  readonly followsSql: boolean;
-  /** The number of comments between this one and the next SQL, or undefined if none follows. */
-  distanceToSql?: number;
-}
+/** Every marker has one of these words. */
+export const markerWords = ['migrate', 'goose'] as const;
+
+/** This much of a line shows what it is. The rest is passed on as it arrives. */
+const lineStartLength = 4096;
+
+const downSection =
+  'begins a down section: move that to a *.down.sql file, or reword the comment to run it';
 
 /** Returns the tool whose up marker a file has. */
-export function markerToolOf(text: string): MarkerTool | undefined {
-  const comments = commentsOf(text).filter(({ start }) => start === 0 || text[start - 1] === '\n');
-  return tools.find((tool) => comments.some((comment) => directiveOf(tool, comment.text) === 'up'));
+export async function markerToolOf(file: TextChunks): Promise<MarkerTool | undefined> {
+  const found = new Set<MarkerTool>();
+  for await (const { comments } of piecesOf(file)) {
+    for (const { beginsLine, text } of comments) {
+      for (const tool of tools) if (beginsLine && directiveOf(tool, text) === 'up') found.add(tool);
+    }
+  }
+  return tools.find((tool) => found.has(tool));
 }
 
 /**
- * Acts on the comments that mean something to other tools, and returns the SQL to run, in which
+ * Acts on the comments that mean something to other tools, and yields the SQL to run, in which
  * every line keeps its number.
- * @param file the file's UTF-8, decoded as Latin-1
  */
-export function forwardSql(file: string, tool: MarkerTool | undefined, refuse: Refuse): Buffer {
-  const text = tool === undefined ? file : upSections(file, tool, refuse);
-  const bytes = Buffer.from(text, 'latin1');
-  for (const comment of commentsOf(text)) {
-    // A breakpoint ends a statement even without a semicolon.
-    if (comment.text === drizzleBreakpoint) bytes.write(';--', comment.start);
-    const problem = problemOf(comment);
-    if (problem !== undefined)
-      refuse(text.slice(0, comment.start).split('\n').length, `"${comment.text}" ${problem}`);
+export async function* forwardSql(
+  file: TextChunks,
+  tool: MarkerTool | undefined,
+  refuse: Refuse,
+): AsyncGenerator<Buffer> {
+  const refuseComment = ({ line, text }: Comment, problem: string): never =>
+    refuse(line, `"${text}" ${problem}`);
+  /** A comment that begins a down section if SQL follows it. */
+  let heading: Comment | undefined;
+  for await (const piece of piecesOf(tool === undefined ? file : upSections(file, tool, refuse))) {
+    const bytes = Buffer.from(piece.text, 'latin1');
+    for (const comment of piece.comments) {
+      if (heading !== undefined && comment.isAfterSql) refuseComment(heading, downSection);
+      // At the top of a file, only the last comment before the SQL is its heading.
+      if (!comment.followsSql) heading = undefined;
+      // A breakpoint ends a statement even without a semicolon.
+      if (comment.text === drizzleBreakpoint) bytes.write(';--', comment.start);
+      if (!comment.standsAlone) continue;
+      const problem = problemOf(comment.text);
+      if (problem !== undefined) refuseComment(comment, problem);
+      if (rollbackWords.test(wordsOf(comment.text))) heading ??= comment;
+    }
+    if (heading !== undefined && piece.endsWithSql) refuseComment(heading, downSection);
+    yield bytes;
   }
-  return bytes;
 }
 
 function directiveOf(tool: MarkerTool, line: string): string | undefined {
@@ -75,9 +93,15 @@ function directiveOf(tool: MarkerTool, line: string): string | undefined {
 }
 
 /** Empties the lines outside the up sections. The tools too go by lines, whatever the SQL says. */
-function upSections(text: string, tool: MarkerTool, refuse: Refuse): string {
+async function* upSections(
+  file: TextChunks,
+  tool: MarkerTool,
+  refuse: Refuse,
+): AsyncGenerator<string> {
   let section: 'up' | 'down' | undefined;
-  const lines = text.split('\n').map((line, at) => {
+  let number = 1;
+  /** Returns what replaces a line, or undefined to keep it. */
+  const replacementOf = (line: string): string | undefined => {
     const directive = directiveOf(tool, line);
     if (directive === 'up' || directive === 'down') {
       section = directive;
@@ -86,61 +110,45 @@ function upSections(text: string, tool: MarkerTool, refuse: Refuse): string {
     if (section === 'down') return '';
     if (directive === 'statementend') return ';';
     if (directive !== undefined && !neutralDirectives.includes(directive))
-      refuse(at + 1, `"${line}" is not supported: remove it, and write out the SQL that is meant`);
+      refuse(number, `"${line}" is not supported: remove it, and write out the SQL that is meant`);
     if (section === undefined && !/^\s*(--|$)/.test(line))
-      refuse(at + 1, `${tool} would not run this: move it below the up marker, or remove it`);
-    return line;
-  });
-  return lines.join('\n');
+      refuse(number, `${tool} would not run this: move it below the up marker, or remove it`);
+    return undefined;
+  };
+  let start = '';
+  /** Whether the current line is kept. Undefined until its start has been read. */
+  let isKept: boolean | undefined;
+  const take = (part: string, endsLine: boolean): string => {
+    if (isKept !== undefined) return isKept ? part : '';
+    start += part;
+    if (!endsLine && start.length < lineStartLength) return '';
+    const replacement = replacementOf(start);
+    isKept = replacement === undefined;
+    return replacement ?? start;
+  };
+  for await (const chunk of file) {
+    const parts = chunk.split('\n');
+    const open = parts.pop() ?? '';
+    const lines = parts.map((part) => {
+      const text = take(part, true);
+      [start, isKept] = ['', undefined];
+      number++;
+      return text;
+    });
+    yield [...lines, take(open, false)].join('\n');
+  }
+  yield take('', true);
 }
 
-function problemOf({ distanceToSql, followsSql, standsAlone, text }: Comment): string | undefined {
-  if (!standsAlone) return undefined;
-  if (unsupportedDirective.test(text))
+function problemOf(comment: string): string | undefined {
+  if (unsupportedDirective.test(comment))
     return 'is not supported: keep only the SQL that is to run once, or move the file out of the folder';
-  const tool = tools.find((one) => directiveOf(one, text.toLowerCase()) === 'down');
+  const tool = tools.find((one) => directiveOf(one, comment.toLowerCase()) === 'down');
   if (tool !== undefined)
     return `begins a down section that ${tool} would not recognize: begin the sections with exactly ${spellings[tool]}, in that letter case and unindented`;
-  const words = (text.toLowerCase().match(/[a-z]+/g) ?? []).join(' ');
-  const headsSql = followsSql ? distanceToSql !== undefined : distanceToSql === 0;
-  if (downWords.test(words) || downDirective.test(text) || (headsSql && rollbackWords.test(words)))
-    return 'begins a down section: move that to a *.down.sql file, or reword the comment to run it';
-  return undefined;
+  return downWords.test(wordsOf(comment)) || downDirective.test(comment) ? downSection : undefined;
 }
 
-/** Finds the comments, including the lines that begin with `#`, which a script may have too. */
-function commentsOf(text: string): Comment[] {
-  const comments: Comment[] = [];
-  /** The comments since the last token of SQL. */
-  let recent: Comment[] = [];
-  let last: 'nothing' | 'statement' | 'part' = 'nothing';
-  let isLineStart = true;
-  for (let lexer = new SqlLexer(text); lexer.nextOfAnyKind(); ) {
-    const { kind, start } = lexer;
-    let { end } = lexer;
-    const isHashLine = isLineStart && text[start] === '#';
-    if (isHashLine) {
-      end = text.indexOf('\n', start) + 1 || text.length;
-      lexer = new SqlLexer(text, end);
-    }
-    if (isHashLine || kind === 'comment') {
-      const comment = {
-        text: text.slice(start, end).trim(),
-        start,
-        standsAlone: isLineStart || last !== 'part',
-        followsSql: last !== 'nothing',
-      };
-      comments.push(comment);
-      recent.push(comment);
-    } else if (kind === 'semicolon') {
-      if (last === 'part') last = 'statement';
-    } else if (kind !== 'blank') {
-      for (const [at, comment] of recent.entries()) comment.distanceToSql = recent.length - 1 - at;
-      recent = [];
-      last = 'part';
-    }
-    if (kind === 'blank') isLineStart ||= text.slice(start, end).includes('\n');
-    else isLineStart = text[end - 1] === '\n';
-  }
-  return comments;
+function wordsOf(comment: string): string {
+  return (comment.toLowerCase().match(/[a-z]+/g) ?? []).join(' ');
 }

@@ -8,6 +8,7 @@ import { BusyError, SqlError } from '../../wire/client-error.ts';
 import { pause, signalOf } from '../../wire/deadline.ts';
 import { type NewSession, settingsOf } from '../each-database.ts';
 import type { Statement } from '../sql/script-reader.ts';
+import { StatementSender } from '../sql/statement-sender.ts';
 import type { SqlRunner } from '../sql-runner.ts';
 import { readSize } from './census.ts';
 import type { Migration } from './migration-files.ts';
@@ -48,8 +49,6 @@ const readRecord = `SELECT name, hash FROM dqlited_migrations
 const countTables = `SELECT sum(name = 'dqlited_migrations'), sum(name NOT GLOB 'dqlited_*')
   FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*'`;
 
-/** The most statements in one request, and the size from which a statement is sent on its own. */
-const maxBatch = { statements: 64, statementBytes: 4096 } as const;
 const busyPauseMs = 100;
 
 /**
@@ -63,6 +62,7 @@ export class Migrator {
   readonly #newSession: NewSession;
   readonly #options: MigratorOptions;
   #runner!: SqlRunner;
+  #sender!: StatementSender;
   #signal: AbortSignal | undefined;
   /** The file of the current attempt, and the line of the statement at which it has failed. */
   #position: { file?: string | undefined; line?: number | undefined } = {};
@@ -116,9 +116,11 @@ export class Migrator {
       await this.#query('BEGIN EXCLUSIVE');
       const sizeNow = async (): Promise<number> => Number((await this.#query(readSize))[0]?.[0]);
       const allowed = Math.max(maxBytes, await sizeNow());
-      for (const statement of file.statements) {
-        await this.#run([statement]);
-        if ((await sizeNow()) > allowed) return statement.line;
+      for await (const statements of file.statements()) {
+        for (const statement of statements) {
+          await this.#run([statement]);
+          if ((await sizeNow()) > allowed) return statement.line;
+        }
       }
       return undefined;
     });
@@ -180,6 +182,7 @@ export class Migrator {
       try {
         return await leader.withRetries(async () => {
           this.#runner = this.#newSession();
+          this.#sender = new StatementSender(this.#runner);
           this.#position = { file: file?.name };
           try {
             return await attempt();
@@ -245,7 +248,8 @@ export class Migrator {
     const isWatched = [...this.#ran.values()].some(Boolean) || schemaEditsOf(file).length > 0;
     const before = isWatched ? await this.#query(listObjects) : undefined;
     const run = (statements: readonly Statement[]): Promise<void> => this.#run(statements);
-    await (check?.skipped?.run(run) ?? run(file.statements));
+    for await (const statements of file.statements())
+      await (check?.skipped?.run(statements, run) ?? run(statements));
     await check?.orphans();
     check?.skipped?.check();
     this.#ran.set(file, before && { file, before, after: await this.#query(listObjects) });
@@ -264,16 +268,11 @@ export class Migrator {
   }
 
   async #run(statements: readonly Statement[]): Promise<void> {
-    const runner = this.#runner;
     for (let at = 0; at < statements.length; ) {
       try {
-        const next = statements.slice(at, at + maxBatch.statements);
-        const end = next.findIndex((one) => !canBeBatched(one));
-        const progress = await runner.runTogether(
-          end < 0 ? next : next.slice(0, end),
-          this.#signal,
-        );
-        if (progress === undefined) await runner.query(next[0]?.sql ?? '', () => {}, this.#signal);
+        const progress = await this.#sender.send(statements, at, this.#signal);
+        if (progress === undefined)
+          await this.#runner.query(statements[at]?.sql ?? '', () => {}, this.#signal);
         at += progress?.count ?? 1;
         if (progress?.error !== undefined) throw progress.error;
       } catch (error) {
@@ -297,11 +296,6 @@ export class Migrator {
 /** Whether nothing remains to be done. */
 export function isDone({ baseline, pending }: Plan): boolean {
   return baseline.length + pending.length === 0;
-}
-
-function canBeBatched({ effects, sql }: Statement): boolean {
-  const isPlain = effects.returns === 'none' && effects.control === undefined;
-  return isPlain && sql.length < maxBatch.statementBytes;
 }
 
 function ignoreRefusal(error: unknown): undefined {

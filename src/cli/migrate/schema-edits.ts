@@ -16,8 +16,8 @@ export interface SchemaEdit {
 const maxTokens = 10;
 
 /** Lists the statements of a file that may remove or rename an object. */
-export function schemaEditsOf({ statements }: Migration): SchemaEdit[] {
-  return statements.flatMap(({ sql }): SchemaEdit[] => {
+export function schemaEditsOf({ schemaStatements }: Migration): SchemaEdit[] {
+  return schemaStatements.flatMap(({ sql }): SchemaEdit[] => {
     const [verb, type = '', ...tokens] = leadingTokens(sql, maxTokens).map(foldedName);
     if (verb !== 'drop' && verb !== 'alter') return [];
     const [name = '', action, ...rest] = fromName(tokens);
@@ -27,8 +27,8 @@ export function schemaEditsOf({ statements }: Migration): SchemaEdit[] {
 }
 
 /** Whether a file has a statement that creates this object. */
-export function creates({ statements }: Migration, type: string, name: string): boolean {
-  return statements.some(({ sql }) => {
+export function creates(file: Migration, type: string, name: string): boolean {
+  return file.schemaStatements.some(({ sql }) => {
     const [verb, ...tokens] = leadingTokens(sql, maxTokens).map(foldedName);
     if (tokens[0] === 'unique') tokens.shift();
     return verb === 'create' && tokens.shift() === type && fromName(tokens)[0] === foldedName(name);

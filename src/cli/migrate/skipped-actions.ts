@@ -20,9 +20,11 @@ export class SkippedActions {
     this.#query = query;
   }
 
-  /** Runs the file's statements with `runAll`. */
-  async run(runAll: (statements: readonly Statement[]) => Promise<void>): Promise<void> {
-    const { statements } = this.#file;
+  /** Runs a part of the file's statements with `runAll`. */
+  async run(
+    statements: readonly Statement[],
+    runAll: (statements: readonly Statement[]) => Promise<void>,
+  ): Promise<void> {
     let next = 0;
     for (const [at, statement] of statements.entries()) {
       const tables = tablesLosingRows(statement);
@@ -61,7 +63,8 @@ function countOrphansOf(parents: readonly string[]): string {
 }
 
 /** Returns the target of a DELETE, UPDATE or REPLACE, and possibly some words that name no table. */
-function tablesLosingRows({ sql }: Statement): string[] {
+function tablesLosingRows({ row, sql }: Statement): string[] {
+  if (row !== undefined && !/replace/i.test(row.form.head)) return [];
   const words: string[] = [];
   for (const lexer = new SqlLexer(Buffer.from(sql).toString()); lexer.next(); ) {
     if (lexer.kind === 'word' || lexer.kind === 'name') words.push(foldedName(lexer.unquoted()));

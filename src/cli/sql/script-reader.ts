@@ -1,6 +1,7 @@
 import { type Effects, effectsOf } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { type StatementSpan, StatementSplitter } from '../../base/sql-statements.ts';
+import { type LiteralRow, LiteralRows } from './literal-rows.ts';
 
 /** A statement of a script. */
 export interface Statement {
@@ -11,6 +12,8 @@ export interface Statement {
   readonly effects: Effects;
   /** The one-based number of the line on which the statement starts. */
   readonly line: number;
+  /** Set for an INSERT of one row of literals that follows another into the same table. */
+  readonly row: LiteralRow | undefined;
 }
 
 /** A dot command, which is a line between statements that starts with a dot. */
@@ -40,6 +43,7 @@ const tab = 0x09;
  */
 export class ScriptReader {
   readonly #splitter = new StatementSplitter();
+  readonly #rows = new LiteralRows();
   /**
    * The chunks that hold the incomplete statement. `#keptFrom` is the offset of the first of them
    * in the splitter's input.
@@ -105,8 +109,10 @@ export class ScriptReader {
     const command = Buffer.concat(this.#command ?? [])
       .toString()
       .trim();
-    if (command.startsWith('.')) items.push({ command, line: this.#splitter.open.line });
     this.#command = undefined;
+    if (!command.startsWith('.')) return;
+    items.push({ command, line: this.#splitter.open.line });
+    this.#rows.interrupt();
   }
 
   #pushSql(bytes: Buffer, items: ScriptItem[]): void {
@@ -134,6 +140,7 @@ export class ScriptReader {
     if (this.#kept.length > 1) this.#kept = [Buffer.concat(this.#kept)];
     const [bytes = Buffer.alloc(0)] = this.#kept;
     const sql = bytes.subarray(start - this.#keptFrom, end - this.#keptFrom);
-    return { sql, effects: effectsOf(sql), line };
+    const row = this.#rows.read(sql);
+    return { sql, effects: row?.form.effects ?? effectsOf(sql), line, row };
   }
 }

@@ -1,27 +1,23 @@
 import { isUtf8 } from 'node:buffer';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isExpected, UsageError } from '../../base/errors.ts';
 import { dispensableTableOf } from '../../base/internal-tables.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { say } from '../output/terminal.ts';
+import { readAhead } from './read-ahead.ts';
 import { type Chunks, scriptBytes } from './script-encoding.ts';
 import { type ScriptItem, ScriptReader, type Statement } from './script-reader.ts';
 import type { ShellSession } from './shell-session.ts';
+import { canBeBatched, StatementSender } from './statement-sender.ts';
 
-/** The maximum size of a batch. A larger statement is sent on its own. */
-const maxRequestBytes = 256 * 1024;
-/** With fewer statements in a chunk, parsing takes too little time to be worth reading ahead. */
-const minBulkItems = 32;
 const sqliteConstraintForeignkey = 787;
 
 /**
  * Runs a script from an argument, stdin, a `.read` file or a line of the shell. It stops at the
- * first error, and rolls back any transaction that it began. Statements that arrive together and
- * return no rows are batched into one request, because a round trip takes far longer than SQLite
- * needs to run them.
+ * first error, and rolls back any transaction that it began.
  */
 export class Script {
   readonly #session: ShellSession;
+  readonly #sender: StatementSender;
   readonly #runCommand: (line: string) => Promise<void>;
   /** The file name to use in messages, if the script has one. */
   readonly #file: string | undefined;
@@ -34,30 +30,22 @@ export class Script {
   constructor(session: ShellSession, runCommand: (line: string) => Promise<void>, file?: string) {
     this.#runCommand = runCommand;
     this.#session = session;
+    this.#sender = new StatementSender(session.runner);
     this.#file = file;
     this.#isInOuterTransaction = session.runner.inTransaction;
   }
 
   /**
-   * Runs the script as it is being read, and parses each chunk while the server runs the one before.
-   * If the script ends early, a read of `chunks` may therefore still be pending.
+   * Runs the script as it is being read. If it ends early, a read of `chunks` may still be pending.
    * @throws the first error, with its line number in the message
    */
-  async read(chunks: Chunks): Promise<void> {
-    const batches = itemsIn(chunks);
-    await this.#orRollBack(async () => {
-      for (let next = await batches.next(); !next.done; ) {
-        // The request leaves in this turn. A dot command may read the same input, so it goes first.
-        const isBulk =
-          next.value.length >= minBulkItems && next.value.every((item) => 'sql' in item);
-        const following = isBulk ? nextTurn().then(() => batches.next()) : undefined;
-        // A bad chunk is reported only once the statements before it have run.
-        following?.catch(() => {});
-        await this.#runAll(next.value);
+  read(chunks: Chunks): Promise<void> {
+    return this.#orRollBack(async () => {
+      for await (const items of readAhead(itemsIn(chunks))) {
+        await this.#runAll(items);
         if (this.#session.hasQuit) return;
-        next = await (following ?? batches.next());
       }
-    }).finally(() => void batches.return(undefined).catch(() => {}));
+    });
   }
 
   /** Like `read`, but for items that have already been parsed. */
@@ -77,27 +65,24 @@ export class Script {
 
   async #runAll(items: readonly ScriptItem[]): Promise<void> {
     let held: Statement[] = [];
-    let bytes = 0;
     for (const item of items) {
-      const mayWait = 'sql' in item && this.#canBeBatched(item);
-      if (!mayWait || bytes + item.sql.length > maxRequestBytes) {
-        await this.#runTogether(held);
-        held = [];
-        bytes = 0;
-      }
-      if ('sql' in item) this.#checkEncoding(item);
-      if (mayWait) {
+      if ('sql' in item && this.#mayWait(item)) {
         held.push(item);
-        bytes += item.sql.length;
-      } else await this.#runOne(item);
+        continue;
+      }
+      await this.#runTogether(held);
+      held = [];
+      if ('sql' in item) this.#checkEncoding(item);
+      await this.#runOne(item);
       if (this.#session.hasQuit) return;
     }
     await this.#runTogether(held);
   }
 
-  #canBeBatched({ effects }: Statement): boolean {
-    const isPlain = effects.returns === 'none' && effects.control === undefined;
-    return isPlain && !this.#session.hasTimer;
+  #mayWait(statement: Statement): boolean {
+    const { row, sql } = statement;
+    if (!canBeBatched(statement) || this.#session.hasTimer) return false;
+    return (row !== undefined || !sql.includes(0)) && (this.#hasWarnedOfEncoding || isUtf8(sql));
   }
 
   #checkEncoding({ line, sql }: Statement): void {
@@ -116,27 +101,20 @@ export class Script {
 
   async #runTogether(statements: readonly Statement[]): Promise<void> {
     for (let at = 0; at < statements.length; ) {
-      const count =
-        at + 1 < statements.length ? await this.#runSome(statements.slice(at)) : undefined;
+      const count = await this.#runSome(statements, at);
       if (count === undefined) await this.#runOne(statements[at] as Statement);
       at += count ?? 1;
     }
   }
 
-  /**
-   * Returns the number of statements that ran, or undefined if they have to be sent one at a time.
-   */
-  async #runSome(statements: readonly Statement[]): Promise<number | undefined> {
-    const session = this.#session;
-    const progress = await session.runner.runTogether(statements, session.limit());
+  /** Returns the number of statements that ran, or undefined if the first must be sent on its own. */
+  async #runSome(statements: readonly Statement[], start: number): Promise<number | undefined> {
+    const progress = await this.#sender.send(statements, start, this.#session.limit());
     if (progress?.error === undefined) return progress?.count;
-    const { count, error } = progress;
-    if (this.#skips(statements[count], error)) return count + 1;
-    // If the outcome is unknown, any number of these statements may have been committed, so report
-    // the whole range.
-    const isInDoubt = error instanceof ClientError && error.code === 'leadershipLost';
-    const [from, to] = isInDoubt ? [0, -1] : [count, count];
-    throw this.#located(error, statements.at(from)?.line ?? 1, statements.at(to)?.line ?? 1);
+    const { count, error, suspects = 1 } = progress;
+    if (this.#skips(statements[start + count], error)) return count + 1;
+    const lineAt = (at: number): number => statements[start + at]?.line ?? 1;
+    throw this.#located(error, lineAt(count), lineAt(count + suspects - 1));
   }
 
   async #runOne(item: ScriptItem): Promise<void> {
