@@ -1,15 +1,14 @@
 import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { quotedName } from '../../base/sql-names.ts';
+import { decodeParameters, writeParameter } from '../../protocol/parameters.ts';
 import type { Value } from '../../protocol/values.ts';
+import { Writer } from '../../protocol/words.ts';
 import { ClientError } from '../../wire/client-error.ts';
+import { maxInsertValues } from '../sql/joined-rows.ts';
 import { type Chunk, type Row, shown, shownValue } from './table.ts';
 
-/**
- * The limits of one multi-row INSERT: the number of values, and the approximate number of
- * characters.
- */
-const batchValues = 12_000;
-const batchLength = 1024 ** 2;
+/** The approximate maximum size of the values of one INSERT. */
+const batchBytes = 1024 ** 2;
 
 /** An error message shows at most this many values of a row. */
 const maxShownValues = 12;
@@ -56,9 +55,12 @@ export class RowInserter {
   readonly #hasDefaults: boolean;
   /** The columns that the current batch sets. */
   #columns: readonly number[];
-  #values: Value[] = [];
+  /** Values are encoded at once, so that their objects die young. */
+  readonly #types = new Writer(16 * maxInsertValues);
+  readonly #values = new Writer(2 * batchBytes);
   #rowCount = 0;
-  #length = 0;
+  /** The last statement, which most batches share. */
+  #last: { columns: readonly number[]; rowCount: number; sql: string } | undefined;
   #firstLine: () => number = () => 0;
   #running: Promise<void> = Promise.resolve();
 
@@ -70,21 +72,25 @@ export class RowInserter {
 
   /** @throws RefusedRows, possibly for rows from an earlier call */
   async add({ lineOf, rows }: Chunk<Row>): Promise<void> {
-    for (const [i, row] of rows.entries()) {
+    for (let i = 0; i < rows.length; i++) {
+      const row = rows[i] as Row;
       const columns = this.#hasDefaults ? this.#columnsOf(row) : this.#columns;
       if (columns !== this.#columns) await this.#send();
       this.#columns = columns;
-      if (this.#rowCount === 0) this.#firstLine = () => lineOf(i);
-      for (const column of columns) {
-        const value = row[column] ?? nullValue;
-        this.#values.push(value);
-        if (value.type === 'text' || value.type === 'textWithNul' || value.type === 'blob')
-          this.#length += value.value.length;
-      }
-      this.#rowCount++;
-      this.counts.read++;
+      if (this.#rowCount === 0) this.#firstLine = lineOf.bind(undefined, i);
+      this.#encode(row);
       if (this.#isFull()) await this.#send();
     }
+  }
+
+  #encode(row: Row): void {
+    const columns = this.#columns;
+    const at = this.#types.take(columns.length);
+    const types = this.#types.bytes;
+    for (let i = 0; i < columns.length; i++)
+      types[at + i] = writeParameter(this.#values, row[columns[i] as number] ?? nullValue);
+    this.#rowCount++;
+    this.counts.read++;
   }
 
   /** Flushes the remaining rows. */
@@ -109,6 +115,12 @@ export class RowInserter {
   #columnsOf(row: Row): readonly number[] {
     const { columns } = this.#target;
     const present = this.#columns;
+    if (
+      present.length === columns.length &&
+      row.length === columns.length &&
+      !row.includes(undefined)
+    )
+      return present;
     const set = [...columns.keys()].filter((i) => row[i] !== undefined || !columns[i]?.hasDefault);
     return set.length === present.length && set.every((i, at) => i === present[at]) ? present : set;
   }
@@ -120,28 +132,31 @@ export class RowInserter {
     return (
       isSuspect ||
       length === 0 ||
-      this.#values.length + length > batchValues ||
-      this.#length > batchLength
+      this.#types.length + length > maxInsertValues ||
+      this.#values.length > batchBytes
     );
   }
 
   async #send(): Promise<void> {
     if (this.#rowCount === 0) return;
-    const [values, count, firstLine] = [this.#values, this.#rowCount, this.#firstLine];
+    const [count, firstLine] = [this.#rowCount, this.#firstLine];
+    const values = { types: this.#types.takeBytes(), values: this.#values.takeBytes() };
     const first = this.counts.read - count;
     const names = this.#columns.map((i) => this.#target.columns[i]?.name ?? '');
-    this.#values = [];
     this.#rowCount = 0;
-    this.#length = 0;
+    const columns = this.#columns;
+    if (this.#last?.columns !== columns || this.#last.rowCount !== count)
+      this.#last = { columns, rowCount: count, sql: this.#statement(count) };
     await this.#running;
     const { connection, signal } = this.#target;
-    this.#running = connection.execPrepared(this.#statement(count), values, signal).then(
+    this.#running = connection.execPrepared(this.#last.sql, values, signal).then(
       ({ rowsAffected }) => {
         this.counts.inserted += Number(rowsAffected);
       },
       (error: unknown) => {
         if (!isAboutRows(error)) throw error;
-        const detail = count === 1 ? valuesAtFault(error.message, names, values) : '';
+        const detail =
+          count === 1 ? valuesAtFault(error.message, names, decodeParameters(values)) : '';
         throw new RefusedRows(error, detail, first, count, firstLine());
       },
     );
