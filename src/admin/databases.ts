@@ -24,7 +24,6 @@ import { asStandaloneFile } from './dump.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { type LoadedFile, loadFile, type Replaces } from './load.ts';
 import { integerOf, LockedDatabase } from './locked-database.ts';
-import { wholePages } from './rebuilt-copy.ts';
 import { askForSqlFeatures, type SqlFeatures } from './sql-features.ts';
 
 /** Receives the number of bytes copied so far, and the size of the database. */
@@ -287,7 +286,7 @@ export class Databases {
     try {
       const { chunks, sizeBytes } = await dumps.image(nameOfText(from));
       const { content } = await loadFile(
-        { pageCount: sizeBytes / pageBytes, pages: () => wholePages(chunks) },
+        { pageCount: sizeBytes / pageBytes, pages: () => chunks },
         {
           leader,
           database: to,

@@ -6,6 +6,7 @@ import { decodeResponse, type Response, responseTable } from '../protocol/respon
 import { wordBytes } from '../protocol/words.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { connectionError } from '../wire/socket.ts';
+import { SocketReader } from './socket-reader.ts';
 
 /** The size limit for all responses except those that carry files. */
 const maxResponseBytes = 64 * 1024;
@@ -15,7 +16,10 @@ const maxResponseBytes = 64 * 1024;
  */
 const maxNameBytes = 1024;
 
-/** One file in a dump. `chunks` yields its bytes as they arrive. */
+/** The size of a file's chunks, except the last. It is a whole number of pages. */
+const chunkBytes = 1024 ** 2;
+
+/** One file in a dump. `chunks` yields its bytes as they arrive, in whole pages. */
 export interface DumpedFile {
   readonly name: string;
   readonly sizeBytes: number;
@@ -31,12 +35,11 @@ const withinFile =
  * streamed.
  */
 export class DumpInput {
-  readonly #chunks: AsyncIterator<Buffer>;
+  readonly #reader: SocketReader;
   readonly #address: string;
-  #rest: Buffer = Buffer.alloc(0);
 
   constructor(socket: Socket, address: string) {
-    this.#chunks = socket[Symbol.asyncIterator]() as AsyncIterator<Buffer>;
+    this.#reader = new SocketReader(socket, 2 * chunkBytes);
     this.#address = address;
   }
 
@@ -87,30 +90,16 @@ export class DumpInput {
   }
 
   async *#content(sizeBytes: number): AsyncGenerator<Buffer> {
-    let left = sizeBytes;
-    while (left > 0) {
-      if (this.#rest.length === 0) this.#rest = await this.#more(withinFile);
-      const chunk = this.#rest.subarray(0, left);
-      this.#rest = this.#rest.subarray(chunk.length);
-      left -= chunk.length;
-      yield chunk;
+    for (let left = sizeBytes; left > 0; left -= chunkBytes) {
+      yield await this.#take(Math.min(left, chunkBytes), withinFile);
     }
-  }
-
-  async #take(size: number): Promise<Buffer> {
-    while (this.#rest.length < size) {
-      this.#rest = Buffer.concat([this.#rest, await this.#more()]);
-    }
-    const taken = this.#rest.subarray(0, size);
-    this.#rest = this.#rest.subarray(size);
-    return taken;
   }
 
   /** @param when completes the message of the error for a closed connection */
-  async #more(when = ''): Promise<Buffer> {
+  async #take(sizeBytes: number, when = ''): Promise<Buffer> {
     try {
-      const { value, done } = await this.#chunks.next();
-      if (done !== true) return value;
+      const bytes = await this.#reader.read(sizeBytes);
+      if (bytes !== undefined) return bytes;
     } catch (error) {
       // When the caller aborts the operation, the socket is destroyed with a ClientError. Rethrow
       // that error unchanged, and wrap any other as a connection error.

@@ -17,7 +17,7 @@ import { type DumpedFile, DumpInput } from './dump-input.ts';
 export interface DumpedImage {
   readonly sizeBytes: number;
   /**
-   * The contents of the database file.
+   * The contents of the database file, in whole pages.
    * @throws Failure after the last chunk, if the digest does not match the server's
    */
   readonly chunks: AsyncIterable<Buffer>;
@@ -177,18 +177,10 @@ const versionsOffset = 18;
  * `-wal` file.
  */
 export async function* asStandaloneFile({ chunks }: DumpedImage): AsyncGenerator<Buffer> {
-  let offset = 0;
+  let isFirst = true;
   for await (const chunk of chunks) {
-    yield offset <= versionsOffset + 1 ? withRollbackJournal(chunk, offset) : chunk;
-    offset += chunk.length;
+    if (isFirst) chunk.subarray(versionsOffset, versionsOffset + 2).fill(1);
+    isFirst = false;
+    yield chunk;
   }
-}
-
-/** Returns a copy of the chunk in which any journal mode bytes are set to a rollback journal. */
-function withRollbackJournal(chunk: Buffer, offset: number): Buffer {
-  const copy = Buffer.from(chunk);
-  for (const at of [versionsOffset - offset, versionsOffset + 1 - offset]) {
-    if (at >= 0 && at < copy.length) copy[at] = 1;
-  }
-  return copy;
 }

@@ -16,8 +16,8 @@ import { type ForeignIndex, withRebuiltCopy } from './rebuilt-copy.ts';
 export interface LoadedFile {
   readonly pageCount: number;
   /**
-   * Yields the pages in order, in batches. If it throws, even after the last page, the database is
-   * left unchanged.
+   * Yields the pages in order, in batches, each of which may overwrite the one before. If it throws,
+   * even after the last page, the database is left unchanged.
    */
   readonly pages: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
   /** The indexes that the leader must rebuild first. */

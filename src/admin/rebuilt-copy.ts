@@ -22,9 +22,6 @@ interface Pages {
   pages(): AsyncIterable<Uint8Array>;
 }
 
-/** The size of the chunks in which a database is uploaded. */
-const partBytes = 1024 ** 2;
-
 /**
  * Has the leader rebuild a file's indexes in a scratch database, and calls `work` with the result.
  * Clients of `database` therefore never see an index that other definitions have built.
@@ -50,7 +47,7 @@ export async function withRebuiltCopy<Result>(
     const dumps = await leader.openDumps();
     try {
       const { chunks, sizeBytes } = await dumps.image(nameOfText(scratch));
-      return await work({ pageCount: sizeBytes / pageBytes, pages: () => wholePages(chunks) });
+      return await work({ pageCount: sizeBytes / pageBytes, pages: () => chunks });
     } finally {
       dumps.close();
     }
@@ -95,21 +92,4 @@ function rebuild(
       }
     }
   });
-}
-
-/** Regroups the chunks of a dump into parts of whole pages. */
-export async function* wholePages(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let held: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of chunks) {
-    held.push(chunk);
-    bytes += chunk.length;
-    if (bytes < partBytes) continue;
-    const all = Buffer.concat(held);
-    const whole = bytes - (bytes % pageBytes);
-    yield all.subarray(0, whole);
-    held = [all.subarray(whole)];
-    bytes -= whole;
-  }
-  if (bytes > 0) yield Buffer.concat(held);
 }

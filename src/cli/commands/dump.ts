@@ -1,8 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import { createWriteStream, rmSync } from 'node:fs';
-import { mkdir, rm, stat } from 'node:fs/promises';
+import { rmSync } from 'node:fs';
+import { mkdir, open, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { listDatabases } from '../../admin/database-list.ts';
 import { asStandaloneFile, DumpConnection, type DumpedImage } from '../../admin/dump.ts';
@@ -33,6 +32,9 @@ interface DumpOptions extends ServersOptions, ConfirmOptions {
 const timeoutMs = 600_000;
 /** How long the `--from` server has to catch up. Its data is dumped anyway, as it may be the last copy. */
 const catchUpMs = 5000;
+/** How much is written between two flushes. */
+const flushBytes = 32 * 1024 ** 2;
+
 /**
  * Adds `dqlited dump DB [FILE]`, which writes the committed state of a database to an SQLite file.
  */
@@ -249,8 +251,7 @@ async function writeWhole(target: string, image: DumpedImage): Promise<number> {
   };
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   try {
-    const stream = createWriteStream(temporary, { flags: 'wx', mode: 0o600, flush: true });
-    await pipeline(asStandaloneFile(image), stream);
+    await writeDurably(temporary, asStandaloneFile(image));
     const { size } = await stat(temporary);
     if (size !== image.sizeBytes) {
       throw new Failure(`${target} cannot be written: ${size} of ${image.sizeBytes} bytes arrived`);
@@ -265,5 +266,28 @@ async function writeWhole(target: string, image: DumpedImage): Promise<number> {
     throw new Failure(`${target} cannot be written: ${error.message.split(',')[0]}`);
   } finally {
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
+  }
+}
+
+/** Creates a file. It is flushed as it grows, so that the disk works while the rest arrives. */
+async function writeDurably(path: string, chunks: AsyncIterable<Buffer>): Promise<void> {
+  const file = await open(path, 'wx', 0o600);
+  try {
+    let flushing: Promise<void> | undefined;
+    let unflushedBytes = 0;
+    for await (const chunk of chunks) {
+      await file.appendFile(chunk);
+      unflushedBytes += chunk.length;
+      if (unflushedBytes < flushBytes) continue;
+      // The kernel reports a failed write to only one flush, so each must be awaited.
+      await flushing;
+      flushing = file.datasync();
+      flushing.catch(() => {});
+      unflushedBytes = 0;
+    }
+    await flushing;
+    await file.sync();
+  } finally {
+    await file.close();
   }
 }

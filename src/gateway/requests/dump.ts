@@ -10,7 +10,7 @@ import { VisiblePages } from '../../vfs/versions/visible-pages.ts';
 import { checkDatabase } from '../access/access.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
-import { waitFor } from '../waiting/waits.ts';
+import { waitFor, waitForTurn } from '../waiting/waits.ts';
 import { newDigest } from './new-digest.ts';
 
 /** The largest body size that a message header can express. */
@@ -24,16 +24,13 @@ const maxBodyBytes = 0xffff_ffff * wordBytes;
 const minPauseMs = 1;
 
 /**
- * A dump considers the server busy, and therefore sleeps longer, for this long after a request from
- * another client.
+ * Returns how long a dump sleeps, as a multiple of the time that it has just spent working.
+ * @param quietMs the time since another client's last request
  */
-const busyForMs = 20;
-
-/**
- * How long a dump sleeps, as a multiple of the time that it has just spent working. The factor
- * depends on whether the server is busy with other clients.
- */
-const restFactor = { busy: 4, idle: 1 } as const;
+function restFactor(quietMs: number): number {
+  if (quietMs < 20) return 4;
+  return quietMs < 1000 ? 1 : 0;
+}
 
 /**
  * Sends this server's committed version of a database as an SQLite file and an empty write-ahead
@@ -85,7 +82,7 @@ function* sendPages(session: Session, pages: VisiblePages, digest: PagesDigest |
   const { clock, times } = session.shared;
   let usedMs = 0;
   let servedMs = times.phases.running;
-  let busyUntil = 0;
+  let servedAt = Number.NEGATIVE_INFINITY;
   // Reuse the buffer, since allocating one per slice would trigger frequent garbage collections.
   let sent: Buffer | undefined;
   for (let first = 1; first <= pages.pageCount; ) {
@@ -96,11 +93,14 @@ function* sendPages(session: Session, pages: VisiblePages, digest: PagesDigest |
     first += slice.length / pageBytes;
     usedMs += clock.now() - beganAt;
     yield* session.sendSlice(undefined);
-    if (times.phases.running > servedMs) busyUntil = beganAt + busyForMs;
+    if (times.phases.running > servedMs) servedAt = beganAt;
     servedMs = times.phases.running;
-    const restMs = usedMs * (beganAt < busyUntil ? restFactor.busy : restFactor.idle);
-    if (restMs < minPauseMs) continue;
-    yield* session.task.pause((waiter) => waitFor(clock, restMs, waiter), undefined);
+    const restMs = usedMs * restFactor(beganAt - servedAt);
+    if (Math.max(restMs, usedMs) < minPauseMs) continue;
+    yield* session.task.pause(
+      (waiter) => (restMs > 0 ? waitFor(clock, restMs, waiter) : waitForTurn(clock, waiter)),
+      undefined,
+    );
     usedMs = 0;
   }
 }

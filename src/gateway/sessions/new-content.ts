@@ -1,3 +1,4 @@
+import { copyBytes } from '../../base/copy-bytes.ts';
 import { DqliteError, WireError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
@@ -55,7 +56,7 @@ export class NewContent {
     for (let at = 0; at < pages.length; at += pageBytes) {
       const slot = memory.take();
       const page = memory.page(slot);
-      page.set(pages.subarray(at, at + pageBytes));
+      copyBytes(pages, page, 0, at, at + pageBytes);
       this.digest?.add(page);
       this.#slots.push(slot);
     }
