@@ -21,9 +21,9 @@ import type { OverlaySqlite } from './overlay-sqlite.ts';
 
 /**
  * The size of SQLite's page cache. The integrity check looks up every row in every index, which is
- * slow if index pages must be reread from disk.
+ * slower if index pages must be reread. A larger cache would take an import beyond 250 MB.
  */
-const cacheKibibytes = 256 * 1024;
+const cacheKibibytes = 48 * 1024;
 /** The offset of the text encoding in the file header. The values 2 and 3 mean UTF-16. */
 const encodingAt = 56;
 const notADatabase = 26;

@@ -70,8 +70,9 @@ export async function withSqliteFile<T>(
     const sound = explained(examination.sound);
     sound.catch(() => {});
     async function* pages(): AsyncGenerator<Buffer> {
+      const memory = Buffer.allocUnsafe(Math.min(partPages, pageCount) * pageBytes);
       for (let first = 0; first < pageCount && !examination.hasFailed; first += partPages) {
-        const part = Buffer.allocUnsafe(Math.min(partPages, pageCount - first) * pageBytes);
+        const part = memory.subarray(0, (pageCount - first) * pageBytes);
         opened.read(part, first * pageBytes);
         yield part;
       }

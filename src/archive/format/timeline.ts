@@ -39,6 +39,9 @@ export const listingsToConfirm = 3;
 
 /** The number of parts to download concurrently. Each is held in memory. */
 const partsAtOnce = 3;
+
+/** Unpacks and checks a downloaded part. Putting that off halves the memory of the parts read ahead. */
+type PackedPart = () => Promise<Buffer>;
 const erasuresAtOnce = 16;
 
 /** How many objects of each kind are tried in order to tell a wrong key from corruption. */
@@ -475,8 +478,8 @@ export class Timeline {
   async *readStoredSnapshot(snapshot: names.SnapshotName): AsyncGenerator<Buffer> {
     const { digests, parts } = await this.describeSnapshot(snapshot);
     const numbers = Array.from({ length: parts }, (_, i) => i + 1);
-    const read = (number: number): Promise<Buffer> => this.readPart(snapshot, number, digests);
-    for await (const [, part] of readAhead(numbers, partsAtOnce, read)) yield part;
+    const read = (number: number) => this.#fetchPart(snapshot, number, digests);
+    for await (const [, unpack] of readAhead(numbers, partsAtOnce, read)) yield await unpack();
   }
 
   /** Yields a snapshot of only these databases, and reads only the parts that hold them. */
@@ -485,31 +488,44 @@ export class Timeline {
     places: readonly Place[],
     digests: SnapshotManifest['digests'],
   ): AsyncGenerator<Buffer> {
-    let last: { readonly number: number; readonly part: Promise<Buffer> } | undefined;
-    const read = (number: number): Promise<Buffer> => {
+    let last: { readonly number: number; readonly part: Promise<PackedPart> } | undefined;
+    const read = (number: number): Promise<PackedPart> => {
       if (last?.number !== number)
-        last = { number, part: this.readPart(snapshot, number, digests) };
+        last = { number, part: this.#fetchPart(snapshot, number, digests) };
       return last.part;
     };
     yield headOf(places.length);
     for (const place of places) {
       const [, offset, imageBytes, walBytes] = place;
       yield headOfPlace(place);
-      for await (const [number, part] of readAhead(partsOf(place), partsAtOnce, read)) {
+      for await (const [number, unpack] of readAhead(partsOf(place), partsAtOnce, read)) {
         const start = offset - (number - 1) * partBytes;
-        yield part.subarray(Math.max(0, start), start + imageBytes + walBytes);
+        yield (await unpack()).subarray(Math.max(0, start), start + imageBytes + walBytes);
       }
     }
   }
 
   /** Reads one part of a snapshot, and checks it against the digests in the manifest. */
   async readPart(
-    { id }: names.SnapshotName,
+    snapshot: names.SnapshotName,
     number: number,
     digests: SnapshotManifest['digests'],
   ): Promise<Buffer> {
+    return (await this.#fetchPart(snapshot, number, digests))();
+  }
+
+  async #fetchPart(
+    { id }: names.SnapshotName,
+    number: number,
+    digests: SnapshotManifest['digests'],
+  ): Promise<PackedPart> {
     const name = names.partName(this.#directory, id, number);
-    return contentOfPart(name, (await this.#read(name)).content, digests?.[number - 1]);
+    const packed = await this.#download(name);
+    let part: Promise<Buffer> | undefined;
+    return () =>
+      (part ??= this.#keyring
+        .open(name, packed)
+        .then(({ content }) => contentOfPart(name, content, digests?.[number - 1])));
   }
 
   /** Returns false if a snapshot's manifest is damaged, or one of its parts is missing. */
@@ -702,10 +718,14 @@ export class Timeline {
   }
 
   async #read(name: string): ReturnType<Keyring['open']> {
+    return this.#keyring.open(name, await this.#download(name));
+  }
+
+  async #download(name: string): Promise<Buffer> {
     const object = await this.#get(name);
     if (object === undefined) throw new MissingObject(`${name} is missing from the archive`);
     this.onRead?.(object.bytes);
-    return this.#keyring.open(name, object.bytes);
+    return object.bytes;
   }
 }
 
