@@ -12,7 +12,7 @@ import { isLineMode, type LineMode, linePrinter } from './line-modes.ts';
 
 export type Mode = RowFormat | LineMode;
 
-/** Output to a file is flushed once this much has been buffered. */
+/** Output to a file or a pipe is flushed after each statement, or once this much has been buffered. */
 const writeBytes = 64 * 1024;
 
 /** The output settings of `dqlited sql`, as controlled by `.mode`, `.headers` and `.output`. */
@@ -29,8 +29,8 @@ export class ShellOutput {
   modeHasHeaders = true;
   readonly #terminal: Terminal;
   #file: { readonly path: string; readonly handle: FileHandle } | undefined;
-  #waiting: Uint8Array[] = [];
-  #waitingBytes = 0;
+  #waiting: (string | Uint8Array)[] = [];
+  #waitingLength = 0;
 
   constructor(terminal: Terminal, format: RowFormat) {
     this.#terminal = terminal;
@@ -39,10 +39,9 @@ export class ShellOutput {
 
   /** Returns a printer for the rows of one query. */
   printer(): RowPrinter {
-    const location: RowTarget =
-      this.#file === undefined
-        ? rowsTo(this.#terminal)
-        : { write: (text) => this.write(text), isTerminal: false, dim: (text) => text };
+    const location: RowTarget = this.#isOnTerminal()
+      ? rowsTo(this.#terminal)
+      : { write: (text) => this.write(text), isTerminal: false, dim: (text) => text };
     const target = { ...location, omitsHeader: !(this.hasHeaders ?? this.modeHasHeaders) };
     const { insertInto, mode } = this;
     return isLineMode(mode) ? linePrinter(mode, target, insertInto) : rowPrinter(mode, target);
@@ -50,23 +49,29 @@ export class ShellOutput {
 
   /** Prints data. On a terminal, control characters are escaped, since the data is untrusted. */
   async write(data: string | Uint8Array): Promise<void> {
-    if (this.#file === undefined) {
-      const isTerminal = this.#terminal.out.isTTY === true;
-      return print(this.#terminal, isTerminal ? escapedLines(Buffer.from(data).toString()) : data);
-    }
-    const bytes = typeof data === 'string' ? Buffer.from(data) : data;
-    this.#waiting.push(bytes);
-    this.#waitingBytes += bytes.length;
-    if (this.#waitingBytes >= writeBytes) await this.flush();
+    if (this.#isOnTerminal())
+      return print(this.#terminal, escapedLines(Buffer.from(data).toString()));
+    if (data.length === 0) return;
+    this.#waiting.push(data);
+    this.#waitingLength += data.length;
+    if (this.#waitingLength >= writeBytes) await this.flush();
+  }
+
+  #isOnTerminal(): boolean {
+    return this.#file === undefined && this.#terminal.out.isTTY === true;
   }
 
   /** @throws Failure if the file cannot be written */
   async flush(): Promise<void> {
-    const file = this.#file;
-    if (file === undefined || this.#waitingBytes === 0) return;
-    const bytes = Buffer.concat(this.#waiting);
+    if (this.#waitingLength === 0) return;
+    const waiting = this.#waiting;
     this.#waiting = [];
-    this.#waitingBytes = 0;
+    this.#waitingLength = 0;
+    const bytes = waiting.every((one) => typeof one === 'string')
+      ? Buffer.from(waiting.join(''))
+      : Buffer.concat(waiting.map((one) => (typeof one === 'string' ? Buffer.from(one) : one)));
+    const file = this.#file;
+    if (file === undefined) return print(this.#terminal, bytes);
     await file.handle.writeFile(bytes).catch((error) => unwritable(file.path, error));
   }
 

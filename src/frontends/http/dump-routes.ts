@@ -19,6 +19,9 @@ import { untilDrained } from './until-drained.ts';
 
 type DumpDependencies = LibsqlDependencies & DatabaseRoutesDependencies;
 
+/** The script is sent in batches of this size, because a write to the socket costs more than a row. */
+const batchBytes = 32 * 1024;
+
 /**
  * Serves a consistent snapshot of a database as an SQL script. On failure the connection is
  * aborted, and the script lacks its final COMMIT. Damaged pages abort it only after the COMMIT, so
@@ -39,8 +42,17 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
   // As with the database's file, a suspension does not keep its managers from downloading it.
   const session = new ClientSession(deps.sessions, { ...opening, administers: true });
   const size = new ResponseSize(deps.maxResponseBytes, memory);
+  let held: Buffer[] = [];
+  let heldBytes = 0;
+  const flush = async (): Promise<void> => {
+    const batch = Buffer.concat(held);
+    held = [];
+    heldBytes = 0;
+    if (batch.length > 0 && !response.write(batch)) await untilDrained(response);
+  };
   const source: DumpSource = {
     async query(sql, onRow) {
+      await flush();
       size.begin(sql);
       await session.run(internalHint + sql, noParameters, {
         take: (batch) =>
@@ -55,7 +67,9 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
     checkEmpty: () =>
       withDatabases(exchange, deps, (databases) => checkExists(databases, opening.database)),
     async write(piece) {
-      if (!response.write(piece)) await untilDrained(response);
+      held.push(typeof piece === 'string' ? Buffer.from(piece) : piece);
+      heldBytes += piece.length;
+      if (heldBytes >= batchBytes) await flush();
       await yieldIfSliceExpired(piece.length);
     },
   };
@@ -66,6 +80,7 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
         tables: [],
         preservesRowids: !/^(false|0)$/i.test(preserve),
       });
+      await flush();
       if (damaged.length === 0) return;
       // Aborting discards whatever has not been sent yet.
       await new Promise((sent) => response.once('close', sent).write('\n', sent));
