@@ -277,6 +277,15 @@ export const workloads: Readonly<Record<string, Workload>> = {
   'import-file': once((site, round) => site.dqlited(['import', `new${round}`, site.inputs.shop()])),
   dump: once((site, round) => site.dqlited(['dump', 'app', `${round}.db`]), { data: shop }),
   'dump-sql': once((site) => site.dqlited(['sql', 'app', '.dump']), { data: shop }),
+  'dump-http': once(({ cluster }) =>
+    fetch(`http://${cluster.addresses[0]}/db/app/dump`).then((one) =>
+      one.ok ? one.arrayBuffer() : Promise.reject(new Error(one.statusText)),
+    ),
+  ),
+  'print-rows': once((site) =>
+    site.dqlited(['sql', 'app', 'SELECT * FROM items', '--format', 'csv']),
+  ),
+  explain: once((site) => site.dqlited(['explain', 'app', 'SELECT * FROM items WHERE amount = 1'])),
   copy: once((site, round) => site.dqlited(['database', 'copy', 'app', `new${round}`]), {
     data: shop,
   }),
