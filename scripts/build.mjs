@@ -44,6 +44,7 @@ const programs = [
   ['main', 'embedded-worker', 'server-worker'],
   ['raft-worker'],
   ['examination-worker'],
+  ['explain-worker'],
 ];
 
 /** The public entry points of the `dqlited` package. */

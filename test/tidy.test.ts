@@ -76,7 +76,7 @@ const imports = {
     'frontends/relay protocol runtime/native gateway/ports gateway/access gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
     'protocol runtime/native gateway/ports gateway/access runtime/process observe frontends/dqlite',
-  'statistics/explain': 'protocol runtime/native sql sql-loader',
+  'statistics/explain': 'protocol runtime/native runtime/process sql sql-loader',
   'sqlite-file':
     'statistics/explain protocol sql sql-extensions admin formats sql-loader wire runtime/process',
   run: 'protocol runtime/native admin wire wire/queries',

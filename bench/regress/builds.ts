@@ -1,4 +1,4 @@
-import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { cpSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { directoryUntilExit } from '../../test/support/daemon.ts';
 
@@ -16,10 +16,9 @@ export interface Build {
  */
 export function buildIn(checkout: string): Build {
   const directory = directoryUntilExit();
-  mkdirSync(join(directory, 'bin'));
   symlinkSync(join(checkout, 'dist'), join(directory, 'dist'));
-  for (const file of ['package.json', 'bin/dqlited']) {
-    copyFileSync(join(checkout, file), join(directory, file));
+  for (const file of ['package.json', 'bin']) {
+    cpSync(join(checkout, file), join(directory, file), { recursive: true });
   }
   const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'));
   return { checkout, version, program: join(directory, 'bin/dqlited') };

@@ -35,8 +35,7 @@ load.import = (url) => import(url);
 /** A chunk's name contains a hash, so a file of that name is never from a different build. */
 function sourceOf(file) {
   try {
-    // The build output is pure ASCII.
-    return readFileSync(file, 'latin1');
+    return readFileSync(file, 'utf8');
   } catch (error) {
     if (held.descriptor === undefined) throw error;
     held.sources ??= JSON.parse(gunzipSync(readFileSync(held.descriptor)));

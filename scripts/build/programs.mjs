@@ -19,6 +19,19 @@ const globals = '{ const { Buffer, performance } = globalThis; ';
 const head =
   '(typeof module === "object" ? module : {}).exports = function (loadPart, require, partUrl, partFolder, keepCompiled) { "use strict"; ';
 
+/** Commander needs `child_process` only for a feature that we do not use, and it is slow to load. */
+const lazyChildProcess = {
+  name: 'lazy-child-process',
+  setup(build) {
+    build.onResolve({ filter: /^node:child_process$/ }, ({ importer }) =>
+      importer.includes('/commander/') ? { path: 'child_process', namespace: 'lazy' } : undefined,
+    );
+    build.onLoad({ filter: /^/, namespace: 'lazy' }, () => ({
+      contents: `exports.spawn = (...args) => require('node:child_process').spawn(...args);`,
+    }));
+  },
+};
+
 /** The files that load the programs. */
 const loaders = ['load-program.cjs', 'code-cache.cjs'];
 
@@ -36,6 +49,7 @@ export async function buildPrograms({ absWorkingDir: root, ...options }, entries
     format: 'esm',
     splitting: true,
     write: false,
+    plugins: [lazyChildProcess],
     define: { ...options.define, ...define },
   });
   const described = new Map(
@@ -69,7 +83,7 @@ export async function buildPrograms({ absWorkingDir: root, ...options }, entries
 }
 
 /**
- * load-program.cjs reads chunks as ASCII. esbuild escapes non-ASCII characters in strings, but not
+ * V8 stores a source in one byte per character only if it is pure ASCII. esbuild escapes non-ASCII characters in strings, but not
  * in regular expressions.
  */
 const inAscii = (code) =>

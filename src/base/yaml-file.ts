@@ -1,4 +1,4 @@
-import { isNode, isScalar, LineCounter, parseDocument, visit } from 'yaml';
+import { loadYaml } from './load-yaml.cjs';
 
 /** A parsed YAML file written by an operator. */
 export interface YamlFile {
@@ -26,6 +26,7 @@ export function parseYaml(written: string): YamlFile {
   const text = /^ +[^\s#]/m.test(spaced)
     ? spaced
     : spaced.replace(/^\t+/gm, (tabs) => '  '.repeat(tabs.length));
+  const { isNode, LineCounter, parseDocument, visit } = loadYaml();
   const lines = new LineCounter();
   const document = parseDocument(text, { prettyErrors: false, lineCounter: lines });
   const lineAt = (offset = 0): number => Math.max(1, lines.linePos(offset).line);
@@ -48,7 +49,7 @@ export function parseYaml(written: string): YamlFile {
 
 /** Returns a scalar's text exactly as written, since converting it to a number could round it. */
 export function scalarText(node: unknown): string | undefined {
-  if (!isScalar(node) || node.value === null) return undefined;
+  if (!loadYaml().isScalar(node) || node.value === null) return undefined;
   return typeof node.value === 'string' ? node.value : (node.source ?? String(node.value));
 }
 

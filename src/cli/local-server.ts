@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { cloneNotice } from '../admin/offline/clone-notice.ts';
 import { isUsedByServer } from '../admin/offline/used-directory.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { askControl, NotRunningError } from '../observe/control.ts';
@@ -60,6 +59,7 @@ export async function askLocalServer<Q extends OperationName>(
   const remote = environment.DQLITED_SERVERS
     ? 'start one, name its --data-dir, or pass --servers "$DQLITED_SERVERS"'
     : undefined;
+  const { cloneNotice } = await import('../admin/offline/clone-notice.ts');
   throw new NotRunningError(directories, (await cloneNotice(directories)) ?? remote);
 }
 
@@ -75,14 +75,13 @@ export function hasLocalServer(environment: Environment): boolean {
 }
 
 /**
- * Defaults `--servers` to the local server's address if the option wasn't given. Returns that
+ * Sets `--servers`, which was not given, to the local server's address. Returns that
  * server's status, if this user may query it.
  */
 export async function findLocalServer(
   command: Command,
   environment: Environment,
 ): Promise<Status | undefined> {
-  if (command.getOptionValueSource('servers') !== 'default') return undefined;
   const options = command.opts<LocalServerOptions>();
   if (options.dataDir !== undefined) {
     const status = await askLocalServer(options, environment, 'status');

@@ -5,9 +5,11 @@ import { connectTo } from '../runtime/native/endpoints.ts';
 import { addresses } from '../settings/setting-kinds.ts';
 import { problemOfTls, type TlsFiles, tlsFilesOf } from '../settings/tls-files.ts';
 import { type Dial, dialWithLogin, loginIn } from '../wire/socket.ts';
-import { findLocalServer, hasLocalServer } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
 import { noteScheme, type ServersOptions } from './shared-options.ts';
+
+/** Loaded on demand, because a command that is given its servers does not need it. */
+const localServer = () => import('./local-server.ts');
 
 /**
  * Runs before each command that has `--servers`, to locate the server and set the `dial` option. If
@@ -19,9 +21,11 @@ export async function prepareConnection(
   command: Command,
   environment: Terminal['environment'],
 ): Promise<void> {
-  fallBackOnVariable(command, environment);
-  if (command.getOptionValueSource('servers') === undefined) return;
-  const status = await findLocalServer(command, environment);
+  await fallBackOnVariable(command, environment);
+  const source = command.getOptionValueSource('servers');
+  if (source === undefined) return;
+  const status =
+    source === 'default' ? await (await localServer()).findLocalServer(command, environment) : undefined;
   const options: ServersOptions = command.opts();
   const { tlsCa: ca, tlsCert, tlsDir, tlsKey } = options;
   const credential = options.authToken?.trim();
@@ -43,10 +47,10 @@ export async function prepareConnection(
  * Applies DQLITED_SERVERS to a command that prefers the local server, if this machine has none. A
  * server that is merely down still counts, so that a check of it fails.
  */
-function fallBackOnVariable(command: Command, environment: Terminal['environment']): void {
+async function fallBackOnVariable(command: Command, environment: Terminal['environment']): Promise<void> {
   const { dataDir, servers } = command.opts();
   if (!environment.DQLITED_SERVERS || (servers ?? dataDir) !== undefined) return;
-  if (hasLocalServer(environment)) return;
+  if ((await localServer()).hasLocalServer(environment)) return;
   const reading = addresses.read(environment.DQLITED_SERVERS);
   if (!('value' in reading)) throw new UsageError(`DQLITED_SERVERS must be ${reading.expected}`);
   command.setOptionValueWithSource('servers', reading.value, 'env');

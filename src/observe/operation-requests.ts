@@ -1,6 +1,5 @@
 // Parses and authorizes the HTTP requests that take more code than fits in `operationTable`.
 
-import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { type Identity, readerOf, sees } from '../gateway/access/access.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import {
@@ -93,6 +92,8 @@ function parseInvitation(body: string): InvitationRequest {
   try {
     const { authority, hosts }: InvitationRequest = JSON.parse(body);
     const { certificate, key } = authority;
+    // Loaded here, because most commands need this file but no cryptography.
+    const { createPrivateKey, X509Certificate } = process.getBuiltinModule('node:crypto');
     const isPair = new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));
     const areHosts = hosts === undefined || areValidHosts(hosts);
     if (isPair && areHosts) return { authority: { certificate, key }, hosts };

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { isMap, isScalar, isSeq, type Pair } from 'yaml';
+import type { Pair } from 'yaml';
+import { loadYaml } from '../base/load-yaml.cjs';
 import { textOfFile } from '../base/text-file.ts';
 import { parseYaml, scalarText, type YamlFile } from '../base/yaml-file.ts';
 import { fileKeyOf, type SettingName, settingNamed, settingOf } from './options.ts';
@@ -24,6 +25,7 @@ export function readConfigFile(path: string, remarks: Diagnostics): Map<SettingN
   const found = new Map<SettingName, FileSetting>();
   const file = readYaml(path, remarks.problems);
   if (file === undefined || file.contents === null) return found;
+  const { isMap, isSeq } = loadYaml();
   if (!isMap(file.contents)) {
     remarks.problems.push(`${path} must hold "name: value" lines, with a space after the colon`);
     return found;
@@ -67,6 +69,7 @@ function* entriesOf(
   pairs: readonly Pair[],
   prefix: string,
 ): Generator<{ readonly key: string; readonly node: unknown; readonly line: number }> {
+  const { isMap, isScalar } = loadYaml();
   for (const { key: keyNode, value: node } of pairs) {
     const key = `${prefix}${scalarText(keyNode) ?? ''}`;
     if (isMap(node)) yield* entriesOf(file, node.items, `${key}-`);

@@ -5,14 +5,13 @@ import { Failure, UsageError } from '../../base/errors.ts';
 import { atFirstToken } from '../../base/sql-statements.ts';
 import { type RowFormat, rowFormats } from '../../formats/row-printers.ts';
 import { system } from '../../runtime/native/system.ts';
+import { holdCode } from '../../runtime/process/compiled-code.ts';
 import { choice } from '../../settings/setting-kinds.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { signalOf } from '../../wire/deadline.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
-import { runOnEach } from '../sql/each.ts';
-import { runShell } from '../sql/shell.ts';
 import { isShellCommand, runShellCommand, shellScript } from '../sql/shell-commands.ts';
 import { ShellOutput } from '../sql/shell-output.ts';
 import { ShellSession } from '../sql/shell-session.ts';
@@ -68,10 +67,13 @@ Examples:
   withServers(command, timeoutMs).action(
     async (database: string, words: readonly string[], options: SqlOptions) => {
       checkWords(database, words);
+      // A shell may outlast an upgrade, and some dot commands are loaded on demand.
+      holdCode();
       if (options.each) {
         if (words.length === 0 && terminal.in.isTTY === true)
           throw new UsageError('--each has no shell: give the SQL as an argument, or on stdin');
         const scripts = words.length === 0 ? [terminal.in] : words.map((word) => [exactly(word)]);
+        const { runOnEach } = await import('../sql/each.ts');
         return runOnEach(database, scripts, options, terminal);
       }
       const runner = new SqlRunner(options.servers, database, options.dial);
@@ -79,8 +81,8 @@ Examples:
       const session = new ShellSession(runner, output, options, terminal);
       try {
         await connect(runner, options, terminal);
-        if (words.length === 0 && terminal.in.isTTY === true) await runShell(session, database);
-        else await runScripts(session, words);
+        if (words.length > 0 || terminal.in.isTTY !== true) await runScripts(session, words);
+        else await (await import('../sql/shell.ts')).runShell(session, database);
       } finally {
         runner.close();
         await output.sendTo(undefined);

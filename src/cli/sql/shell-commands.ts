@@ -9,7 +9,6 @@ import { escaped } from '../../base/terminal-text.ts';
 import { rowFormats } from '../../formats/row-printers.ts';
 import { Cluster } from '../../wire/queries/cluster.ts';
 import { memberTable } from '../output/member-table.ts';
-import { printDump, printSchema } from './dump-command.ts';
 import { lineModes } from './line-modes.ts';
 import { Script } from './script.ts';
 import type { Mode } from './shell-output.ts';
@@ -59,7 +58,7 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
     usage: '[NAME]',
     doc: 'show the CREATE statements of all tables, indexes, views and triggers, or of one',
     counts: [0, 1],
-    run: printSchema,
+    run: async (...given) => (await import('./dump-command.ts')).printSchema(...given),
   },
   databases: {
     usage: '',
@@ -76,7 +75,7 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
     usage: '[TABLE…]',
     doc: 'print the database, or some tables, as SQL; takes --preserve-rowids',
     counts: [0, Number.POSITIVE_INFINITY],
-    run: printDump,
+    run: async (...given) => (await import('./dump-command.ts')).printDump(...given),
   },
   read: {
     usage: 'FILE',

@@ -9,7 +9,7 @@ import type { Requoted } from './schema-copy.ts';
 
 /** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
 const workerEntry = new URL(
-  import.meta.url.endsWith('.ts') ? './explain-worker.ts' : './explain-worker.js',
+  import.meta.url.endsWith('.ts') ? './explain-worker.ts' : './explain-worker.cjs',
   import.meta.url,
 );
 

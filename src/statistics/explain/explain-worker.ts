@@ -1,6 +1,7 @@
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import { system } from '../../runtime/native/system.ts';
+import { keepCompiledCode } from '../../runtime/process/compiled-code.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { type EngineName, hasFullEngine, loadEngine } from '../../sql-loader/engine-loader.ts';
 import { statementPriority } from '../../sql-loader/statement-priority.ts';
@@ -80,4 +81,7 @@ function requoted(job: RequoteJob): Requoted[] {
 const job: ExplainJob | RequoteJob = workerData;
 // A dump or an import waits for a requoted schema, whereas a plan is never urgent.
 if ('sql' in job) system.setThreadPriority(statementPriority);
-parentPort?.postMessage('sql' in job ? outcomeOf(job) : requoted(job));
+const result = 'sql' in job ? outcomeOf(job) : requoted(job);
+// The thread is terminated once it has reported.
+if ('explanation' in result) keepCompiledCode();
+parentPort?.postMessage(result);

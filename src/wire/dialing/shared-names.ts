@@ -9,7 +9,8 @@ import type { Resolver } from './resolver.ts';
 /** Like `parseAddress`, but also accepts a pinned address. */
 export function parsePinnedAddress(address: string): Endpoint | undefined {
   const [, name = '', ip = ''] = /^([^@/]+)\/(.+)$/.exec(address) ?? [];
-  if (isIP(ip) === 0) return parseAddress(address);
+  // Compiling the pattern with which `isIP` rules out IPv6 takes milliseconds.
+  if (ip === '' || isIP(ip) === 0) return parseAddress(address);
   const endpoint = parseAddress(name);
   return endpoint && { ...endpoint, ip };
 }

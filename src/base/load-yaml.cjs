@@ -1,0 +1,2 @@
+// This file is CommonJS, because only `require` loads a module both on demand and synchronously.
+exports.loadYaml = () => require('yaml');
