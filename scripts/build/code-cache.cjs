@@ -69,7 +69,8 @@ function readTrusted(file) {
   try {
     const { mode, uid } = fs.fstatSync(descriptor);
     const isOfInstaller = () => dirname(file) === __dirname && uid === fs.statSync(__dirname).uid;
-    if (mode & writableByOthers || !(uid === user || uid === 0 || isOfInstaller())) return undefined;
+    if (mode & writableByOthers || !(uid === user || uid === 0 || isOfInstaller()))
+      return undefined;
     return fs.readFileSync(descriptor);
   } finally {
     fs.closeSync(descriptor);

@@ -25,7 +25,9 @@ export async function prepareConnection(
   const source = command.getOptionValueSource('servers');
   if (source === undefined) return;
   const status =
-    source === 'default' ? await (await localServer()).findLocalServer(command, environment) : undefined;
+    source === 'default'
+      ? await (await localServer()).findLocalServer(command, environment)
+      : undefined;
   const options: ServersOptions = command.opts();
   const { tlsCa: ca, tlsCert, tlsDir, tlsKey } = options;
   const credential = options.authToken?.trim();
@@ -47,7 +49,10 @@ export async function prepareConnection(
  * Applies DQLITED_SERVERS to a command that prefers the local server, if this machine has none. A
  * server that is merely down still counts, so that a check of it fails.
  */
-async function fallBackOnVariable(command: Command, environment: Terminal['environment']): Promise<void> {
+async function fallBackOnVariable(
+  command: Command,
+  environment: Terminal['environment'],
+): Promise<void> {
   const { dataDir, servers } = command.opts();
   if (!environment.DQLITED_SERVERS || (servers ?? dataDir) !== undefined) return;
   if ((await localServer()).hasLocalServer(environment)) return;
