@@ -86,7 +86,7 @@ export function* readAlone(
     dropUnusedSnapshot(context, stopped, call);
     const isSeen = stopped.sentRows !== undefined || tally.rowsSent > rowsSent;
     // A live query runs again after every commit, so it must not make one.
-    const isLive = touched !== undefined && statement === undefined;
+    const isLive = touched !== undefined && connection.concurrent === undefined;
     if (isSeen || isLive || !needsLock(error)) throw error;
     return false;
   }
