@@ -125,6 +125,7 @@ const onDirectory: Readonly<Record<string, (directory: string) => readonly strin
  */
 const withoutTarget = [
   'check backup',
+  'backup erase',
   'access key',
   'access token',
   ...['history', 'undo'],
@@ -187,7 +188,9 @@ async function failsWithOneLine(t: Test, args: readonly string[]): Promise<void>
   const { code, err } = result;
   const name = args.join(' ');
   t.equal(code, 1, `${name}: exit code`);
-  t.match(err, /^dqlited: [^\n]+\n$/, name);
+  // While it waits for a cluster, `follow` says so.
+  const error = args[0] === 'follow' ? err.replace(/^waiting: .*\n/, '') : err;
+  t.match(error, /^dqlited: [^\n]+\n$/, name);
   t.notMatch(err, bugNotice, name);
   t.ok(waitedMs < longestMs, `${name} waited for ${waitedMs} ms`);
 }
