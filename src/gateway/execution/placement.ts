@@ -7,20 +7,27 @@ import type { OpenTransaction, TransactionState } from './transaction-state.ts';
  * - `alone`: any thread, on a snapshot. An open transaction stays on the main thread.
  * - `optimistic`: any thread, without the write lock, which it takes in order to commit.
  * - `locked`: any thread, with the write lock.
- * - `move`: its transaction is replayed on a thread, on its snapshot, and stays there.
- * - `lockAndMove`: the same, but on the newest version, with the write lock.
+ * - `move`: its transaction is replayed on a thread, on its snapshot, and stays there. Before any
+ *   write gets here, an ordinary transaction has already taken the lock and been validated.
+ * - `lockAndMove`: an optimistic transaction takes the lock, and moves on the newest version.
  */
 export type Route =
   'main' | 'transactionThread' | 'alone' | 'optimistic' | 'locked' | 'move' | 'lockAndMove';
 
 /**
  * What keeps a statement off the main thread, as an attempt there has shown or earlier ones predict.
- * `length` is too much time, too many page faults, or too large a text or value.
+ * `length` is too much time, too many page faults, or too large a text or value. If a statement
+ * meets both, `length` counts.
  */
 export type Obstacle = 'length' | 'foreignCode';
 
 export interface StatementFacts {
-  /** A `query` streams rows and writes nothing, and an `end` is COMMIT or ROLLBACK. */
+  /**
+   * - `query`: it returns rows to the client and writes nothing, like a SELECT or most pragmas.
+   * - `write`: it writes to any database, even a temporary one, with or without RETURNING.
+   * - `end`: COMMIT or ROLLBACK.
+   * - `other`: BEGIN, savepoints, settings, and reads whose rows the client has not asked for.
+   */
   readonly work: 'query' | 'write' | 'end' | 'other';
   readonly obstacle: Obstacle | undefined;
   /** True if it is to be compiled and described, but not run. */
@@ -32,8 +39,9 @@ export interface StatementFacts {
 }
 
 export interface SessionFacts {
+  /** Only C extensions are `stateful`. */
   readonly foreignCode: ForeignCodeKind;
-  /** True if the record of the transaction's statements has no room for another. */
+  /** True if the record of the transaction's statements has reached 16 MiB, or memory is short. */
   readonly isRecordFull: boolean;
   /** True if the previous transaction failed because its replay differed. */
   readonly movesEarly: boolean;
