@@ -11,6 +11,7 @@ import {
 } from '../../packages/client/src/internal.ts';
 import type { SqlText } from '../base/sql-lexer.ts';
 import type { RowPrinter } from '../formats/row-printers.ts';
+import { largeMessageBytes, smallMessageBytes } from '../protocol/open-flags.ts';
 import type { Value } from '../protocol/values.ts';
 import { connectTo } from '../runtime/native/endpoints.ts';
 import { ClientError } from '../wire/client-error.ts';
@@ -40,6 +41,8 @@ export interface Progress {
 type Open = (signal: AbortSignal | undefined) => Promise<DatabaseConnection>;
 
 const retryPauseMs = 100;
+/** More than the header, the fixed fields and the padding of a request. */
+const envelopeBytes = 256;
 
 /**
  * Runs one session's statements on the cluster's leader. After a leader change, the session
@@ -70,6 +73,12 @@ export class SqlRunner {
 
   get hasUncommittedWrites(): boolean {
     return this.#state.hasUncommittedWrites;
+  }
+
+  /** How much SQL and values a request can certainly carry. A larger one may close the connection. */
+  get maxRequestBytes(): number {
+    const isLarge = this.#connection?.takesLargeMessages === true;
+    return (isLarge ? largeMessageBytes : smallMessageBytes) - envelopeBytes;
   }
 
   /** The address of the server that the runner is connected to. */

@@ -56,9 +56,19 @@ export const openFlag = {
 
 /**
  * The bits of the `described` field in the OPEN response. They tell the client which of its flags
- * the server honors.
+ * the server honors, and how large a batch may be.
  */
-export const supportedFlag = { describedRows: 1, toldState: 2, batches: 4 } as const;
+export const supportedFlag = {
+  describedRows: 1,
+  toldState: 2,
+  batches: 4,
+  largeMessages: 8,
+} as const;
+
+/** Every server accepts a message of this size. */
+export const smallMessageBytes = 64 * 1024;
+/** A server that reports `largeMessages` accepts a message of this size. */
+export const largeMessageBytes = 2 * 1024 ** 2;
 
 /** Renders the flags as a Markdown table for docs/wire-protocol.md. */
 export function describeOpenFlags(): string {

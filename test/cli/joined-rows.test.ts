@@ -114,7 +114,7 @@ const rowsOf = (count: number, row: (id: number) => string): string =>
 
 t.test('generated scripts have the same results as with separate statements', async (t) => {
   const joined = await compareAll(t, daemon.address, Object.keys(schemas));
-  for (const name of ['untyped', 'affinities', 'strict', 'replacing', 'child', 'deferred child'])
+  for (const name of ['untyped', 'affinities', 'strict', 'replacing', 'deferred child'])
     t.ok(joined.has(name), `rows are joined for the table "${name}"`);
 });
 
@@ -182,6 +182,39 @@ t.test('a later row does not hide a missing parent', async (t) => {
     (await outcomeOf(daemon.address, { setup, inserts })).result.error,
     /^line 40: FOREIGN KEY/,
   );
+});
+
+t.test('a row that is rolled back leaves no trace in last_insert_rowid()', async (t) => {
+  const setup = `CREATE TABLE p(id PRIMARY KEY); INSERT INTO p VALUES (1);
+    CREATE TABLE t(id INTEGER PRIMARY KEY, a REFERENCES p, b, c); BEGIN;`;
+  const inserts = rowsOf(200, (id) => `INSERT INTO t VALUES (${id},${id === 2 ? 2 : 1},0,0)`);
+  const { result } = await outcomeOf(daemon.address, { setup, inserts }, [
+    'SELECT last_insert_rowid()',
+  ]);
+  t.match(result, { error: /^line 2: FOREIGN KEY/, lines: [/^integer 1$/] });
+});
+
+t.test('a dump that outgrows max-size fails at one line', async (t) => {
+  const setup = `${schemas.untyped} BEGIN;`;
+  const inserts = rowsOf(20_000, (id) => `INSERT INTO t VALUES (${id},'${'x'.repeat(900)}',0,0)`);
+  const name = `db${databaseCount}`;
+  await dqlited(['database', 'create', '-s', daemon.address, name]);
+  await dqlited(['database', 'set', '-s', daemon.address, name, 'max-size', '1MiB']);
+  const { result } = await outcomeOf(daemon.address, { setup, inserts }, []);
+  t.match(result.error, /^line \d+: .*max-size/);
+});
+
+t.test('a dump loads under the lowest limits on messages and statements', async (t) => {
+  const rows = rowsOf(4000, (id) => `INSERT INTO t VALUES (${id},'${'x'.repeat(80)}',0.5,0)`);
+  const queries = ['SELECT count(*) FROM t'];
+  const limit = ['--max-message-size', '64KiB'];
+  for (const flags of [limit, [...limit, '--max-statement-size', '1000']]) {
+    const { address } = await daemonFor(t, flags);
+    const script = { setup: `${schemas.untyped} BEGIN;`, inserts: rows };
+    const { batches, result } = await outcomeOf(address, script, queries, rows.length);
+    t.strictSame(result, { error: undefined, inTransaction: true, lines: ['integer 4000'] });
+    t.ok(batches > 0);
+  }
 });
 
 t.test('rows are not joined where a statement has other effects', async (t) => {

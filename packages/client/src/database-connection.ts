@@ -58,6 +58,8 @@ export interface OpenOptions {
 export class DatabaseConnection {
   /** False for C dqlite, and for releases before 0.8.0. */
   readonly supportsBatches: boolean;
+  /** Whether the server is known to accept `largeMessageBytes`. */
+  readonly takesLargeMessages: boolean;
   /** Undefined for a connection that only manages databases. */
   readonly database: string | undefined;
   readonly #connection: Connection;
@@ -111,6 +113,7 @@ export class DatabaseConnection {
     supported: number,
   ) {
     this.supportsBatches = (supported & supportedFlag.batches) !== 0;
+    this.takesLargeMessages = (supported & supportedFlag.largeMessages) !== 0;
     this.#connection = connection;
     this.database = database;
     this.#options = options;

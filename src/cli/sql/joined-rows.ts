@@ -27,8 +27,9 @@ const obstacles = [
   // ON CONFLICT ROLLBACK and FAIL, after which the rows cannot be sent again.
   "max(opcode IN ('Halt', 'HaltIfNull') AND p2 IN (1, 3))",
   "max(opcode = 'Function' AND p4 IN ('changes(0)', 'total_changes(0)', 'last_insert_rowid(0)'))",
-  // Foreign keys are checked at the end, so a later row must not be able to offset a violation.
-  "count(DISTINCT p2) FILTER (WHERE opcode = 'FkCounter' AND p1 = 0) > 1",
+  // Immediate foreign keys are checked after the last row, which may offset a violation, and which
+  // sets `last_insert_rowid()` even if it is rolled back.
+  "max(opcode = 'FkCounter' AND p1 = 0 AND p2 > 0)",
 ];
 
 /**

@@ -1,13 +1,19 @@
+import { parseSize } from '../../base/quantities.ts';
+import { internalHint } from '../../base/sql-hints.ts';
+import type { Value } from '../../protocol/values.ts';
 import { SqlError } from '../../wire/client-error.ts';
+import { settingsOf } from '../each-database.ts';
 import type { Progress, SqlRunner } from '../sql-runner.ts';
 import { JoinedRows, mayJoin } from './joined-rows.ts';
 import type { LiteralRow, RowForm } from './literal-rows.ts';
 import type { Statement } from './script-reader.ts';
 
 /** The maximum size of a request with several statements. A larger statement is sent on its own. */
-const maxRequestBytes = 256 * 1024;
-/** The approximate maximum size of the values in a request with joined rows. */
-const maxRowsBytes = 1024 * 1024;
+const maxScriptBytes = 256 * 1024;
+/** The share of a request for the values of joined rows. The rest is for their types and SQL. */
+const valuesShare = 1 / 2;
+/** With their indexes, rows are assumed to grow a database by at most this many times their size. */
+const maxGrowth = 16;
 /** Fewer rows are compiled in less time than it takes to find out whether they may be joined. */
 export const minJoinedRows = 24;
 
@@ -25,6 +31,8 @@ export class StatementSender {
   readonly #runner: SqlRunner;
   /** Holds undefined for a form whose rows must not be joined. */
   readonly #forms = new WeakMap<RowForm, JoinedRows | undefined>();
+  /** The database's `max-size` in bytes, once it has been read. */
+  #maxSizeBytes: number | undefined;
 
   constructor(runner: SqlRunner) {
     this.#runner = runner;
@@ -42,11 +50,12 @@ export class StatementSender {
     // Before a transaction's first write, `mayJoin` would take its snapshot without the write lock.
     if (this.#runner.hasUncommittedWrites && this.#beginsRows(statements, start))
       return this.#sendRows(statements, start, signal);
+    const maxBytes = Math.min(maxScriptBytes, this.#runner.maxRequestBytes);
     let end = start;
     for (let bytes = 0; end < statements.length; end++) {
       const statement = statements[end] as Statement;
       bytes += statement.sql.length;
-      if (bytes > maxRequestBytes || !canBeBatched(statement)) break;
+      if (bytes > maxBytes || !canBeBatched(statement)) break;
       if (end > start && this.#beginsRows(statements, end)) break;
     }
     if (end - start < 2) return Promise.resolve(undefined);
@@ -81,9 +90,13 @@ export class StatementSender {
       }
       const joined = this.#forms.get(form);
       if (joined === undefined) return { count, error: undefined };
-      const rows = rowsFrom(statements, start);
+      const rows = rowsFrom(statements, start, valuesShare * runner.maxRequestBytes);
       const areLast = statements[start + rows.length]?.row?.form !== form;
       const { batch, sizes } = joined.batchOf(rows, areLast);
+      if (!(await this.#hasRoomFor(batch.sizeBytes, signal))) {
+        this.#forms.set(form, undefined);
+        return { count, error: undefined };
+      }
       let step = 0;
       suspects = sizes[0];
       await runner.use(form.effects, signal, (connection) =>
@@ -95,20 +108,40 @@ export class StatementSender {
       );
       return { count, error: undefined };
     } catch (error) {
-      const isUndone = suspects !== 1 && error instanceof SqlError && runner.canContinue;
+      const isUndone = error instanceof SqlError && runner.canContinue;
       if (!isUndone) return { count, error, suspects };
       // The rows go again as they were written, so that the error is that of the right statement.
       this.#forms.set(form, undefined);
       return { count, error: undefined };
     }
   }
+
+  /**
+   * Returns false if a batch is too large for a request, or may exceed `max-size`. That error ends
+   * the transaction, so the rows could not be sent again to find its line.
+   */
+  async #hasRoomFor(batchBytes: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const runner = this.#runner;
+    if (batchBytes > runner.maxRequestBytes) return false;
+    this.#maxSizeBytes ??=
+      parseSize((await settingsOf(runner, signal))?.['max-size'] ?? '') ?? Number.POSITIVE_INFINITY;
+    if (this.#maxSizeBytes === Number.POSITIVE_INFINITY) return true;
+    const allowedBytes = this.#maxSizeBytes - maxGrowth * batchBytes;
+    let fits = false;
+    const take = ([value]: readonly Value[]): void => {
+      fits = value?.type === 'integer' && value.value <= allowedBytes;
+    };
+    const sql = 'SELECT page_count * page_size FROM pragma_page_count, pragma_page_size';
+    await runner.query(internalHint + sql, take, signal);
+    return fits;
+  }
 }
 
-/** Returns the consecutive rows of one form that fit in a request. */
-function rowsFrom(statements: readonly Statement[], start: number): LiteralRow[] {
+/** Returns the consecutive rows of one form up to the one whose values reach `maxBytes`. */
+function rowsFrom(statements: readonly Statement[], start: number, maxBytes: number): LiteralRow[] {
   const rows: LiteralRow[] = [];
   const form = statements[start]?.row?.form;
-  for (let bytes = 0; bytes < maxRowsBytes; ) {
+  for (let bytes = 0; bytes < maxBytes; ) {
     const row = statements[start + rows.length]?.row;
     if (row === undefined || row.form !== form) break;
     rows.push(row);

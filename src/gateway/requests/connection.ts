@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
-import { openFlag, supportedFlag } from '../../protocol/open-flags.ts';
+import { largeMessageBytes, openFlag, supportedFlag } from '../../protocol/open-flags.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import { parseGrant } from '../access/grant.ts';
@@ -76,10 +76,14 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   const isDescribed = format === 'described';
   const reportsState = isDescribed && (flags & openFlag.toldState) !== 0n;
   session.replies.toldState = reportsState ? new ReportedState() : undefined;
+  const takesBatches = (flags & openFlag.batches) !== 0n;
+  const takesLargeBatches =
+    takesBatches && session.shared.limits.maxMessageBytes >= largeMessageBytes;
   const described =
     (isDescribed ? supportedFlag.describedRows : 0) |
     (reportsState ? supportedFlag.toldState : 0) |
-    ((flags & openFlag.batches) !== 0n ? supportedFlag.batches : 0);
+    (takesBatches ? supportedFlag.batches : 0) |
+    (takesLargeBatches ? supportedFlag.largeMessages : 0);
   session.reply({ kind: 'database', database: 0, described });
 }
 
