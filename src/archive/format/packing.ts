@@ -194,10 +194,10 @@ function decrypt(name: string, bytes: Buffer, key: Buffer): Buffer {
       { authTagLength: tagBytes },
     );
     decryption.setAuthTag(bytes.subarray(-tagBytes));
-    return Buffer.concat([
-      decryption.update(bytes.subarray(nonceEnd, -tagBytes)),
-      decryption.final(),
-    ]);
+    const frame = decryption.update(bytes.subarray(nonceEnd, -tagBytes));
+    // GCM is a stream mode, so this only checks the tag.
+    decryption.final();
+    return frame;
   } catch {
     throw new Undecryptable(`${name} in the archive is damaged, or was encrypted with another key`);
   }

@@ -38,7 +38,7 @@ export const maxEntriesOfPiece = 65_536;
 export const listingsToConfirm = 3;
 
 /** The number of parts to download concurrently. Each is held in memory. */
-const partsAtOnce = 3;
+const partsAtOnce = 2;
 
 /** Unpacks and checks a downloaded part. Putting that off halves the memory of the parts read ahead. */
 type PackedPart = () => Promise<Buffer>;
@@ -353,13 +353,20 @@ export class Timeline {
 
   /** Reads a piece. Returns undefined if it has since been merged into a larger one. */
   async readLog(piece: names.LogName): Promise<Run | undefined> {
+    return (await this.fetchLog(piece))?.();
+  }
+
+  /** Like `readLog`, but returns a function that unpacks the piece, which takes far more memory. */
+  async fetchLog(piece: names.LogName): Promise<(() => Promise<Run>) | undefined> {
     const object = await this.#get(names.logName(this.#directory, piece));
-    if (object !== undefined) this.onRead?.(object.bytes);
     if (object === undefined) return undefined;
-    const stored = await this.unpackLog(piece, object.bytes);
-    const run = await (await this.filter()).run(stored);
-    this.hasErasedEntries ||= run !== stored;
-    return run;
+    this.onRead?.(object.bytes);
+    return async () => {
+      const stored = await this.unpackLog(piece, object.bytes);
+      const run = await (await this.filter()).run(stored);
+      this.hasErasedEntries ||= run !== stored;
+      return run;
+    };
   }
 
   removeLog(piece: names.LogName): Promise<void> {

@@ -18,8 +18,8 @@ import {
   type RestoreTarget,
 } from './restore-plan.ts';
 
-/** The number of log pieces to download concurrently. */
-const readsAtOnce = 8;
+/** The number of log pieces to download concurrently. Each is held in memory. */
+const readsAtOnce = 4;
 /**
  * A listing of the archive can miss log objects (pieces) while they are being merged, so the
  * restore reports a piece as missing only after this many listings have failed to find it.
@@ -343,15 +343,15 @@ export async function replayUpTo(
      * another one after it was listed.
      */
     let unreached: Index | undefined;
-    for await (const [piece, run] of readAhead(pieces, readsAtOnce, (one) =>
-      timeline.readLog(one),
+    for await (const [piece, unpack] of readAhead(pieces, readsAtOnce, (one) =>
+      timeline.fetchLog(one),
     )) {
       if (piece.last <= replay.index) continue;
-      if (run === undefined || piece.first > replay.index + 1) {
+      if (unpack === undefined || piece.first > replay.index + 1) {
         unreached = piece.first;
         break;
       }
-      await replay.apply(run, last);
+      await replay.apply(await unpack(), last);
       if (hasEnded()) return true;
     }
     inVain = replay.index === before ? inVain + 1 : 0;
