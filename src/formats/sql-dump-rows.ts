@@ -12,6 +12,14 @@ const pieceBytes = maxLiteralBytes / 2;
 
 const piecesTable = 'temp.dqlited_dump_pieces';
 
+const textTag = 't'.charCodeAt(0);
+const quote = "'".charCodeAt(0);
+const comma = ','.charCodeAt(0);
+const carriageReturn = '\r'.charCodeAt(0);
+const statementEnd = Buffer.from(');\n');
+/** Where a short statement is assembled. */
+const scratch = Buffer.alloc(4096);
+
 /** A value's type, and its bytes. For a number or NULL, these are its literal. */
 export interface Cell {
   readonly type: 'text' | 'blob' | 'literal';
@@ -21,11 +29,10 @@ export interface Cell {
 /**
  * Returns an expression that selects a column for `RowDumper`. Text and blobs are sent as a blob,
  * which preserves invalid UTF-8, after the first letter of their type. The server does not quote
- * them, because that could exceed --max-value-size. A float is sent as it is, for `floatLiteral`.
+ * them, because that could exceed --max-value-size. Other values are sent as they are.
  */
 export function selectionOf(column: string): string {
-  const tagged = `CASE typeof(${column}) WHEN 'text' THEN 't' || ${column} WHEN 'blob' THEN 'b' || ${column} ELSE '=' || quote(${column}) END`;
-  return `iif(typeof(${column}) = 'real', ${column}, CAST(${tagged} AS BLOB))`;
+  return `CASE typeof(${column}) WHEN 'text' THEN CAST('t' || ${column} AS BLOB) WHEN 'blob' THEN CAST('b' || ${column} AS BLOB) ELSE ${column} END`;
 }
 
 /**
@@ -38,6 +45,12 @@ export class RowDumper {
 
   constructor(write: (piece: string | Buffer) => Promise<void>) {
     this.#write = write;
+  }
+
+  /** Like `insert`, for columns that were selected with `selectionOf`. */
+  insertSelected(start: Buffer, row: readonly Value[]): Promise<void> {
+    const statement = shortStatementOf(start, row);
+    return statement === undefined ? this.insert(start, row.map(cellOf)) : this.#write(statement);
   }
 
   /** @param start the statement up to its first value */
@@ -86,15 +99,53 @@ function concatenationOf(first: number, last: number): string {
 
 /** Decodes a column that was selected with `selectionOf`. */
 export function cellOf(value: Value): Cell {
-  if (value.type !== 'blob') {
-    const literal = value.type === 'float' ? floatLiteral(value.value) : 'NULL';
-    return { type: 'literal', bytes: Buffer.from(literal) };
-  }
+  if (value.type !== 'blob') return { type: 'literal', bytes: Buffer.from(numberOrNull(value)) };
   const { buffer, byteOffset, length } = value.value;
   const bytes = Buffer.from(buffer, byteOffset + 1, length - 1);
-  const tag = String.fromCharCode(value.value[0] ?? 0);
-  if (tag === '=') return { type: 'literal', bytes };
-  return { type: tag === 't' ? 'text' : 'blob', bytes };
+  return { type: value.value[0] === textTag ? 'text' : 'blob', bytes };
+}
+
+function numberOrNull(value: Value): string {
+  if (value.type === 'float') return floatLiteral(value.value);
+  return value.type === 'null' ? 'NULL' : String(value.value);
+}
+
+/**
+ * Returns the statement for a short row that needs no hexadecimal, and otherwise undefined. It
+ * copies bytes, because a string and a buffer for each value would be most of a dump's cost.
+ */
+function shortStatementOf(start: Buffer, row: readonly Value[]): Buffer | undefined {
+  let at = start.length;
+  if (at > scratch.length) return undefined;
+  scratch.set(start);
+  for (const value of row) {
+    if (value.type === 'blob') at = copyText(value.value, at);
+    else {
+      const literal = numberOrNull(value);
+      for (let i = 0; i < literal.length; i++) scratch[at++] = literal.charCodeAt(i);
+    }
+    if (at < 0 || at + statementEnd.length > scratch.length) return undefined;
+    scratch[at++] = comma;
+  }
+  scratch.set(statementEnd, at - 1);
+  const statement = Buffer.allocUnsafe(at - 1 + statementEnd.length);
+  scratch.copy(statement);
+  return isUtf8(statement) ? statement : undefined;
+}
+
+/** Adds a tagged value to `scratch` as a string literal. Returns its end, or -1 if it cannot be one. */
+function copyText(tagged: Uint8Array, start: number): number {
+  if (tagged[0] !== textTag || start + 2 * tagged.length > scratch.length) return -1;
+  let at = start;
+  scratch[at++] = quote;
+  for (let i = 1; i < tagged.length; i++) {
+    const byte = tagged[i] as number;
+    if (byte === 0 || byte === carriageReturn) return -1;
+    if (byte === quote) scratch[at++] = quote;
+    scratch[at++] = byte;
+  }
+  scratch[at++] = quote;
+  return at;
 }
 
 /**

@@ -2,7 +2,7 @@ import { hasKeyword } from '../base/sql-kinds.ts';
 import { isOneOf, quotedName, quotedText } from '../base/sql-names.ts';
 import { statementSpans } from '../base/sql-statements.ts';
 import type { Value } from '../protocol/values.ts';
-import { cellOf, RowDumper, selectionOf } from './sql-dump-rows.ts';
+import { RowDumper, selectionOf } from './sql-dump-rows.ts';
 import { type DamagedTable, salvage } from './sql-dump-salvage.ts';
 
 /** Reads a database within a single transaction, and receives the generated script. */
@@ -40,6 +40,15 @@ interface SchemaEntry {
   readonly isVirtual: boolean;
 }
 
+interface Layout {
+  /** The quoted names of the columns that an INSERT sets. */
+  readonly columns: string[];
+  /** The names of all columns, in lower case. */
+  readonly taken: Set<string>;
+  /** Whether it is a user's table with a rowid that is not an INTEGER PRIMARY KEY. */
+  readonly hasHiddenRowid: boolean;
+}
+
 /**
  * Writes the database, or some of its tables, as a script that `sqlite3` and `dqlited sql` can run.
  * Returns the tables that lack rows in it, because they are damaged.
@@ -53,6 +62,7 @@ export async function dumpAsSql(
   const hasVirtual = entries.some(({ isVirtual }) => isVirtual);
   const header = tables.length === 0 ? await headerPragmasOf(source) : '';
   const ignoresChecks = await violatesChecks(source, entries);
+  const layouts = await layoutsOf(source);
   const damaged: string[] = [];
   const rows = new RowDumper((piece) => source.write(piece));
   await source.write(`PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n${header}`);
@@ -62,7 +72,8 @@ export async function dumpAsSql(
     await source.write(createStatementFor(entry, tables));
     if (entry.type !== 'table' || entry.isVirtual) continue;
     const filter = entry.name === 'sqlite_sequence' ? isOneOf('name', tables) : '1';
-    if (await dumpRows(source, rows, { table: entry.name, filter, preservesRowids })) continue;
+    const wanted = { table: entry.name, filter, preservesRowids };
+    if (await dumpRows(source, rows, layouts.get(entry.name) as Layout, wanted)) continue;
     damaged.push(entry.name);
     await source.write('-- This table is damaged, so some of its rows are missing.\n');
   }
@@ -186,21 +197,13 @@ function terminated(sql: string): string {
 async function dumpRows(
   source: DumpSource,
   rows: RowDumper,
+  { columns, hasHiddenRowid, taken }: Layout,
   { filter, preservesRowids, table }: { table: string; filter: string; preservesRowids: boolean },
 ): Promise<boolean> {
-  const columns: string[] = [];
-  const taken = new Set<string>();
-  await source.query(
-    `SELECT name, hidden FROM pragma_table_xinfo(${quotedText(table)}, 'main')`,
-    ([name, hidden]) => {
-      taken.add(textIn(name).toLowerCase());
-      if (textIn(hidden) === '0') columns.push(quotedName(textIn(name)));
-    },
-  );
   // Find a name by which to select the rowid. If the table has columns with all three of these
   // names, the rowid is inaccessible.
   const rowid = ['rowid', '_rowid_', 'oid'].find((name) => !taken.has(name));
-  const hidden = rowid !== undefined && (await hasHiddenRowid(source, table)) ? rowid : undefined;
+  const hidden = hasHiddenRowid ? rowid : undefined;
   const select = async (
     selected: string,
     clauses: string,
@@ -221,7 +224,7 @@ async function dumpRows(
     let count = 0;
     const isWhole = await select(written.map(selectionOf).join(', '), clauses, (row) => {
       count++;
-      return rows.insert(start, row.map(cellOf));
+      return rows.insertSelected(start, row);
     });
     return { count, isWhole };
   };
@@ -265,19 +268,35 @@ async function primaryKeyOf(source: DumpSource, table: string): Promise<DamagedT
   return key;
 }
 
-/** Whether a user's table has a rowid that is not an INTEGER PRIMARY KEY. */
-async function hasHiddenRowid(source: DumpSource, table: string): Promise<boolean> {
-  if (table.startsWith('sqlite_')) return false;
-  const name = quotedText(table);
+/** Describes every ordinary table. One query for all costs far less than one for each. */
+async function layoutsOf(source: DumpSource): Promise<Map<string, Layout>> {
+  const layouts = new Map<string, Layout>();
+  const isOrdinary = "entry.type = 'table' AND entry.rootpage IS NOT 0";
   // The rowid is hidden if the table has no primary key, or if the key has its own index that
   // includes the rowid (`cid = -1`). An INTEGER PRIMARY KEY has no such index, and a WITHOUT ROWID
   // table has no rowid.
-  return queryBoolean(
-    source,
-    `SELECT NOT EXISTS (SELECT 1 FROM pragma_table_xinfo(${name}, 'main') WHERE pk) OR EXISTS (
-       SELECT 1 FROM pragma_index_list(${name}, 'main') AS list, pragma_index_xinfo(list.name, 'main')
-       WHERE origin = 'pk' AND cid = -1)`,
+  await source.query(
+    `SELECT entry.name, NOT EXISTS (SELECT 1 FROM pragma_table_xinfo(entry.name, 'main') WHERE pk) OR EXISTS (
+       SELECT 1 FROM pragma_index_list(entry.name, 'main') AS list, pragma_index_xinfo(list.name, 'main')
+       WHERE origin = 'pk' AND cid = -1)
+     FROM sqlite_schema AS entry WHERE ${isOrdinary}`,
+    (row) => {
+      const [table = '', isHidden] = row.map(textIn);
+      const hasHiddenRowid = isHidden === '1' && !table.startsWith('sqlite_');
+      layouts.set(table, { columns: [], taken: new Set(), hasHiddenRowid });
+    },
   );
+  await source.query(
+    `SELECT entry.name, info.name, info.hidden
+     FROM sqlite_schema AS entry CROSS JOIN pragma_table_xinfo(entry.name, 'main') AS info WHERE ${isOrdinary}`,
+    (row) => {
+      const [table = '', name = '', hidden] = row.map(textIn);
+      const { columns, taken } = layouts.get(table) as Layout;
+      taken.add(name.toLowerCase());
+      if (hidden === '0') columns.push(quotedName(name));
+    },
+  );
+  return layouts;
 }
 
 /**

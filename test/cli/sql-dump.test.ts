@@ -40,6 +40,12 @@ const databases = {
   wide: `CREATE TABLE t AS SELECT ${Array.from({ length: 10 }, (_, i) => `randomblob(900000) AS c${i}`)}, '' AS e, NULL AS n`,
   floats: `CREATE TABLE t AS WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 600)
     SELECT pow(10, i - 320) * sqrt(i) / 7 AS v FROM n; INSERT INTO t VALUES ${awkwardFloats}`,
+  // The lengths cross the limit for a statement that is assembled in place.
+  short: `CREATE TABLE t (a, b, c); CREATE TABLE "u v" (k TEXT PRIMARY KEY, g AS (1), rowid);
+    INSERT INTO t SELECT printf('%.*c', value, ''''), -9223372036854775807 - 1, 0.1 FROM generate_series(1990, 2060);
+    INSERT INTO t VALUES ('é''€', '', NULL), ('a' || char(13, 10), 1, 2), ('a' || char(0) || 'b', 1, 2),
+      (CAST(x'61c3' AS TEXT), CAST(x'a9' AS TEXT), 1), (x'74', x'', -9e999);
+    INSERT INTO "u v" VALUES ('k', 5)`,
   header: 'PRAGMA user_version=7; PRAGMA application_id=-5',
   unchecked:
     'CREATE TABLE t (v CHECK (v > 0)); PRAGMA ignore_check_constraints=ON; INSERT INTO t VALUES (0)',
