@@ -276,6 +276,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
   ),
   'import-file': once((site, round) => site.dqlited(['import', `new${round}`, site.inputs.shop()])),
   dump: once((site, round) => site.dqlited(['dump', 'app', `${round}.db`]), { data: shop }),
+  'dump-all': once((site, round) => site.dqlited(['dump', '--all', `all${round}`])),
   'dump-sql': once((site) => site.dqlited(['sql', 'app', '.dump']), { data: shop }),
   'dump-http': once(({ cluster }) =>
     fetch(`http://${cluster.addresses[0]}/db/app/dump`).then((one) =>

@@ -1,4 +1,5 @@
 import { realpath } from 'node:fs/promises';
+import { withLateTierUp } from '../runtime/process/late-tier-up.ts';
 import { ExaminedFile } from './examined-file.ts';
 import { OverlaySqlite } from './overlay-sqlite.ts';
 
@@ -9,7 +10,7 @@ let loading: Promise<OverlaySqlite> | undefined;
  * @throws the same errors as the `ExaminedFile` constructor
  */
 export async function examine<T>(path: string, work: (file: ExaminedFile) => T): Promise<T> {
-  loading ??= OverlaySqlite.load();
+  loading ??= withLateTierUp(() => OverlaySqlite.load());
   const [sqlite, real] = await Promise.all([loading, realpath(path)]);
   try {
     return work(new ExaminedFile(sqlite, real, path));

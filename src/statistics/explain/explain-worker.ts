@@ -2,6 +2,7 @@ import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_thread
 import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import { system } from '../../runtime/native/system.ts';
 import { keepCompiledCode } from '../../runtime/process/compiled-code.ts';
+import { withLateTierUp } from '../../runtime/process/late-tier-up.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { type EngineName, hasFullEngine, loadEngine } from '../../sql-loader/engine-loader.ts';
 import { statementPriority } from '../../sql-loader/statement-priority.ts';
@@ -57,7 +58,7 @@ function outcomeOf(job: ExplainJob): ExplainOutcome {
     return !lacksMemory;
   };
   try {
-    const engine = loadEngine(engineFor(job), { ...limits, mayGrow })();
+    const engine = withLateTierUp(() => loadEngine(engineFor(job), { ...limits, mayGrow }))();
     return { explanation: explain(engine, schema, sql, measure) };
   } catch (error) {
     if (lacksMemory) return { problem: 'the statement is too complex to explain', isUsage: false };
