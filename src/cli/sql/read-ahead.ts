@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ScriptItem } from './script-reader.ts';
 
 /** Reading pauses when this much SQL is waiting. */
-const maxWaitingBytes = 1024 * 1024;
+const maxWaitingBytes = 256 * 1024;
 /** With less SQL in a chunk, parsing takes too little time to be worth reading ahead. */
 const minBulkBytes = 2048;
 
