@@ -21,6 +21,7 @@ export function schemaEditsOf({ schemaStatements }: Migration): SchemaEdit[] {
     const [verb, type = '', ...tokens] = leadingTokens(sql, maxTokens).map(foldedName);
     if (verb !== 'drop' && verb !== 'alter') return [];
     const [name = '', action, ...rest] = fromName(tokens);
+    if (action === 'add') return [];
     if (action !== 'rename') return [{ verb, type, name }];
     return [{ verb, type, name, rename: { column: rest.at(-3), to: rest.at(-1) ?? '' } }];
   });
