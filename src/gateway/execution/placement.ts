@@ -4,9 +4,9 @@ import type { OpenTransaction, TransactionState } from './transaction-state.ts';
 /**
  * Where a statement runs. All but `main` are on an SQL thread.
  * - `transactionThread`: the thread to which its transaction has moved.
- * - `alone`: any thread, on a snapshot. An open transaction stays on the main thread.
- * - `optimistic`: any thread, without the write lock, which it takes in order to commit.
- * - `locked`: any thread, with the write lock.
+ * - `alone`: by itself, on a snapshot. An open transaction stays on the main thread.
+ * - `optimistic`: by itself, without the write lock, which it takes in order to commit.
+ * - `locked`: by itself, with the write lock.
  * - `move`: its transaction is replayed on a thread, on its snapshot, and stays there. Before any
  *   write gets here, an ordinary transaction has already taken the lock and been validated.
  * - `lockAndMove`: an optimistic transaction takes the lock, and moves on the newest version.
@@ -23,10 +23,11 @@ export type Obstacle = 'length' | 'foreignCode';
 
 export interface StatementFacts {
   /**
-   * - `query`: it returns rows to the client and writes nothing, like a SELECT or most pragmas.
+   * - `query`: it returns rows to the client and writes nothing, like a SELECT or a pragma that
+   *   only reports.
    * - `write`: it writes to any database, even a temporary one, with or without RETURNING.
    * - `end`: COMMIT or ROLLBACK.
-   * - `other`: BEGIN, savepoints, settings, and reads whose rows the client has not asked for.
+   * - `other`: BEGIN, savepoints, settings, and reads in EXEC or a script, which return no rows.
    */
   readonly work: 'query' | 'write' | 'end' | 'other';
   readonly obstacle: Obstacle | undefined;
