@@ -24,6 +24,8 @@ export interface CompactionDependencies {
   readonly logger: Logger;
   /** Returns undefined if there is no archive, or if it is not open yet. */
   readonly archive: () => ArchiveThread | undefined;
+  /** Has the archive's writer upload the log without waiting for --backup-interval. */
+  readonly flushArchive: () => Promise<unknown>;
 }
 
 /** Makes this server drop what only the past needs. Requests drive the work, one step each. */
@@ -76,6 +78,7 @@ export class Compaction {
     const needsWrite = lastIndex > removableIndex && lastIndex >= writeIndex;
     if (state === 'working') return { state, needsWrite };
     if (state === 'unread') {
+      await this.#deps.flushArchive();
       return { ...waiting(this.#archiveProblem()), needsWrite };
     }
     if (state !== 'done')

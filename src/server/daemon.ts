@@ -158,6 +158,8 @@ export class Daemon {
       replication,
       logger,
       archive: () => this.#archive,
+      flushArchive: () =>
+        requestFlush(this.#archive, raft.consensus.latest.configuration.servers, memberDial),
     });
     const gateway = createGateway(deps, {
       compaction: { compaction, dial },

@@ -69,7 +69,9 @@ function remainsLines(members: readonly MemberCompaction[]): string[] {
   }
   if (archives.length > 0) {
     const locations = [...new Set(archives.map(({ to }) => to))].join(', ');
-    places.push(`the archive in ${locations}, ${until(archives)} (--backup-keep)`);
+    places.push(
+      `the archive in ${locations}, ${until(archives)} (--backup-keep); \`dqlited backup erase\` removes a dropped database sooner`,
+    );
   }
   for (const { address, remains } of members) {
     for (const path of remains?.setAside ?? [])
