@@ -36,7 +36,7 @@ interface RestoreSource {
 
 /** What `addLaterRevocations` has done. */
 export interface LaterRevocations {
-  /** The names that were created after the restored point, in order. */
+  /** The names that were erased, or created after the restored point, in order. */
   readonly revoked: readonly string[];
   /** The revoked names under which the restore has brought back an earlier database. */
   readonly reused: readonly string[];

@@ -18,7 +18,7 @@ import { SettingsPages } from './settings-pages.ts';
 export interface Findings {
   /** The restored settings, with the revocations that have been found. */
   settings: StoredSettings;
-  /** The names that were given to a database after the restored point, or may have been. */
+  /** The names that were or may have been given to a database after the restored point, or erased. */
   readonly created: Set<string>;
   readonly problems: string[];
 }
@@ -97,5 +97,10 @@ export async function scanForRevocations(
     if (snapshot.timeMs < laterMs && (await scan.load(snapshot))) break;
   }
   await scan.readToEnd();
+  // The scan cannot see an erased database, which is lost with the restore all the same.
+  for (const { isCreated, name, seenMs, until } of (await source.timeline.filter()).tenures) {
+    const isLater = seenMs >= laterMs && (isCreated || !start.names.includes(name));
+    if (restored ? until > restored.index : isLater) findings.created.add(name);
+  }
   findings.problems.push(...scan.holes.slice(0, 1));
 }

@@ -135,7 +135,7 @@ async function restoreAll(
   if (revoked.length > 0) {
     say(
       terminal,
-      `revoked the tokens for the names that were created after that point: ${revoked.join(', ')}`,
+      `revoked the tokens for the names that were erased or created after that point: ${revoked.join(', ')}`,
     );
   }
   if (reused.length > 0) {
