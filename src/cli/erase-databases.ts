@@ -1,15 +1,15 @@
-import { acceptErasure, startOf, untilErasable } from '../archive/erasure/acceptance.ts';
+import { acceptErasure, refuseIfRepeated, untilErasable } from '../archive/erasure/acceptance.ts';
 import {
   type ArchivedDatabase,
   type FoundTenure,
   findDatabases,
   isLive,
 } from '../archive/erasure/archived-databases.ts';
-import { finishErasures, isPending } from '../archive/erasure/erasure-pass.ts';
+import { finishErasures, pendingErasures } from '../archive/erasure/erasure-pass.ts';
 import type { Archive } from '../archive/format/archive.ts';
 import { findArchive } from '../archive/format/find-archive.ts';
 import { holderOf } from '../archive/format/holder.ts';
-import { numberOf, textOf, writerName } from '../archive/format/names.ts';
+import { isPending, numberOf, textOf, writerName } from '../archive/format/names.ts';
 import type { Timeline } from '../archive/format/timeline.ts';
 import { planRestore } from '../archive/restore/restore-plan.ts';
 import { Failure, UsageError } from '../base/errors.ts';
@@ -33,9 +33,9 @@ export interface EraseOptions extends ArchiveOptions, ConfirmOptions {
 const maxSkewMs = 900_000;
 
 const remains = [
-  'the names, sizes, settings and commit times of these databases, in the archive',
+  'the names, sizes and settings of these databases, and the times and hashes of their commits',
   'their copies, and their data under a former name or in the archive of another cluster',
-  "their data on the servers' disks, until `dqlited cluster compact`",
+  "their data on the servers' disks, unless `dqlited cluster compact` has run since the drop",
 ];
 
 /** A database as the command lists it. */
@@ -58,7 +58,7 @@ export async function eraseDatabases(
     progress.show('reading the archive');
     const { listed, timelines } = await listAfterLatestDrops(archive, names);
     progress.end();
-    if (listed.length > 0) await print(terminal, tableOf(listed));
+    if (listed.length > 0) await print(terminal, tableOf(listed, await pendingErasures(archive)));
     const chosen = choose(names, listed, options);
     const found = chosen.flatMap(({ scratches, tenures }) => [...tenures, ...scratches]);
     const scratch = found.find((one) => isLive(one, timelines.at(-1)));
@@ -73,13 +73,14 @@ export async function eraseDatabases(
       await untilErasable(archive, nodeClock, (obstacle) =>
         progress.show(`waiting to see whether the cluster has stopped; if not, ${obstacle}`),
       );
+      await refuseIfRepeated(await archive.timelines(), timelines, found);
       await acceptErasure(archive, timelines, found);
       progress.end();
       say(terminal, `accepted: ${countOf(chosen)} can no longer be restored`);
     }
     const acceptedMs = await removeBytes(archive, found, terminal, progress);
     progress.end();
-    await refuseIfRepeated(archive, timelines);
+    await refuseIfRepeated(await archive.allTimelines(), timelines, found);
     for (const what of remains) say(terminal, `what remains: ${what}`);
     const { cluster, store } = archive;
     if (await store.keepsOldVersions?.(cluster, writerName(cluster), acceptedMs + maxSkewMs)) {
@@ -121,7 +122,7 @@ function listedOf(database: ArchivedDatabase, newest: Timeline | undefined): Lis
   return { ...database, state, id };
 }
 
-function tableOf(listed: readonly Listed[]): string {
+function tableOf(listed: readonly Listed[], pending: readonly string[]): string {
   const rows = listed.map(({ id, name, state, tenures }) => {
     const [first, last] = [tenures[0], tenures.at(-1)] as [FoundTenure, FoundTenure];
     const { untilMs } = last.tenure;
@@ -130,7 +131,7 @@ function tableOf(listed: readonly Listed[]): string {
       escaped(textOfName(name)),
       `${first.tenure.isCreated ? '' : 'by '}${textOf(first.tenure.seenMs)}`,
       untilMs === undefined ? ended : textOf(untilMs),
-      state,
+      state === 'erased' && pending.includes(textOfName(name)) ? 'erasing' : state,
       id,
     ];
   });
@@ -154,7 +155,7 @@ function choose(
     if (all.length === 0) throw refusal(`the archive has no database "${text}"`);
     if (dropped.length === 0) {
       throw refusal(
-        `the database "${text}" is live: drop it with \`dqlited database drop ${shellWord(text)}\` while the cluster is archiving`,
+        `the database "${text}" is live: drop it with \`dqlited database drop ${shellWord(text)}\` while the cluster is archiving, or run \`dqlited backup snapshot\` if the drop has yet to reach the archive`,
       );
     }
     const chosen = dropped.filter(({ id }) => allDropped || all.length === 1 || ids.includes(id));
@@ -170,7 +171,7 @@ async function confirmErasing(
   options: ConfirmOptions,
   chosen: readonly Listed[],
 ): Promise<void> {
-  const warning = `This erases ${countOf(chosen)} from the archive, and cannot be undone.`;
+  const warning = `This erases ${countOf(chosen)} from the archive, and cannot be undone. A renamed database counts as dropped, and loses its restore points from before the rename.`;
   if (options.yes !== true && !wouldAsk(terminal, options))
     throw new UsageError(`nothing was erased: add --yes to erase ${countOf(chosen)} for good`);
   const [only] = chosen.length === 1 ? chosen : [];
@@ -207,18 +208,6 @@ async function removeBytes(
     });
   }
   return acceptedMs;
-}
-
-/** A timeline that began before the erasure was accepted, but after the scan, has not obeyed it. */
-async function refuseIfRepeated(archive: Archive, scanned: readonly Timeline[]): Promise<void> {
-  const erasedUntil = (await scanned.at(-1)?.erasedUntil()) ?? 0;
-  for (const timeline of await archive.timelines()) {
-    if (scanned.some(({ name }) => name === timeline.name)) continue;
-    if ((await startOf(timeline)) >= erasedUntil) continue;
-    throw new Failure(
-      `timeline ${numberOf(timeline.name)} has begun meanwhile, and may hold the data: run the command again`,
-    );
-  }
 }
 
 function countOf([first, ...others]: readonly Listed[]): string {

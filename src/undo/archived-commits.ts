@@ -169,7 +169,11 @@ export class ArchivedCommits {
         this.#source.warn(`timeline ${number} ${problem}, so some commits are not listed`);
       }
     }
-    if (exists === false && newest.index === 0) throw noDatabase(this.#source.database);
+    if (exists !== false || newest.index > 0) return;
+    const { database } = this.#source;
+    if ((await this.#archive.erasedTenures(nameOfText(database))).length === 0)
+      throw noDatabase(database);
+    throw new UsageError(`the database "${database}" has been erased from the archive`);
   }
 
   /**

@@ -7,20 +7,26 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { pendingErasures } from '../../src/archive/erasure/erasure-pass.ts';
 import { holderOf } from '../../src/archive/format/holder.ts';
+import { firstTimeline } from '../../src/archive/format/names.ts';
 import { pack, unpack } from '../../src/archive/format/packing.ts';
+import { removeExpired } from '../../src/archive/writer/expiry.ts';
+import { importScratchOf } from '../../src/protocol/internal-files.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
-import { ErasureStore, filesIn } from './erasure-store.ts';
+import { changesToAccept, ErasureStore, filesIn } from './erasure-store.ts';
 import { keyA, keyFileOf, untilArchived } from './key-files.ts';
 import { sqlite3 } from './restored.ts';
 
 t.setTimeout(900_000);
 
-async function siteFor(t: Test, isBucket: boolean) {
+/** Kills an erasure in one timeline as soon as it has been accepted. */
+const accepts = (count: number): boolean => count < changesToAccept(1);
+
+async function siteFor(t: Test, isBucket: boolean, ...flags: string[]) {
   const store = await ErasureStore.create(t, isBucket);
-  const cluster = await TestCluster.of(t, 1, store.serverFlags);
+  const cluster = await TestCluster.of(t, 1, [...store.serverFlags, ...flags]);
   const must = async (...args: string[]): Promise<string> => {
     const { code, err, out } = await dqlited([...args, '--servers', cluster.addresses[0]]);
     if (code !== 0) throw new Error(`dqlited ${args.join(' ')}: ${err}`);
@@ -49,6 +55,7 @@ async function siteFor(t: Test, isBucket: boolean) {
 t.test('in a directory', async (t) => {
   const { cluster, create, drop, must, restored, store } = await siteFor(t, false);
   const [node] = cluster.nodes;
+  const key = await keyFileOf(t, keyA);
   const erase = (...args: string[]) => store.run('backup', 'erase', ...args);
 
   await t.test('the user says which database of a name is meant', async (t) => {
@@ -89,6 +96,31 @@ t.test('in a directory', async (t) => {
     t.equal(await restored(store, '--database', 'after'), marker);
   });
 
+  await t.test('a failed import is erased, even if no database had the name', async (t) => {
+    await create('retried');
+    await drop('retried');
+    const markers = [];
+    for (const name of ['retried', 'unborn'].map(importScratchOf)) {
+      markers.push((await create(name)).marker);
+      await drop(name);
+    }
+    await untilArchived(cluster, node, undefined);
+    t.match(await erase('retried', 'unborn', '--yes'), { code: 0 });
+    for (const marker of markers) t.strictSame(await store.holdersOf(marker), []);
+  });
+
+  await t.test('a restored cluster revokes the tokens of erased databases', async (t) => {
+    const { flags } = await create('older');
+    await create('newer');
+    for (const name of ['older', 'newer']) await drop(name);
+    t.match(await erase('older', 'newer', '--yes'), { code: 0 });
+    const target = ['--address', node.address, await temporaryDirectory(t)];
+    t.match(await store.run('restore', ...flags.slice(2), ...target), {
+      code: 0,
+      err: /revoked the tokens .*: newer, older\n/,
+    });
+  });
+
   await t.test('a database that spans parts is blanked, and damage is still found', async (t) => {
     const { marker } = await create('large');
     await must('sql', 'large', `INSERT INTO t SELECT x || zeroblob(18e6) || x FROM t`);
@@ -113,6 +145,7 @@ t.test('in a directory', async (t) => {
     const { marker } = await create('torn');
     await must('backup', 'snapshot');
     await drop('torn');
+    await create('later');
     await must('backup', 'snapshot');
     const copy = await store.copy(t);
     const name = (await copy.holdersOf(marker)).find((one) => one.includes('/log/'));
@@ -124,16 +157,29 @@ t.test('in a directory', async (t) => {
     t.strictSame(await copy.holdersOf(marker), []);
   });
 
+  await t.test('expiry keeps a pending erasure, and removes parts that arrive late', async (t) => {
+    const copy = await store.copy(t);
+    await copy.runWatched(accepts, 'backup', 'erase', 'torn', '--yes');
+    const archive = await copy.archive();
+    const nowMs = Date.now();
+    const late = `${archive.cluster}/parts/${nowMs}_0badc0de_1/000001`;
+    copy.put(late, Buffer.from('late'));
+    await removeExpired(archive, firstTimeline, nowMs, nowMs);
+    t.strictSame(await pendingErasures(archive), ['torn']);
+    t.notOk(copy.objects().has(late));
+  });
+
   await t.test('the next writer finishes an erasure, and no timeline brings it back', async (t) => {
     const { marker } = await create('late');
     await must('backup', 'snapshot');
     await drop('late');
     await untilArchived(cluster, node, undefined);
     await cluster.kill();
-    t.match(await store.runUntilChange(1, 'backup', 'erase', 'late', '--yes'), { err: /accepted/ });
+    t.match(await store.runWatched(accepts, 'backup', 'erase', 'late', '--yes'), {
+      err: /accepted/,
+    });
     t.not((await store.holdersOf(marker)).length, 0);
     // The key begins a timeline, and the server's own snapshot still holds the database.
-    const key = await keyFileOf(t, keyA);
     await cluster.start(node, key.flags);
     await untilArchived(cluster, node, keyA);
     store.location.keyFile = key.path;
@@ -143,7 +189,16 @@ t.test('in a directory', async (t) => {
     );
     t.strictSame(await store.holdersOf(marker), []);
     const keyless = ['backup', 'erase', 'torn', '--yes', '--from', store.location.to];
-    t.match(await dqlited(keyless), { code: 2, err: /timeline 2 needs another key/ });
+    t.match(await dqlited(keyless), { code: 2, err: /timeline 2 needs a key/ });
+  });
+
+  await t.test('what was set aside goes, even in a timeline that lacks the database', async (t) => {
+    const { marker } = await create('recent');
+    await drop('recent');
+    const { cluster: name } = await store.archive();
+    store.put(`${name}/damaged/${Date.now()}-log-999999-999999-0`, Buffer.from(marker));
+    t.match(await erase('recent', '--yes'), { code: 0 });
+    t.strictSame(await store.holdersOf(marker), []);
   });
 });
 
@@ -151,28 +206,34 @@ t.test('in a bucket', async (t) => {
   const { cluster, create, drop, must, store } = await siteFor(t, true);
   const { bucket } = store;
 
-  await t.test('neither an upload nor a merge brings the data back', async (t) => {
-    const { marker } = await create('app');
+  /** Erases a new database while the upload of an object of its snapshot hangs. */
+  const eraseDuringUpload = async (t: Test, name: string, directory: string): Promise<string> => {
+    const { marker } = await create(name);
     let proceed: () => void;
     const erased = new Promise<void>((resolve) => {
       proceed = resolve;
     });
     let isHeld = false;
     bucket.intercept = async ({ key, method }) => {
-      if (method !== 'PUT' || !key.includes('/parts/')) return;
+      if (method !== 'PUT' || !key.includes(directory)) return;
       isHeld = true;
       await erased;
     };
     const snapshot = must('backup', 'snapshot');
     await until(
       () => isHeld,
-      () => 'a part is on its way',
+      () => 'the object is on its way',
     );
-    await drop('app');
-    t.match(await store.run('backup', 'erase', 'app', '--yes'), { code: 0 });
+    await drop(name);
+    t.match(await store.run('backup', 'erase', name, '--yes'), { code: 0 });
     proceed();
     await snapshot;
     t.strictSame(await store.holdersOf(marker), []);
+    return marker;
+  };
+
+  await t.test('neither an upload nor a merge brings the data back', async (t) => {
+    const marker = await eraseDuringUpload(t, 'app', '/parts/');
     // A large piece ends the run of small ones that the writer holds in memory.
     const [piece] = [...store.objects().keys()].filter((name) => name.includes('/log/')).sort();
     await must('sql', 'other', 'CREATE TABLE t AS SELECT randomblob(200000)');
@@ -182,6 +243,12 @@ t.test('in a bucket', async (t) => {
     );
     t.strictSame(await store.holdersOf(marker), []);
     t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
+  });
+
+  await t.test('a manifest that arrives after the erasure is no damage', async (t) => {
+    await eraseDuringUpload(t, 'slow', '/snapshots/');
+    t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
+    t.equal((await cluster.status(cluster.nodes[0])).archive.damagedAgeMs ?? 'never', 'never');
   });
 
   await t.test('old versions keep the command from claiming success', async (t) => {
@@ -206,6 +273,15 @@ t.test('in a bucket', async (t) => {
   });
 });
 
+t.test("the guide's procedure does not wait for --backup-interval", async (t) => {
+  const { create, drop, must, store } = await siteFor(t, false, '--backup-interval', '5min');
+  const { marker } = await create('app');
+  await drop('app');
+  await must('cluster', 'compact');
+  t.match(await store.run('backup', 'erase', 'app', '--yes'), { code: 0 });
+  t.strictSame(await store.holdersOf(marker), []);
+});
+
 t.test('an archive in format 3 opens', async (t) => {
   // Never change this fixture. The erasure of `gone` is done, and that of `going` only accepted.
   const fixture = join(import.meta.dirname, '../fixtures/archive/format-3.tar.gz');
@@ -227,6 +303,6 @@ t.test('an archive in format 3 opens', async (t) => {
   t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
   t.match((await store.run('backup', 'list')).err, /the erasure of going is pending/);
   t.not((await store.holdersOf('secret of going')).length, 0);
-  t.match(await store.run('backup', 'erase', 'going'), { code: 0 });
+  t.match(await store.run('backup', 'erase', 'going'), { code: 0, out: /erasing/ });
   t.strictSame(await store.holdersOf('secret of'), []);
 });

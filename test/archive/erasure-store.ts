@@ -1,10 +1,12 @@
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { Test } from 'tap';
+import { Archive } from '../../src/archive/format/archive.ts';
 import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
 import { findArchive } from '../../src/archive/format/find-archive.ts';
 import { readKeyring } from '../../src/archive/format/keyring.ts';
 import { DirectoryStore } from '../../src/archive/store/directory-store.ts';
+import type { ObjectStore } from '../../src/archive/store/object-store.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { MockBucket, mockEnvironment } from './mock-bucket.ts';
@@ -27,6 +29,12 @@ export function filesIn(directory: string): Map<string, Buffer> {
   return files;
 }
 
+/** The objects of an archive at one moment, by name. */
+export type Objects = ReadonlyMap<string, Buffer>;
+
+/** Tells the requests of a command from those of the servers. */
+const commandEnvironment = { ...mockEnvironment, AWS_ACCESS_KEY_ID: 'command' };
+
 /** The storage of an archive, which a test can search, copy, and make fail. */
 export class ErasureStore {
   readonly location: ArchiveLocation;
@@ -34,6 +42,7 @@ export class ErasureStore {
 
   static async create(t: Test, isBucket: boolean, keyFile?: string): Promise<ErasureStore> {
     const bucket = isBucket ? await MockBucket.start(t) : undefined;
+    if (bucket) bucket.pageSize = 1000;
     const place = bucket?.location ?? directoryPlace(await temporaryDirectory(t));
     return new ErasureStore({ ...place, keyFile }, bucket);
   }
@@ -57,14 +66,30 @@ export class ErasureStore {
 
   /** Runs a command that reads the archive. */
   run(...args: string[]): ReturnType<typeof dqlited> {
-    return dqlited([...args, '--from', this.location.to, ...this.#access], mockEnvironment);
+    return dqlited([...args, '--from', this.location.to, ...this.#access], commandEnvironment);
   }
 
   archive(): ReturnType<typeof findArchive> {
     return findArchive(this.location, undefined);
   }
 
-  objects(): Map<string, Buffer> {
+  /** Returns a read-only archive of these objects, which is much faster than a copy. */
+  archiveOf(objects: Objects): Archive {
+    const names = [...objects.keys()].filter((name) => !name.includes('/.'));
+    const store: Pick<ObjectStore, 'get' | 'list'> = {
+      get: async (name) =>
+        objects.has(name) ? { bytes: Buffer.from(objects.get(name)), tag: '' } : undefined,
+      async *list(directory, after = '') {
+        const below = names.filter((name) => name.startsWith(`${directory}/`));
+        const own = below.map((name) => name.slice(directory.length + 1).replace(/\/.*/, '/'));
+        yield* [...new Set(own)].sort().filter((name) => name > after);
+      },
+    };
+    const keyring = readKeyring(this.location.keyFile);
+    return new Archive(store as ObjectStore, names[0].split('/')[0], keyring);
+  }
+
+  objects(): Objects {
     if (this.bucket === undefined) return filesIn(this.location.to);
     return new Map([...this.bucket.objects].map(([key, bytes]) => [key.slice(5), bytes]));
   }
@@ -72,8 +97,11 @@ export class ErasureStore {
   put(name: string, bytes: Buffer): void {
     if (this.bucket) this.bucket.objects.set(`path/${name}`, bytes);
     else {
-      mkdirSync(dirname(join(this.location.to, name)), { recursive: true });
-      writeFileSync(join(this.location.to, name), bytes);
+      const path = join(this.location.to, name);
+      mkdirSync(dirname(path), { recursive: true });
+      writeFileSync(path, bytes);
+      // A new temporary file would pass for a write in progress.
+      utimesSync(path, 0, 0);
     }
   }
 
@@ -83,31 +111,46 @@ export class ErasureStore {
     return copy;
   }
 
-  /** Returns the names of the objects that hold a text once they are decrypted and unpacked. */
-  async holdersOf(text: string): Promise<string[]> {
+  /** Returns the objects, decrypted and unpacked. */
+  async contents(objects = this.objects()): Promise<Objects> {
     const keyring = readKeyring(this.location.keyFile);
-    const found = [];
-    for (const [name, bytes] of this.objects()) {
+    const found = new Map<string, Buffer>();
+    for (const [name, bytes] of objects) {
       const { content } = await keyring.open(name, bytes).catch(() => ({ content: bytes }));
-      if (content.includes(text)) found.push(name);
+      found.set(name, content);
     }
     return found;
   }
 
-  /** Runs a command that can make only so many changes to the store, as if it were killed then. */
-  async runUntilChange(count: number, ...args: string[]): ReturnType<typeof dqlited> {
-    let changes = 0;
+  /** Returns the names of the objects whose contents hold a text. */
+  async holdersOf(text: string, objects = this.objects()): Promise<string[]> {
+    const contents = await this.contents(objects);
+    return [...contents.keys()].filter((name) => contents.get(name).includes(text));
+  }
+
+  /**
+   * Runs a command, and calls `mayChange` before each of its changes to the store, with the number
+   * of earlier ones. If that returns false, the command fails there, as if it were killed.
+   */
+  async runWatched(
+    mayChange: (count: number) => unknown,
+    ...args: string[]
+  ): ReturnType<typeof dqlited> {
+    let count = 0;
+    const isKilled = async (): Promise<boolean> => (await mayChange(count++)) === false;
     const { prototype } = DirectoryStore;
     const { put, remove } = prototype;
-    const limited = (change) =>
+    const watched = (change) =>
       async function (this: DirectoryStore, ...given) {
-        if (++changes > count) throw new Error('killed');
+        if (await isKilled()) throw new Error('killed');
         return change.apply(this, given);
       };
-    Object.assign(prototype, { put: limited(put), remove: limited(remove) });
+    Object.assign(prototype, { put: watched(put), remove: watched(remove) });
     if (this.bucket) {
-      this.bucket.intercept = ({ fail, method }) =>
-        method !== 'GET' && ++changes > count && fail(403, 'AccessDenied');
+      this.bucket.intercept = async ({ fail, headers, method }) => {
+        const isChange = method !== 'GET' && headers.authorization.includes('=command/');
+        return isChange && (await isKilled()) && fail(403, 'AccessDenied');
+      };
     }
     try {
       return await this.run(...args).catch((error) => ({ code: 137, out: '', err: error.message }));
@@ -116,4 +159,9 @@ export class ErasureStore {
       if (this.bucket) this.bucket.intercept = () => false;
     }
   }
+}
+
+/** Returns how many changes to the store it takes to accept an erasure in so many timelines. */
+export function changesToAccept(timelineCount: number): number {
+  return timelineCount + 2;
 }

@@ -1,9 +1,11 @@
-// Plan: long
+// Plan: long, parts 6
 
 import { createHash, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t from 'tap';
+import { pendingErasures } from '../../src/archive/erasure/erasure-pass.ts';
+import type { Archive } from '../../src/archive/format/archive.ts';
 import { holderOf } from '../../src/archive/format/holder.ts';
 import { DatabaseFiles } from '../../src/archive/restore/database-files.ts';
 import { restore } from '../../src/archive/restore/restore.ts';
@@ -13,17 +15,17 @@ import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { lastRelease } from '../support/releases.ts';
-import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
+import { isInThisPart, numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
-import { ErasureStore, filesIn } from './erasure-store.ts';
+import { changesToAccept, ErasureStore, filesIn, type Objects } from './erasure-store.ts';
 import { keyA, keyB, keyFileOf, untilArchived } from './key-files.ts';
 
 t.setTimeout(3_600_000);
 
 const memberCount = numberSetting('ERASURE_MEMBERS', { short: 1, full: 1, nightly: 3 });
 const momentCount = numberSetting('ERASURE_MOMENTS', { short: 4, full: 4, nightly: 20 });
-/** The erasure is killed after every this many changes to the store, unless it has many tenants. */
+/** The erasure is killed after every this many changes to the store. */
 const killStride = numberSetting('ERASURE_KILL_STRIDE', { short: 8, full: 8, nightly: 1 });
 
 const layouts = [
@@ -38,18 +40,16 @@ const layouts = [
 const marker = `m${randomBytes(12).toString('hex')}`;
 const isTenants = (name: string): boolean => name.includes('gone-');
 
+/** Even and odd tenants are erased separately in the end, so they have different markers. */
+const markerOf = (at: number): string => `${marker}_${at % 2}`;
+const scratch = await temporaryDirectory(t);
+
 /** Restores the cluster to each moment, and returns the last entry and the hash of each database. */
-async function statesOf(t: Test, store: ErasureStore, moments: readonly number[]) {
+async function statesOf(archive: Archive, moments: readonly number[]) {
   const states = [];
-  const directory = await temporaryDirectory(t);
   for (const beforeMs of moments) {
-    const files = new DatabaseFiles(join(directory, String(states.length)));
-    const { index, timeMs } = await restore(
-      await store.archive(),
-      { beforeMs },
-      files,
-      hurriedClock,
-    );
+    const files = new DatabaseFiles(join(scratch, 'restored'));
+    const { index, timeMs } = await restore(archive, { beforeMs }, files, hurriedClock);
     const hashes = [...files.existing].map(([name, { path }]) => [
       name,
       createHash('sha256').update(readFileSync(path)).digest('hex'),
@@ -64,7 +64,13 @@ function withoutTenants(states: Awaited<ReturnType<typeof statesOf>>) {
   return states.map((one) => ({ ...one, hashes: one.hashes.filter(([name]) => !isTenants(name)) }));
 }
 
-for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1)) {
+function hashOf(objects: Objects): string {
+  const hash = createHash('sha256');
+  for (const name of [...objects.keys()].sort()) hash.update(name).update(objects.get(name));
+  return hash.digest('hex');
+}
+
+for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => isInThisPart(at))) {
   t.test(`an erasure leaves nothing, and harms no other: ${JSON.stringify(layout)}`, async (t) => {
     const { tenantCount = 2 } = layout;
     const tenants = Array.from({ length: tenantCount }, (_, at) => `gone-${at}`);
@@ -93,10 +99,11 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1)) {
     const work = async (): Promise<void> => {
       for (let round = 0; round < momentCount / 2; round++) {
         // The leader logs a note with the table's name before this transaction.
-        const reuse = `BEGIN; DELETE FROM ${marker} WHERE id = 1; INSERT INTO ${marker} VALUES (1, '${marker}' || random()); COMMIT`;
+        const own = markerOf(round);
+        const reuse = `BEGIN; DELETE FROM ${own} WHERE id = 1; INSERT INTO ${own} VALUES (1, '${own}' || random()); COMMIT`;
         await must('sql', tenants[round % tenantCount], reuse);
         await must('sql', 'stays', 'INSERT INTO t VALUES (NULL, hex(randomblob(3000)))');
-        await must('sql', tenants[0], `INSERT INTO ${marker} VALUES (NULL, '${marker}')`);
+        await must('sql', tenants[0], `INSERT INTO ${markerOf(0)} VALUES (NULL, '${markerOf(0)}')`);
         moments.push(Date.now() + 1);
         if (round === 0) await must('backup', 'snapshot');
         await must('sql', 'stays', 'UPDATE t SET text = random() WHERE id = 1');
@@ -104,13 +111,10 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1)) {
     };
 
     await must('sql', 'stays', 'CREATE TABLE t (id INTEGER PRIMARY KEY, text)');
-    for (const name of tenants) {
-      const create = `CREATE TABLE ${marker} (id INTEGER PRIMARY KEY, text)`;
-      await must(
-        'sql',
-        name,
-        `BEGIN; ${create}; INSERT INTO ${marker} VALUES (1, '${marker}'); COMMIT`,
-      );
+    for (const [at, name] of tenants.entries()) {
+      const own = markerOf(at);
+      const create = `CREATE TABLE ${own} (id INTEGER PRIMARY KEY, text)`;
+      await must('sql', name, `BEGIN; ${create}; INSERT INTO ${own} VALUES (1, '${own}'); COMMIT`);
     }
     await work();
     const dump = join(await temporaryDirectory(t), 'dump.db');
@@ -137,70 +141,100 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1)) {
     await must('backup', 'snapshot');
     t.equal((await (await store.archive()).timelines()).length, 2);
 
-    const expected = withoutTenants(await statesOf(t, store, moments));
+    const before = await statesOf(store.archiveOf(store.objects()), moments);
+    const expected = withoutTenants(before);
     const history = (await store.run('history', 'stays', '--json')).out;
     const holders = await store.holdersOf(marker);
     t.match(holders.join(), /\/log\/.*\/parts\//s, 'the search finds the marker');
     const expectErased = async (one: ErasureStore, what: string): Promise<void> => {
       t.strictSame(await one.holdersOf(marker), [], `${what}: no object has the marker`);
-      t.strictSame(await statesOf(t, one, moments), expected, `${what}: the others are the same`);
+      t.strictSame(
+        await statesOf(await one.archive(), moments),
+        expected,
+        `${what}: the others are the same`,
+      );
     };
 
     if (layout.isOld) {
       t.match(await store.run(...erase), { code: 1, err: /nothing was erased.*before 0.9.0/ });
       const stopped = await store.copy(t);
-      t.match(await stopped.run(...erase), { code: 0 });
-      await expectErased(stopped, 'as the last release has left it');
       cluster.command = undefined;
-      await restart();
+      const [outcome] = await Promise.all([stopped.run(...erase), restart()]);
+      t.match(outcome, { code: 0 });
+      await expectErased(stopped, 'as the last release has left it');
     }
     const isReady = async () =>
       (await holderOf(await store.archive()))?.health?.obstacleToErasure === null;
     await until(isReady, () => 'every member can read format 3');
 
     // What crashes and damage leave behind.
-    const part = holders.find((name) => name.includes('/parts/'));
-    const piece = holders.find((name) => name.includes('/log/'));
     const objects = store.objects();
+    const current = await store.holdersOf(marker, objects);
+    const part = current.find((name) => name.includes('/parts/'));
+    const piece = current.find((name) => name.includes('/log/'));
     store.put(part.replace(/parts\/\w+/, `parts/${Date.now()}_0badc0de`), objects.get(part));
     store.put(piece.replace('/log/', `/damaged/${Date.now()}-log-`), objects.get(piece));
     if (!layout.isBucket) store.put(piece.replace(/[^/]+$/, '.unfinished-1'), objects.get(piece));
 
-    const original = store.objects();
-    let count = (testSeed - 1) % killStride;
-    for (let isDone = false; !isDone; count += tenantCount > 2 ? 4 * tenantCount : killStride) {
+    // The command makes one change at a time, so these are all the states that a kill can leave.
+    const whole = await store.copy(t);
+    const steps: Objects[] = [];
+    t.match(await whole.runWatched(() => steps.push(whole.objects()), ...erase), { code: 0 });
+    await expectErased(whole, 'without a server');
+    const final = whole.objects();
+    const isRewritten = (objects: Objects, name: string): boolean =>
+      objects.has(name) && !objects.get(name).equals(steps[0].get(name));
+    for (const name of [...steps[0].keys()].filter((one) => isRewritten(final, one))) {
+      const first = steps.find((one) => isRewritten(one, name)) ?? final;
+      t.ok(first.get(name).equals(final.get(name)), `all tenants take one write of ${name}`);
+    }
+    const checked = new Set([hashOf(await store.contents(final))]);
+    const accepted = changesToAccept(2);
+    const kills = [...steps.entries()].filter(
+      ([count]) => count === accepted - 1 || (count + testSeed) % killStride === 0,
+    );
+    t.comment(`${kills.length} of ${steps.length} steps, ${moments.length} moments`);
+    for (const [count, objects] of kills) {
       await t.test(`killed after ${count} changes`, async (t) => {
-        const copy = await store.copy(t, original);
-        const { code, err } = await copy.runUntilChange(count, ...erase);
-        isDone = code === 0;
-        const states = await statesOf(t, copy, moments);
-        const isAccepted = err.includes('accepted');
-        t.strictSame(isAccepted ? states : withoutTenants(states), expected);
-        if (isAccepted && !isDone)
-          t.match((await copy.run('backup', 'list')).err, /the erasure of gone-0.* is pending/);
+        const archive = store.archiveOf(objects);
+        t.strictSame(await statesOf(archive, moments), count < accepted ? before : expected);
+        t.equal((await pendingErasures(archive)).includes(tenants[0]), count >= accepted);
+        const copy = await store.copy(t, objects);
         t.match(await copy.run(...erase), { code: 0 });
-        t.strictSame(await copy.holdersOf(marker), []);
-        t.strictSame(await statesOf(t, copy, moments), expected);
+        const hash = hashOf(await copy.contents());
+        if (!checked.has(hash)) await expectErased(copy, 'after another run');
+        checked.add(hash);
       });
     }
 
-    if (store.bucket) {
-      const copy = await store.copy(t, original);
-      const written = [];
-      copy.bucket.intercept = ({ key, method }) => void (method === 'PUT' && written.push(key));
-      t.match(await copy.run(...erase), { code: 0 });
-      t.equal(new Set(written).size, written.length, 'all tenants take one pass');
-    }
+    const write = () =>
+      must('sql', 'busy', 'CREATE TABLE IF NOT EXISTS t (x); INSERT INTO t VALUES (1)');
+    const eraseHalf = (parity: number, mayChange: (count: number) => unknown) => {
+      const half = tenants.filter((_, at) => at % 2 === parity);
+      return store.runWatched(mayChange, 'backup', 'erase', ...half, '--yes');
+    };
+    // The command dies in the middle of the pass, and so does the archive's writer.
+    await write();
+    const writer = cluster.at((await holderOf(await store.archive())).address);
+    const interrupted = await eraseHalf(1, async (count) => {
+      if (count === accepted) await cluster.kill([writer]);
+      return count < accepted + 4;
+    });
+    t.match(interrupted.err, /accepted/);
+    const killedLog = writer.process.log();
+    if (memberCount === 1) await cluster.start(writer);
+    await write();
+    await until(
+      async () => (await pendingErasures(await store.archive())).length === 0,
+      () => 'the next writer finishes the erasure',
+    );
+    t.strictSame(await store.holdersOf(markerOf(1)), [], 'after a failover');
+    if (memberCount > 1) await cluster.start(writer);
+    await until(isReady, () => 'the next writer has asked the members');
 
-    let isWriting = true;
-    const writing = (async () => {
-      while (isWriting)
-        await must('sql', 'busy', 'CREATE TABLE IF NOT EXISTS t (x); INSERT INTO t VALUES (1)');
-    })();
-    t.match(await store.run(...erase), { code: 0, err: /found nothing left/ });
+    t.match(await eraseHalf(0, write), { code: 0, err: /found nothing left/ });
+    t.strictSame(await store.holdersOf(marker), [], 'as soon as the command has ended');
     await must('cluster', 'compact');
-    isWriting = false;
-    await writing;
     await must('backup', 'snapshot');
     await expectErased(store, 'with a running writer');
     const onDisk = [...filesIn(cluster.base)].filter(([, bytes]) => bytes.includes(marker));
@@ -219,15 +253,13 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1)) {
         err: /has been erased/,
       });
     }
-    t.match(await store.run('history', tenants[0]), { code: 2, err: /no database/ });
-    if (!layout.isBucket) {
-      const audited = () =>
-        cluster.nodes.flatMap(({ process }) => auditOf(process.log(), 'database erased'));
-      await until(
-        () => tenants.every((name) => audited().some(({ database }) => database === name)),
-        () => 'the erasure is audited',
-      );
-    }
+    t.match(await store.run('history', tenants[0]), { code: 2, err: /has been erased/ });
+    const isAudited = (): boolean => {
+      const logs = [killedLog, ...cluster.nodes.map(({ process }) => process.log())];
+      const records = logs.flatMap((log) => auditOf(log, 'database erased'));
+      return tenants.every((name) => records.some(({ database }) => database === name));
+    };
+    await until(isAudited, () => 'the erasure is audited', 2);
     t.equal((await cluster.status(cluster.nodes[0])).archive.damagedAgeMs ?? 'never', 'never');
   });
 }

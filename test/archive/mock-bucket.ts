@@ -39,6 +39,7 @@ export class MockBucket {
    * (always the first page).
    */
   lists = 'tokens';
+  pageSize = 2;
   endpoint = '';
 
   static async start(t, tls) {
@@ -82,7 +83,6 @@ export class MockBucket {
     return old && match === (this.conditions === 'quoted' ? `"${md5(old)}"` : md5(old));
   }
 
-  /** Lists objects, two per page. */
   #list(query) {
     const prefix = query.get('prefix') ?? '';
     const after = {
@@ -93,7 +93,7 @@ export class MockBucket {
       .filter((name) => name.startsWith(prefix))
       .map((name) => prefix + name.slice(prefix.length).replace(/\/.*/, '/'));
     const all = [...new Set(names)].sort().filter((name) => name > (after ?? ''));
-    const page = all.slice(0, 2);
+    const page = all.slice(0, this.pageSize);
     const items = page.map((name) =>
       name.endsWith('/')
         ? `<CommonPrefixes><Prefix>${name}</Prefix></CommonPrefixes>`

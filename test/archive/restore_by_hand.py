@@ -123,7 +123,7 @@ for path in sorted((cluster / "snapshots").glob("*"), reverse=True):
     last, time, identity = path.name.split("-")
     if time_in(time) >= moment:
         continue
-    data = b"".join(unpack(part) for part in sorted((cluster / "parts" / identity).iterdir()))
+    data = b"".join(unpack(part)[: 16 << 20] for part in sorted((cluster / "parts" / identity).iterdir()))
     at = 16
     for _ in range(struct.unpack_from("<Q", data, 8)[0]):
         name, at = text(data, at)

@@ -2,11 +2,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { Archive } from '../../archive/format/archive.ts';
 import type { ArchiveLocation } from '../../archive/format/archive-location.ts';
-import type { Tenure } from '../../archive/format/erasure.ts';
 import { findArchive } from '../../archive/format/find-archive.ts';
 import { markEncrypted } from '../../archive/format/known-archive.ts';
 import { numberOf, textOf } from '../../archive/format/names.ts';
-import { unlessInaccessible } from '../../archive/format/packing.ts';
 import {
   cacheBytesWithin,
   type DatabaseFiles,
@@ -106,7 +104,7 @@ async function finishedFile(result: Result, database: string): Promise<string> {
     found.finish();
     return found.path;
   }
-  const erased = await erasedTenures(result, name);
+  const erased = await result.archive.erasedTenures(name);
   const erasure = new UsageError(`the database "${database}" has been erased from the archive`);
   const isHidden = ({ from, timeline, until, untilMs = 0 }: (typeof erased)[number]): boolean =>
     untilMs === result.lastCommitMs ||
@@ -133,19 +131,6 @@ async function finishedFile(result: Result, database: string): Promise<string> {
   throw new UsageError(
     `there was no database "${database}" at that time; the databases were: ${listed}${more}; if it was dropped, choose an earlier time with --at`,
   );
-}
-
-/** Returns the erased databases of a name, in the timelines that can be read. */
-async function erasedTenures(
-  { archive }: Result,
-  name: string,
-): Promise<(Tenure & { readonly timeline: number })[]> {
-  const found = [];
-  for (const one of await archive.timelines()) {
-    const tenures = (await one.filter().catch(unlessInaccessible))?.of(name) ?? [];
-    found.push(...tenures.map((tenure) => ({ ...tenure, timeline: numberOf(one.name) })));
-  }
-  return found;
 }
 
 /** Returns the time of the newest digests before the restored state that include a database. */

@@ -1,10 +1,11 @@
+import { randomBytes } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
 import { Failure } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Archive } from '../format/archive.ts';
 import { type Holder, holderOf } from '../format/holder.ts';
-import { indexInId, numberOf } from '../format/names.ts';
+import { draftsOf, indexInId, numberOf } from '../format/names.ts';
 import type { Timeline } from '../format/timeline.ts';
 import { renewalMs } from '../lease/writer-lease.ts';
 import type { FoundTenure } from './archived-databases.ts';
@@ -60,32 +61,58 @@ async function obstacleIn(
   return `the cluster is starting timeline ${numberOf(begun)}: try again once \`dqlited backup list\` shows it`;
 }
 
-/** Makes the erasure of these tenures take effect. */
+/**
+ * Makes the erasure of these tenures take effect, in all timelines or in none. Each timeline needs a
+ * record under its own key, so readers ignore the records until the last step removes their draft.
+ */
 export async function acceptErasure(
   archive: Archive,
   timelines: readonly Timeline[],
   found: readonly FoundTenure[],
 ): Promise<void> {
-  const acceptedMs = Date.now();
-  // If this stops halfway, the newest timeline still shows the drop to the next attempt.
+  const [acceptedMs, draft] = [Date.now(), randomBytes(8).toString('hex')];
+  const draftName = `${draftsOf(archive.cluster)}/${draft}`;
+  await archive.store.put(draftName, Buffer.alloc(0));
+  const newest = timelines.at(-1) as Timeline;
+  const until = endOf(found, newest);
+  const abandoned = [];
+  for (const one of await archive.unpublishedTimelines()) {
+    // A later one repeats the newest timeline, and may be in use unless it begins too early.
+    if (one.name < newest.name || (await startOf(one)) < until) abandoned.push(one.name);
+  }
   for (const timeline of timelines) {
     const own = found.filter((one) => one.timeline === timeline && !one.isErased);
     const tenures = [...new Set(own)].map(({ tenure }) => tenure);
     if (tenures.length === 0) continue;
-    const abandoned = [];
-    for (const one of await archive.unpublishedTimelines()) {
-      // A later one repeats the newest timeline, and may be in use unless it begins too early.
-      const start = timeline === timelines.at(-1) ? await startOf(one) : Number.POSITIVE_INFINITY;
-      const isOvertaken = timelines.some(({ name }) => name > one.name);
-      if (isOvertaken || tenures.some(({ until }) => start < until)) abandoned.push(one.name);
-    }
     const key = archive.keyring.find(await timeline.keyInUse());
-    await timeline.withKey(key).writeErasure({ acceptedMs, tenures, abandoned });
+    await timeline.withKey(key).writeErasure({ acceptedMs, tenures, abandoned }, draft);
+  }
+  await archive.store.remove(draftName);
+}
+
+/** @throws Failure if one of `timelines` has begun since the scan, early enough to hold these tenures */
+export async function refuseIfRepeated(
+  timelines: readonly Timeline[],
+  scanned: readonly Timeline[],
+  found: readonly FoundTenure[],
+): Promise<void> {
+  const newest = scanned.at(-1) as Timeline;
+  for (const timeline of timelines.filter(({ name }) => name > newest.name)) {
+    if ((await startOf(timeline)) >= endOf(found, newest)) continue;
+    throw new Failure(
+      `timeline ${numberOf(timeline.name)} has begun meanwhile, and may hold the data: run the command again once \`dqlited backup list\` shows it`,
+    );
   }
 }
 
+/** Returns the index from which on a timeline has none of these tenures. */
+function endOf(found: readonly FoundTenure[], timeline: Timeline): number {
+  const own = found.filter((one) => one.timeline === timeline);
+  return own.reduce((last, { tenure }) => Math.max(last, tenure.until), 0);
+}
+
 /** Returns the lowest log index of which a timeline holds anything. */
-export async function startOf(timeline: Timeline): Promise<number> {
+async function startOf(timeline: Timeline): Promise<number> {
   const indexes = new Map((await timeline.idsOfParts()).map((id) => [id, indexInId(id)]));
   for (const { id, index } of await timeline.snapshots()) indexes.set(id, index);
   for await (const { first } of timeline.log(0 as Index))

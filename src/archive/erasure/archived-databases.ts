@@ -69,6 +69,13 @@ export async function findDatabases(
     }
     previous = found;
   }
+  for (const [name, unfinished] of strays) {
+    // An import that failed has left its data in the archive all the same.
+    const last = databases.findLast((one) => one.name === name);
+    if (last !== undefined) last.scratches.push(...unfinished);
+    else if (unfinished.length > 0 && !unfinished.some((one) => isLive(one, timelines.at(-1))))
+      databases.push({ name, tenures: unfinished, scratches: [] });
+  }
   return databases;
 }
 
@@ -88,7 +95,7 @@ async function tenuresIn(
 ): Promise<Map<string, FoundTenure[]>> {
   if ((await timeline.keyInUse()) === unknownKey) {
     throw new UsageError(
-      `nothing was erased, because timeline ${numberOf(timeline.name)} needs another key: add it to --backup-key-file`,
+      `nothing was erased, because timeline ${numberOf(timeline.name)} needs a key that is not in --backup-key-file`,
     );
   }
   const filter = await timeline.currentFilter();

@@ -30,17 +30,13 @@ export interface PassListener {
 export async function pendingErasures(archive: Archive): Promise<string[]> {
   const found = new Set<string>();
   for (const timeline of await archive.allTimelines()) {
-    if (!(await timeline.erasureNames()).some(isPending)) continue;
+    if (!(await timeline.erasureNames()).some(names.isPending)) continue;
     const erasures = await timeline.erasures().catch(unlessInaccessible);
     if (erasures === undefined) found.add('(needs the key)');
-    for (const { name } of new ErasureFilter(erasures?.filter(isPending) ?? []).tenures)
-      found.add(textOfName(name));
+    for (const { tenures } of erasures?.filter(names.isPending) ?? [])
+      for (const { name } of tenures) found.add(textOfName(name));
   }
   return [...found];
-}
-
-export function isPending({ steps }: names.ErasureName): boolean {
-  return !steps.includes('done');
 }
 
 /**
@@ -57,16 +53,32 @@ export async function finishErasures(
 ): Promise<void> {
   if (erasures.length === 0) return;
   const abandoned = erasures.flatMap((one) => one.abandoned);
-  for (const one of await archive.unpublishedTimelines()) {
-    if (abandoned.includes(one.name)) await one.removeAll();
-  }
+  // From here on, a snapshot from before the drop is either listed or cannot be completed.
+  await removeUnused(archive, abandoned);
   const pass = new ErasurePass(archive, timeline, new ErasureFilter(erasures), listener);
   for (let sweep = 1; await pass.sweep(sweep); sweep++) {
     if (sweep === maxSweeps) throw new Failure('the archive still returns erased data');
   }
+  // A verification may have set something aside meanwhile.
+  await removeUnused(archive, abandoned);
   const beforeMs = Math.max(Date.now() - unfinishedMs, ...erasures.map((one) => one.acceptedMs));
   await archive.store.removeUnfinished?.(archive.cluster, beforeMs);
-  for (const one of erasures.filter(isPending)) await timeline.writeErasureStep(one, 'done');
+  for (const one of erasures.filter(names.isPending)) await timeline.writeErasureStep(one, 'done');
+}
+
+/**
+ * Removes what no restore reads, and may hold erased data. That includes timelines without an
+ * erasure, because a damaged object may be the only trace of a database in its timeline.
+ */
+async function removeUnused(archive: Archive, abandoned: readonly string[]): Promise<void> {
+  const newest = await archive.newestTimeline();
+  for (const timeline of await archive.allTimelines()) {
+    if (abandoned.includes(timeline.name) && !(await timeline.isPublished()))
+      await timeline.removeAll();
+    const index = timeline.name < newest.name ? names.fenceIndex : await timeline.erasedUntil();
+    await timeline.removeOrphansBefore(index);
+    await timeline.removeDamagedBefore(index);
+  }
 }
 
 class ErasurePass {
@@ -108,7 +120,6 @@ class ErasurePass {
       this.#listener.onObject(names.numberOf(timeline.name), number, at, steps.length);
       await this.#cleanOrRemove(clean, remove);
     }
-    await this.#removeUnused();
     return this.#hasFound;
   }
 
@@ -170,23 +181,6 @@ class ErasurePass {
           blank(part, (number - 1) * partBytes, place);
         return part.equals(stored) ? undefined : [part, await trailerOf(part, digest)];
       });
-    }
-  }
-
-  /** Removes the orphaned parts and the damaged objects from before the last erased drop. */
-  async #removeUnused(): Promise<void> {
-    const timeline = this.#timeline;
-    const isSuspect = (index: number): boolean => this.#scope.touches(index, names.fenceIndex);
-    const ids = await timeline.idsOfParts();
-    const complete = new Set((await timeline.snapshots()).map(({ id }) => id));
-    for (const id of ids) {
-      // A writer gives up the upload of such a snapshot, so these parts will never be needed.
-      if (!complete.has(id) && isSuspect(names.indexInId(id))) await timeline.removeParts(id);
-    }
-    const { store } = this.#archive;
-    for await (const name of store.list(`${this.#directory}/damaged`)) {
-      const [, index] = /^\d+-[a-z]+-(\d+)-/.exec(name) ?? [];
-      if (isSuspect(Number(index))) await store.remove(`${this.#directory}/damaged/${name}`);
     }
   }
 

@@ -1,6 +1,8 @@
 import type { ObjectStore } from '../store/object-store.ts';
+import type { Tenure } from './erasure.ts';
 import { Keyring } from './keyring.ts';
-import { firstTimeline, parseTimelineName, type TimelineName } from './names.ts';
+import { firstTimeline, numberOf, parseTimelineName, type TimelineName } from './names.ts';
+import { unlessInaccessible } from './packing.ts';
 import { Timeline } from './timeline.ts';
 
 /**
@@ -89,6 +91,16 @@ export class Archive {
       for (const { index } of await timeline.erasureNames()) {
         if (index <= last) found = Math.max(found, index);
       }
+    }
+    return found;
+  }
+
+  /** Returns the erased databases of a name, in the timelines that can be read. */
+  async erasedTenures(name: string): Promise<(Tenure & { readonly timeline: number })[]> {
+    const found = [];
+    for (const one of await this.timelines()) {
+      const tenures = (await one.filter().catch(unlessInaccessible))?.of(name) ?? [];
+      found.push(...tenures.map((tenure) => ({ ...tenure, timeline: numberOf(one.name) })));
     }
     return found;
   }

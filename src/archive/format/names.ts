@@ -6,6 +6,7 @@ import type { Index } from '../../base/ids.ts';
  * founded.
  *
  *   CLUSTER/writer                  the writer lease
+ *   CLUSTER/drafts/ID               empty; the erasures with this ID have not been accepted
  *   CLUSTER/timelines/NAME/         the directory DIR of a timeline (the first may use CLUSTER)
  *   DIR/timeline                    why the timeline began; publishes a directory under timelines/
  *   DIR/timeline-copy               the same contents, from which a lost `timeline` is repaired
@@ -163,8 +164,22 @@ export interface ErasureName {
   readonly steps: readonly string[];
 }
 
-export function newErasureId(index: Index): string {
-  return `${digits(index)}-${randomBytes(8).toString('hex')}`;
+export function isPending({ steps }: ErasureName): boolean {
+  return !steps.includes('done');
+}
+
+/** Returns true if an erasure needs nothing more from a writer. */
+export function isSettled(erasure: ErasureName): boolean {
+  return !isPending(erasure) && erasure.steps.includes('audited');
+}
+
+/** @param draft shared by the erasures of one command, one in each timeline */
+export function erasureName(directory: string, index: Index, draft: string): string {
+  return `${directory}/erased/${digits(index)}-${draft}`;
+}
+
+export function draftsOf(cluster: string): string {
+  return `${cluster}/drafts`;
 }
 
 /** Parses the listing of the directory `erased`. */

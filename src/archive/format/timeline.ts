@@ -42,6 +42,7 @@ const partsAtOnce = 2;
 
 /** Unpacks and checks a downloaded part. Putting that off halves the memory of the parts read ahead. */
 type PackedPart = () => Promise<Buffer>;
+
 const erasuresAtOnce = 16;
 
 /** How many objects of each kind are tried in order to tell a wrong key from corruption. */
@@ -140,8 +141,8 @@ export class Timeline {
   readonly name: names.TimelineName;
   /** Called with the stored bytes of each object that is read. */
   onRead: ((bytes: Buffer) => void) | undefined;
-  /** Set once a piece has been read that still holds erased entries. */
-  hasErasedEntries = false;
+  /** Set once a piece or digests have been read that still hold an erased database. */
+  holdsErasedData = false;
   readonly #store: ObjectStore;
   readonly #cluster: string;
   readonly #directory: string;
@@ -295,6 +296,11 @@ export class Timeline {
     return this.#removeBelow('damaged', (name) => Number.parseInt(name, 10) < timeMs);
   }
 
+  /** Removes the objects that were set aside, and begin before a log index. */
+  removeDamagedBefore(index: number): Promise<void> {
+    return this.#removeBelow('damaged', (name) => Number(name.split('-')[2]) < index);
+  }
+
   /** Returns true if the log goes back to the cluster's very first entry. */
   async hasFirstEntry(): Promise<boolean> {
     for await (const piece of this.log(0 as Index)) return piece.first === 1;
@@ -364,7 +370,7 @@ export class Timeline {
     return async () => {
       const stored = await this.unpackLog(piece, object.bytes);
       const run = await (await this.filter()).run(stored);
-      this.hasErasedEntries ||= run !== stored;
+      this.holdsErasedData ||= run !== stored;
       return run;
     };
   }
@@ -568,6 +574,13 @@ export class Timeline {
     return this.#removeBelow(`parts/${id}`);
   }
 
+  /** Removes the parts of the unfinished snapshots before a log index. */
+  async removeOrphansBefore(index: number): Promise<void> {
+    const ids = (await this.idsOfParts()).filter((id) => names.indexInId(id) < index);
+    const complete = new Set((await this.snapshots()).map(({ id }) => id));
+    for (const id of ids) if (!complete.has(id)) await this.removeParts(id);
+  }
+
   /** Lists the clock jumps in log order. */
   async jumps(): Promise<names.ClockJump[]> {
     const all = await this.#named('jumps', names.parseJumpName);
@@ -591,16 +604,22 @@ export class Timeline {
 
   async readDigests(mark: names.MarkName): Promise<ServerDigests> {
     const stored = await this.#readJson<ServerDigests>(names.digestsName(this.#directory, mark));
-    return (await this.filter()).digests(stored);
+    const digests = (await this.filter()).digests(stored);
+    this.holdsErasedData ||= digests !== stored;
+    return digests;
   }
 
   removeDigests(mark: names.MarkName): Promise<void> {
     return this.#store.remove(names.digestsName(this.#directory, mark));
   }
 
-  /** Lists the erasures in log order. This needs no key. */
+  /** Lists the accepted erasures in log order. This needs no key. */
   async erasureNames(): Promise<names.ErasureName[]> {
-    return names.parseErasureNames(await this.#named('erased', (name) => name));
+    let found = names.parseErasureNames(await this.#named('erased', (name) => name));
+    if (found.every(({ steps }) => steps.length > 0)) return found;
+    for await (const draft of this.#store.list(names.draftsOf(this.#cluster)))
+      found = found.filter(({ id }) => !id.endsWith(draft));
+    return found;
   }
 
   /** Returns the index from which on nothing is erased. */
@@ -610,10 +629,10 @@ export class Timeline {
 
   /** Reads the erasures. A damaged one is left out, or it would block every restore. */
   async erasures(): Promise<(Erasure & names.ErasureName)[]> {
-    const read = async ({ id, steps }: names.ErasureName): Promise<Erasure | undefined> =>
-      this.#erasures.get(id) ??
-      this.#readJson<Erasure>(`${this.#directory}/erased/${id}`).catch(async (error) => {
-        if (error instanceof Unreadable && !steps.includes('done')) throw error;
+    const read = async (one: names.ErasureName): Promise<Erasure | undefined> =>
+      this.#erasures.get(one.id) ??
+      this.#readJson<Erasure>(`${this.#directory}/erased/${one.id}`).catch(async (error) => {
+        if (error instanceof Unreadable && names.isPending(one)) throw error;
         if (!(await this.isDamage(error))) throw error;
         return undefined;
       });
@@ -645,10 +664,10 @@ export class Timeline {
     return filter;
   }
 
-  /** Makes an erasure take effect. */
-  writeErasure(erasure: Erasure): Promise<void> {
+  /** Stores an erasure, which takes effect once its draft is removed. */
+  writeErasure(erasure: Erasure, draft: string): Promise<void> {
     const index = erasure.tenures.reduce((last, { until }) => Math.max(last, until), 0);
-    const name = `${this.#directory}/erased/${names.newErasureId(index as Index)}`;
+    const name = names.erasureName(this.#directory, index as Index, draft);
     return this.#writeJson(name, { format: 3, ...erasure });
   }
 
@@ -656,9 +675,13 @@ export class Timeline {
     return this.#store.put(`${this.#directory}/erased/${id}.${step}`, Buffer.alloc(0));
   }
 
-  /** Removes the digests, clock jumps and erasures whose log index is below `index`. */
+  removeErasure({ id }: names.ErasureName): Promise<void> {
+    return this.#removeBelow('erased', (name) => name.startsWith(id));
+  }
+
+  /** Removes the digests and clock jumps whose log index is below `index`. */
   async removeMarksBefore(index: Index): Promise<void> {
-    for (const directory of ['digests', 'jumps', 'erased']) {
+    for (const directory of ['digests', 'jumps']) {
       await this.#removeBelow(directory, (name) => Number.parseInt(name, 10) < index);
     }
   }
@@ -675,6 +698,7 @@ export class Timeline {
     for (const id of await this.idsOfParts()) await this.removeParts(id);
     for await (const piece of this.log(0 as Index)) await this.removeLog(piece);
     await this.removeMarksBefore(names.fenceIndex);
+    await this.#removeBelow('erased');
   }
 
   async #setAside(name: string, nowMs: number): Promise<boolean> {

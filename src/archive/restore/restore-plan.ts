@@ -107,7 +107,7 @@ export interface RestorePlan {
   readonly idleSinceMs?: number | undefined;
 }
 
-const wholeLog = { first: 0 as Index, last: Number.POSITIVE_INFINITY as Index };
+export const wholeLog = { first: 0 as Index, last: Number.POSITIVE_INFINITY as Index };
 
 /** Finds the timeline, and the part of its log, that contains the requested state. */
 export async function planRestore(

@@ -5,11 +5,10 @@ import { isDeletion } from '../../vfs/page-one.ts';
 import { numberOf, type SnapshotName } from '../format/names.ts';
 import { type Databases, Replay, type ReplayedCommit, type ReplayedDatabase } from './replay.ts';
 import { GapError, replayUpTo } from './restore.ts';
-import type { RestorePlan } from './restore-plan.ts';
+import { type RestorePlan, wholeLog } from './restore-plan.ts';
 
 /** A scan gives up after this many holes that no snapshot follows, as with a wrong key. */
 const maxHoles = 100;
-const wholeLog = { first: 0 as Index, last: Number.POSITIVE_INFINITY as Index };
 
 /** An entry of the archived log. */
 export interface LogPosition {

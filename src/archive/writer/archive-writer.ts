@@ -154,6 +154,9 @@ export class ArchiveWriter {
         onProgress?.();
         return this.#lease.held;
       });
+    // Such a task needs no timer, because `#renewOnce` resumes it.
+    const afterRenewals = (work: () => Promise<void>): PeriodicTask =>
+      new PeriodicTask(tickClock, 0, work, () => false);
     // These are separate tasks, because each may block on the store for a long time and must not
     // delay the others.
     this.#storing = repeat(readingMs, () => this.#store());
@@ -179,8 +182,8 @@ export class ArchiveWriter {
       repeat(rotationCheckMs, () => this.#rotate()),
       repeat(readingMs, async () => this.#maintenance()?.check()),
       repeat(readingMs, async () => this.#maintenance()?.verify()),
-      repeat(readingMs, () => this.#erasures.checkMembers()),
-      repeat(readingMs, () => this.#erasures.finishErasures()),
+      afterRenewals(() => this.#erasures.checkMembers()),
+      afterRenewals(() => this.#erasures.finishErasures()),
     ];
   }
 

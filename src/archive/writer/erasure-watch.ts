@@ -1,18 +1,17 @@
-import { finishErasures, isPending } from '../erasure/erasure-pass.ts';
+import { finishErasures } from '../erasure/erasure-pass.ts';
 import type { Archive } from '../format/archive.ts';
-import { numberOf } from '../format/names.ts';
+import { isPending, isSettled, numberOf } from '../format/names.ts';
 import { Undecryptable } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
 import type { WriterLease } from '../lease/writer-lease.ts';
+import { maxRestMs } from '../lease/writer-lease-rest.ts';
 import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 
 /**
- * How often a writer looks for erasures. Nothing depends on this but the audit trail, and the end of
- * an erasure whose command was interrupted.
+ * How often a writer looks for erasures if requests cost money. Nothing depends on this but the audit
+ * trail, and the end of an erasure whose command was interrupted.
  */
-const pollMs = { free: 2000, busy: 30_000, resting: 1_800_000 } as const;
-/** How often the members are asked again while one of them may misread an erasure. */
-const memberCheckMs = 3000;
+const pollMs = { busy: 30_000, idle: 1_800_000 } as const;
 
 /** Does the writer's share of erasures, which commands request through the archive itself. */
 export class ErasureWatch {
@@ -20,7 +19,8 @@ export class ErasureWatch {
   readonly #lease: WriterLease;
   readonly #unguarded: Archive;
   #polled: { readonly leaseNumber: number; readonly at: number } | undefined;
-  #asked: { readonly situation: string; readonly at: number } | undefined;
+  /** The lease and the members when they were last asked. */
+  #situation: string | undefined;
   #repeatsAll = false;
 
   /** @param unguarded the archive, through a store whose requests do not end a rest */
@@ -32,14 +32,13 @@ export class ErasureWatch {
 
   /** Records in the lease whether every member can read an archive that has an erasure. */
   async checkMembers(): Promise<void> {
-    const { clock, otherAddresses, outdatedMembers } = this.#deps;
+    const { otherAddresses, outdatedMembers } = this.#deps;
     const lease = this.#lease;
-    if (!lease.held || clock.now() - (this.#asked?.at ?? -memberCheckMs) < memberCheckMs) return;
+    if (!lease.held) return;
     const situation = JSON.stringify([lease.leaseNumber, await otherAddresses()]);
     const wasReady = lease.health.obstacleToErasure === null;
-    const isKnown = wasReady && situation === this.#asked?.situation;
-    this.#asked = { situation, at: clock.now() };
-    if (isKnown) return;
+    if (wasReady && situation === this.#situation) return;
+    this.#situation = situation;
     const { outdated, silent } = await outdatedMembers();
     let obstacle = null;
     if (outdated.length > 0) obstacle = `${outdated[0]} runs a release before 0.9.0: upgrade it`;
@@ -59,15 +58,15 @@ export class ErasureWatch {
     const { archive, clock } = this.#deps;
     const { holder, leaseNumber } = this.#lease;
     if (leaseNumber === undefined) return;
-    const paidMs = holder?.restMs === undefined ? pollMs.busy : pollMs.resting;
-    const dueAt = (this.#polled?.at ?? 0) + (this.#unguarded.store.isFree ? pollMs.free : paidMs);
+    // An erasure tends to follow its drop closely, and the rests are still short then.
+    const { restMs = pollMs.busy } = holder ?? {};
+    const paidMs = restMs < maxRestMs ? restMs : pollMs.idle;
+    const dueAt = (this.#polled?.at ?? 0) + (this.#unguarded.store.isFree ? 0 : paidMs);
     if (leaseNumber === this.#polled?.leaseNumber && clock.now() < dueAt) return;
     this.#polled = { leaseNumber, at: clock.now() };
     const repeatsAll = this.#repeatsAll;
     for (const timeline of await this.#unguarded.allTimelines()) {
-      const listed = await timeline.erasureNames();
-      if (!repeatsAll && listed.every((one) => !isPending(one) && one.steps.includes('audited')))
-        continue;
+      if (!repeatsAll && (await timeline.erasureNames()).every(isSettled)) continue;
       await this.#finish(archive.timeline(timeline.name), repeatsAll).catch((error: unknown) => {
         // The command has the keys of earlier timelines, even if this server lacks them.
         if (!(error instanceof Undecryptable)) throw error;

@@ -1,6 +1,6 @@
 import type { Index } from '../../base/ids.ts';
 import type { Archive } from '../format/archive.ts';
-import { firstTimeline, type TimelineName, uploadTimeOf } from '../format/names.ts';
+import { firstTimeline, isSettled, type TimelineName, uploadTimeOf } from '../format/names.ts';
 import { unlessInaccessible } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
 
@@ -66,6 +66,10 @@ async function shorten(timeline: Timeline, sinceMs: number, nowMs: number): Prom
       await timeline.removeLog(piece);
     }
     await timeline.removeMarksBefore(oldest.index);
+    for (const erasure of await timeline.erasureNames()) {
+      // The oldest piece begins before the snapshot, so a pending erasure still has work to do.
+      if (erasure.index < oldest.index && isSettled(erasure)) await timeline.removeErasure(erasure);
+    }
     for (const mark of await timeline.digestMarks()) {
       if (mark.index === oldest.index && mark.timeMs < sinceMs) await timeline.removeDigests(mark);
     }
@@ -89,7 +93,8 @@ async function removeOrphans(
   const newestMs = Math.max(0, ...known.map(uploadTimeOf));
   const beforeMs = Math.max(nowMs - orphanMs, Math.min(newestMs, sinceMs));
   const knownIds = new Set(known);
-  for (const id of await timeline.idsOfParts()) {
-    if (!knownIds.has(id) && uploadTimeOf(id) <= beforeMs) await timeline.removeParts(id);
-  }
+  const orphans = (await timeline.idsOfParts()).filter((id) => !knownIds.has(id));
+  for (const id of orphans) if (uploadTimeOf(id) <= beforeMs) await timeline.removeParts(id);
+  // The last upload of a writer that has died can arrive after an erasure.
+  if (orphans.length > 0) await timeline.removeOrphansBefore(await timeline.erasedUntil());
 }

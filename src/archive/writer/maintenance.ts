@@ -89,7 +89,7 @@ export interface MaintenanceHost {
   timelineWriter(): TimelineWriter | undefined;
   /** Stops writing a timeline. If `damage` is given, a new timeline replaces it. */
   abandon(timelineWriter: TimelineWriter, damage?: string): void;
-  /** Called if a piece holds erased entries, as when a former writer's last upload arrived late. */
+  /** Called if an object holds erased data, as when a former writer's last upload arrived late. */
   eraseAgain(): void;
   /** Returns the wall-clock time, disregarding forward jumps. */
   cautiousNowMs(): number;
@@ -294,7 +294,7 @@ export class Maintenance {
       })
         .run()
         .catch(this.#unlessLocked(timeline));
-      if (timeline.hasErasedEntries) this.#host.eraseAgain();
+      if (timeline.holdsErasedData) this.#host.eraseAgain();
     }
     health.hasUnencrypted = hasUnencrypted;
     health.unreadable = unreadable;

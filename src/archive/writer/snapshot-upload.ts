@@ -4,13 +4,7 @@ import { sleep } from '../../base/sleep.ts';
 import type { Snapshot } from '../../raft/types.ts';
 import type { Archive } from '../format/archive.ts';
 import type { Chain } from '../format/chain.ts';
-import {
-  firstTimeline,
-  indexInId,
-  type SnapshotName,
-  uploadTimeOf,
-  writerName,
-} from '../format/names.ts';
+import { firstTimeline, type SnapshotName, uploadTimeOf, writerName } from '../format/names.ts';
 import { MissingObject } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
 import { findAnchor } from './continuity.ts';
@@ -295,12 +289,10 @@ export class SnapshotUpload {
     const before = this.#logBytes;
     const at = { index: meta.index, timeMs, anchor, chain: await this.#chainAt(meta.index) };
     const { timeline } = this.#plan;
-    const refuseIfErased = async (): Promise<void> => {
-      if ((await origin.erasedUntil()) <= meta.index) return;
-      const complete = new Set((await timeline.snapshots()).map(({ id }) => id));
-      for (const id of await timeline.idsOfParts()) {
-        if (indexInId(id) === meta.index && !complete.has(id)) await timeline.removeParts(id);
-      }
+    const refuseIfErased = async (stored?: SnapshotName): Promise<void> => {
+      const erasedUntil = await origin.erasedUntil();
+      if (erasedUntil <= meta.index) return;
+      await (stored ? timeline.removeSnapshot(stored) : timeline.removeOrphansBefore(erasedUntil));
       throw new ErasedSnapshot();
     };
     const { name, storedBytes } = await timeline.writeSnapshot(
@@ -310,9 +302,10 @@ export class SnapshotUpload {
       (upload) => this.#persist(() => refuseIfErased().then(upload)),
       readsBack,
     );
+    // An erasure that overtook the manifest has taken the parts for orphans.
+    await this.#persist(() => refuseIfErased(name).then(() => this.#rewriteStart()));
     this.newest = name;
     this.#storedBytes = storedBytes;
-    await this.#persist(() => this.#rewriteStart());
     this.#logEnd = Math.max(this.#logEnd, meta.index) as Index;
     this.#dueMs = wallClockMs() + this.#pauseMs;
     this.#logBytes -= before;
