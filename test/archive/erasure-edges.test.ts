@@ -13,7 +13,7 @@ import { removeExpired } from '../../src/archive/writer/expiry.ts';
 import { importScratchOf } from '../../src/protocol/internal-files.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { TestCluster } from '../support/test-cluster.ts';
+import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { changesToAccept, ErasureStore, filesIn } from './erasure-store.ts';
 import { keyA, keyFileOf, untilArchived } from './key-files.ts';
@@ -26,7 +26,7 @@ const accepts = (count: number): boolean => count < changesToAccept(1);
 
 async function siteFor(t: Test, isBucket: boolean, ...flags: string[]) {
   const store = await ErasureStore.create(t, isBucket);
-  const cluster = await TestCluster.of(t, 1, [...store.serverFlags, ...flags]);
+  const cluster = await steadyCluster(t, 1, [...store.serverFlags, ...flags]);
   const must = async (...args: string[]): Promise<string> => {
     const { code, err, out } = await dqlited([...args, '--servers', cluster.addresses[0]]);
     if (code !== 0) throw new Error(`dqlited ${args.join(' ')}: ${err}`);

@@ -74,11 +74,13 @@ export class ErasureStore {
   }
 
   /** Returns a read-only archive of these objects, which is much faster than a copy. */
-  archiveOf(objects: Objects): Archive {
+  archiveOf(objects: Objects, onRead = (_name: string): void => {}): Archive {
     const names = [...objects.keys()].filter((name) => !name.includes('/.'));
     const store: Pick<ObjectStore, 'get' | 'list'> = {
-      get: async (name) =>
-        objects.has(name) ? { bytes: Buffer.from(objects.get(name)), tag: '' } : undefined,
+      async get(name) {
+        onRead(name);
+        return objects.has(name) ? { bytes: Buffer.from(objects.get(name)), tag: '' } : undefined;
+      },
       async *list(directory, after = '') {
         const below = names.filter((name) => name.startsWith(`${directory}/`));
         const own = below.map((name) => name.slice(directory.length + 1).replace(/\/.*/, '/'));

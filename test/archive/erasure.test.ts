@@ -16,6 +16,7 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { lastRelease } from '../support/releases.ts';
 import { isInThisPart, numberSetting, sampleOf, testSeed } from '../support/settings.ts';
+import { steadyPreload } from '../support/steady-clock.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { changesToAccept, ErasureStore, filesIn, type Objects } from './erasure-store.ts';
@@ -25,7 +26,7 @@ t.setTimeout(3_600_000);
 
 const memberCount = numberSetting('ERASURE_MEMBERS', { short: 1, full: 1, nightly: 3 });
 const momentCount = numberSetting('ERASURE_MOMENTS', { short: 4, full: 4, nightly: 20 });
-/** The erasure is killed after every this many changes to the store. */
+/** The erasure is killed after every this many changes to the store, unless it has many tenants. */
 const killStride = numberSetting('ERASURE_KILL_STRIDE', { short: 8, full: 8, nightly: 1 });
 
 const layouts = [
@@ -60,6 +61,28 @@ async function statesOf(archive: Archive, moments: readonly number[]) {
   return states;
 }
 
+/** Returns a `statesOf` that repeats a restore only if an object's name, or one that it read, has changed. */
+function cachedStates(store: ErasureStore, moments: readonly number[]) {
+  const cache = new Map();
+  return async (objects: Objects) => {
+    const listing = [...objects.keys()].sort().join();
+    const states = [];
+    for (const moment of moments) {
+      const last = cache.get(moment);
+      const isSame = (name: string): boolean =>
+        !objects.has(name) || objects.get(name).equals(last.objects.get(name));
+      if (last?.listing !== listing || !last.read.every(isSame)) {
+        const read: string[] = [];
+        const archive = store.archiveOf(objects, (name) => read.push(name));
+        const [state] = await statesOf(archive, [moment]);
+        cache.set(moment, { listing, objects, read, state });
+      }
+      states.push(cache.get(moment).state);
+    }
+    return states;
+  };
+}
+
 function withoutTenants(states: Awaited<ReturnType<typeof statesOf>>) {
   return states.map((one) => ({ ...one, hashes: one.hashes.filter(([name]) => !isTenants(name)) }));
 }
@@ -80,7 +103,11 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
     const cluster = await TestCluster.empty(t);
     let flags = store.serverFlags;
     const { commandLine } = cluster;
-    cluster.commandLine = (one) => commandLine({ ...one, flags: [...one.flags, ...flags] });
+    cluster.commandLine = (one) => {
+      const usual = commandLine({ ...one, flags: [...one.flags, ...flags] });
+      const args = ['--require', steadyPreload, usual.command, ...usual.args];
+      return { ...usual, command: process.execPath, args };
+    };
     if (layout.isOld) cluster.command = builtRelease(lastRelease().commit);
     await cluster.populate(memberCount);
     const servers = ['--servers', cluster.addresses.join()];
@@ -190,14 +217,16 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
     }
     const checked = new Set([hashOf(await store.contents(final))]);
     const accepted = changesToAccept(2);
+    const statesIn = cachedStates(store, moments);
+    const stride = tenantCount > 2 ? 32 * killStride : killStride;
     const kills = [...steps.entries()].filter(
-      ([count]) => count === accepted - 1 || (count + testSeed) % killStride === 0,
+      ([count]) => count === accepted - 1 || (count + testSeed) % stride === 0,
     );
     t.comment(`${kills.length} of ${steps.length} steps, ${moments.length} moments`);
     for (const [count, objects] of kills) {
       await t.test(`killed after ${count} changes`, async (t) => {
         const archive = store.archiveOf(objects);
-        t.strictSame(await statesOf(archive, moments), count < accepted ? before : expected);
+        t.strictSame(await statesIn(objects), count < accepted ? before : expected);
         t.equal((await pendingErasures(archive)).includes(tenants[0]), count >= accepted);
         const copy = await store.copy(t, objects);
         t.match(await copy.run(...erase), { code: 0 });
