@@ -103,7 +103,9 @@ class Follower {
 
   async #attempt(signal: AbortSignal): Promise<void> {
     const { database, servers } = this.#options;
-    const timeoutMs = Math.ceil(Math.min(Math.max(this.#remainingMs(), search.minMs), search.maxMs));
+    const timeoutMs = Math.ceil(
+      Math.min(Math.max(this.#remainingMs(), search.minMs), search.maxMs),
+    );
     const learnMembers = async (): Promise<void> => {
       const limit = anySignal([signal, AbortSignal.timeout(timeoutMs)]);
       (await connectToLeader(servers, limit, refusedForMs)).close();
