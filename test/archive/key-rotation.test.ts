@@ -131,7 +131,9 @@ t.test('a writer that dies just before it publishes the new timeline leaves no g
       ranges.map(({ cause }) => cause),
       ['first', 'key'],
     );
-    t.equal(ranges[1].fromMs, ranges[0].untilMs + 1);
+    // A write in the first timeline's last millisecond extends its range by another.
+    const overlapMs = ranges[0].untilMs + 1 - ranges[1].fromMs;
+    t.ok(overlapMs === 0 || overlapMs === 1, `the ranges overlap by ${overlapMs} ms`);
     site.settings.key = keyB;
     t.equal(await site.restore(), site.log.entries.length);
   }
