@@ -19,7 +19,7 @@ import {
 } from './restore-plan.ts';
 
 /** The number of log pieces to download concurrently. Each is held in memory. */
-const readsAtOnce = 4;
+const readsAtOnce = 2;
 /**
  * A listing of the archive can miss log objects (pieces) while they are being merged, so the
  * restore reports a piece as missing only after this many listings have failed to find it.
