@@ -61,7 +61,7 @@ export class StatementSource {
     return { steps: 0, sql: offset, types, values };
   }
 
-  /** Goes on to the next step, if the current text has ended. */
+  /** Advances to the next step, if the current text has ended. */
   nextText(): void {
     if (!this.endsText || this.steps === undefined) return;
     const step = this.steps.next();

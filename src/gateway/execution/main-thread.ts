@@ -239,7 +239,7 @@ export class MainThread {
     const needsLock = statement.analyzes && runsOn.confined && !transaction.isOpen && isBusy(error);
     const isForeign = !isLong && needsThread(error);
     // SQLite can do without some allocations, so a statement may reach a violation after a stop.
-    // It must not run again, because ON CONFLICT FAIL may have committed part of it.
+    // That statement must not run again, because ON CONFLICT FAIL may have committed part of it.
     if (slot !== 0 || ((isLong || needsLock || isForeign) && !isFailedConstraint(error))) {
       const text = { sql: statement.sql, ...cursor.bound };
       const stopped = record.stopped(text, isForeign ? 'foreignCode' : 'length');

@@ -2,7 +2,7 @@ import { responses } from '../../protocol/responses.ts';
 import { Writer } from '../../protocol/words.ts';
 import { type Rows, transferBytes } from './messages.ts';
 
-/** What a job has yet to send to its client. */
+/** Buffers the responses that a job has yet to send to its client. */
 export class JobOutput {
   /** The rows of the current statement. */
   readonly rows = new Writer();

@@ -96,7 +96,7 @@ export interface JobSteps {
   readonly maxBytes: number;
 }
 
-/** What a session asks of an SQL thread. */
+/** A session's request to an SQL thread. */
 export interface Job extends BoundText, JobMode {
   readonly session: SessionState;
   readonly format: RowFormat;

@@ -58,7 +58,7 @@ export interface ThreadDependencies {
   readonly onProgress?: () => void;
 }
 
-/** What the jobs of one thread share. */
+/** The state that all jobs of one thread share. */
 export interface ThreadContext extends ThreadDependencies {
   /** See `Assignment.stop`. */
   stop: Int32Array;
@@ -75,7 +75,7 @@ export class RunningJob {
   readonly #source: StatementSource;
   readonly #output = new JobOutput();
   readonly #executions: ExecutionLog;
-  /** The final message, which fills up as the job goes on. */
+  /** The final message, whose fields are set as the job runs. */
   readonly #done: Done;
   /** Set from when the session has been restored until the job ends. */
   #used: ThreadConnection | undefined;
