@@ -97,7 +97,7 @@ function reportSettings(
   const [given, lacking] = [listed(true), listed(false)];
   if (isNew && given !== '') say(terminal, `${name} has its archived settings: ${given}`);
   if (lacking === '') return;
-  const reason = isNew ? 'only a manager can choose a size limit' : 'it keeps its current ones';
+  const reason = isNew ? 'only a manager can choose its limits' : 'it keeps its current ones';
   say(
     terminal,
     `warning: ${name} lacks these archived settings, because ${reason}: ${lacking}; \`dqlited database set\` applies them`,

@@ -1,4 +1,4 @@
-import { parseSize } from '../base/quantities.ts';
+import { parseCount, parseSize, parseTime } from '../base/quantities.ts';
 
 /**
  * The internal database that stores the settings of all other databases. Clients cannot open, list
@@ -33,8 +33,37 @@ export const settingsFormats = {
 /** One page. The console loads this module, so it cannot import `pageBytes` with the codecs. */
 const minSizeBytes = 4096;
 
-/** Stands for any size in a list of values. */
-const anySize: string = 'SIZE';
+/** The most that the server's own `--statement-timeout` can be. */
+const maxTimeoutMs = 24 * 3600 * 1000;
+
+/** A row must fit in a page. */
+const maxValueLength = 31;
+
+/** The values that a placeholder in a list of values stands for. */
+interface Quantity {
+  readonly expected: string;
+  accepts(value: string): boolean;
+}
+
+const [anySize, anyCount, anyTime]: readonly [string, string, string] = ['SIZE', 'N', 'TIME'];
+
+const quantities: Readonly<Record<string, Quantity>> = {
+  [anySize]: {
+    expected: 'a size of at least 4kB, such as 100MB',
+    accepts: (value) => (parseSize(value) ?? 0) >= minSizeBytes,
+  },
+  [anyCount]: {
+    expected: 'a number of at least 1',
+    accepts: (value) => (parseCount(value) ?? 0) >= 1,
+  },
+  [anyTime]: {
+    expected: 'a time from 1ms to 24h with its unit, such as 5s',
+    accepts: (value) => {
+      const ms = parseTime(value) ?? 0;
+      return ms >= 1 && ms <= maxTimeoutMs;
+    },
+  },
+};
 
 /** The per-database settings and their allowed values. The first value is the built-in default. */
 export const databaseSettingTable = {
@@ -62,6 +91,14 @@ export const databaseSettingTable = {
     values: ['unlimited', anySize],
     doc: 'such as 100MB: a write that would grow the database past it fails',
   },
+  'max-connections': {
+    values: ['unlimited', anyCount],
+    doc: "on each server; this can only lower the server's own limit",
+  },
+  'statement-timeout': {
+    values: ['unlimited', anyTime],
+    doc: "such as 5s; this can only lower the server's own limit",
+  },
   access: {
     values: ['read-write', 'read-only', 'none'],
     doc: "suspends the database's clients, but not an administrator's commands",
@@ -71,6 +108,13 @@ export const databaseSettingTable = {
 export type DatabaseSettingName = keyof typeof databaseSettingTable;
 
 const databaseSettingNames = Object.keys(databaseSettingTable) as DatabaseSettingName[];
+
+/** The settings that bound a database's use of resources. Only its manager may choose them. */
+export const quotaNames = [
+  'max-size',
+  'max-connections',
+  'statement-timeout',
+] as const satisfies readonly DatabaseSettingName[];
 
 /** The settings of one database, spelled as an operator would write them. */
 export type DatabaseSettingValues = {
@@ -99,11 +143,14 @@ export function problemOfSetting(name: string, value: string): string | undefine
   const known = databaseSettingNames.find((one) => one === name);
   if (known === undefined) return unknownSetting(databaseSettingNames);
   if (value === inheritedValue || isValueOf(known, value)) return undefined;
-  const values = databaseSettingTable[known].values.join(' or ');
-  return `${known} is ${values.replace(anySize, 'a size of at least 4kB, such as 100MB')}`;
+  const values = databaseSettingTable[known].values.map((one) => quantities[one]?.expected ?? one);
+  return `${known} is ${values.join(' or ')}`;
 }
 
-/** Returns true if this value restricts clients, so that every member must enforce it. */
+/**
+ * Returns true if every member must enforce this value, because a lapse would do lasting harm. That
+ * leaves out the limits on connections and time, for which a member falls back on its own.
+ */
 export function isLimit(name: string, value: string): boolean {
   if (name !== 'max-size' && name !== 'access') return false;
   return value !== inheritedValue && value !== databaseSettingTable[name].values[0];
@@ -111,7 +158,6 @@ export function isLimit(name: string, value: string): boolean {
 
 function isValueOf(name: DatabaseSettingName, value: string): boolean {
   const values: readonly string[] = databaseSettingTable[name].values;
-  // The length is bounded because a row must fit in a page.
-  const isSize = (): boolean => value.length < 32 && (parseSize(value) ?? 0) >= minSizeBytes;
-  return values.some((one) => (one === anySize ? isSize() : one === value));
+  if (value.length > maxValueLength) return false;
+  return values.some((one) => quantities[one]?.accepts(value) ?? one === value);
 }

@@ -1,4 +1,4 @@
-import { parseSize } from '../base/quantities.ts';
+import { parseCount, parseSize, parseTime } from '../base/quantities.ts';
 import {
   type DatabaseSettingName,
   type DatabaseSettingValues,
@@ -30,6 +30,10 @@ export interface SettingsOfDatabase {
   readonly foreignKeys: DatabaseSettingValues['foreign-keys'];
   readonly quotedStrings: DatabaseSettingValues['double-quoted-strings'];
   readonly maxBytes: number | undefined;
+  /** Applies on each server, and only where it is below the server's own limit. */
+  readonly maxConnections: number | undefined;
+  /** Applies only where the server's own timeout is longer or disabled. */
+  readonly statementTimeoutMs: number | undefined;
   readonly access: DatabaseSettingValues['access'];
 }
 
@@ -250,6 +254,7 @@ export class DatabaseSettings {
 
 function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {
   const all = withDefaults(values);
+  const timeoutMs = parseTime(all['statement-timeout']);
   return {
     transactions: all.transactions,
     changes: all.changes === 'on',
@@ -257,6 +262,8 @@ function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {
     foreignKeys: all['foreign-keys'],
     quotedStrings: all['double-quoted-strings'],
     maxBytes: parseSize(all['max-size']),
+    maxConnections: parseCount(all['max-connections']),
+    statementTimeoutMs: timeoutMs === undefined ? undefined : Math.round(timeoutMs),
     access: all.access,
   };
 }

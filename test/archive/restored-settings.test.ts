@@ -19,7 +19,12 @@ await admin.command(
    CREATE TABLE orders (user REFERENCES users ON DELETE CASCADE);
    INSERT INTO users VALUES (1, zeroblob(100000)); INSERT INTO orders VALUES (1), (1), (1)`,
 );
-for (const setting of ['foreign-keys off', 'max-size 100MB', 'access read-only'])
+for (const setting of [
+  'foreign-keys off',
+  'max-size 100MB',
+  'statement-timeout 1min',
+  'access read-only',
+])
   await admin.command('database', 'set', 'shop', ...setting.split(' '));
 const atMs = Date.now() + 1;
 await until(
@@ -37,7 +42,7 @@ const restoreAs = (caller: Caller, name: string) =>
 t.test('a new database gets the settings of that time, except access', async (t) => {
   t.match(
     await restoreAs(admin, 'shop'),
-    /^0 .*archived settings: foreign-keys off, max-size 100MB\n/s,
+    /^0 .*archived settings: foreign-keys off, max-size 100MB, statement-timeout 1min\n/s,
   );
   t.match(await settingsOf('shop'), /ids +ordered.*foreign-keys +off.*100MB.*access +read-write/s);
   await admin.command('sql', 'shop', "REPLACE INTO users VALUES (1, 'Anna')");
@@ -53,8 +58,11 @@ t.test('an existing database keeps its own, and the command says so', async (t) 
   t.match(await settingsOf('other'), /foreign-keys +auto.*unlimited/s);
 });
 
-t.test('only a manager chooses the size limit, which then replaces the default', async (t) => {
-  t.match(await restoreAs(writer, 'tenant-one'), /^0 .*only a manager .*: max-size 100MB/s);
+t.test('only a manager chooses the limits, which then replace the defaults', async (t) => {
+  t.match(
+    await restoreAs(writer, 'tenant-one'),
+    /^0 .*only a manager .*: max-size 100MB, statement-timeout 1min/s,
+  );
   t.match(await settingsOf('tenant-one'), /foreign-keys +off.*unlimited/s);
   t.match(await admin.command('database', 'set', '--default', 'max-size', '50kB'), /^0/);
   t.match(await restoreAs(writer, 'tenant-over'), /^1 .*max-size/s);

@@ -37,6 +37,8 @@ const defaults = {
   'foreign-keys': 'auto',
   'double-quoted-strings': 'auto',
   'max-size': 'unlimited',
+  'max-connections': 'unlimited',
+  'statement-timeout': 'unlimited',
   access: 'read-write',
 };
 const changed = { ...defaults, transactions: 'concurrent', changes: 'on', ids: 'reserved' };
@@ -46,7 +48,7 @@ t.test('`set` changes a setting, and `get` shows it', async (t) => {
   t.match(await run('database', 'set', 'app', 'transactions', 'concurrent'), { code: 0 });
   t.match(await run('database', 'set', 'app', 'ids', 'reserved'), { code: 0 });
   t.match(await run('database', 'get', 'app'), {
-    out: /^SETTING +VALUE\ntransactions +concurrent\nchanges +off\nids +reserved\nforeign-keys +auto\ndouble-quoted-strings +auto\nmax-size +unlimited\naccess +read-write\n$/,
+    out: /^SETTING +VALUE\ntransactions +concurrent\nchanges +off\nids +reserved\nforeign-keys +auto\ndouble-quoted-strings +auto\nmax-size +unlimited\nmax-connections +unlimited\nstatement-timeout +unlimited\naccess +read-write\n$/,
   });
   const follower = cluster.nodes.find(({ id }) => id !== 1);
   const url = `http://${follower.address}/v1/namespaces/app/settings`;

@@ -15,6 +15,8 @@ const defaults = {
   foreignKeys: 'auto',
   quotedStrings: 'auto',
   maxBytes: undefined,
+  'max-connections': 'unlimited',
+  'statement-timeout': 'unlimited',
   access: 'read-write',
 };
 const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
@@ -175,9 +177,13 @@ t.test('clients cannot reach the database of the settings, and it takes no place
     [change('.dqlited-settings', 'changes', 'on'), /^failure 1002/],
     [change('nothing', 'changes', 'on'), /^failure 1002/],
     [change('app', 'changes', 'perhaps'), /^failure 1 .*changes is off or on/],
+    [change('app', 'max-connections', '0'), /^failure 1 .*unlimited or a number of at least 1/],
+    [change('app', 'max-connections', 'N'), /^failure 1 .*unlimited or a number of at least 1/],
+    [change('app', 'statement-timeout', '5'), /^failure 1 .*with its unit/],
+    [change('app', 'statement-timeout', '25h'), /^failure 1 .*from 1ms to 24h/],
     [
       change('app', 'constructor', 'on'),
-      /^failure 1 .*transactions, changes, ids, foreign-keys, double-quoted-strings, max-size and access/,
+      /^failure 1 .*transactions, changes, ids, foreign-keys, double-quoted-strings, max-size, max-connections, statement-timeout and access/,
     ],
   ];
   for (const [message, refusal] of refusals) {

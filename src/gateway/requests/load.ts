@@ -1,6 +1,6 @@
 import { assertSession } from '../../base/assert.ts';
 import { DqliteError, WireError } from '../../base/errors.ts';
-import { isLimit, problemOfSetting } from '../../protocol/database-settings.ts';
+import { isLimit, problemOfSetting, quotaNames } from '../../protocol/database-settings.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { loadCondition } from '../../protocol/load-condition.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
@@ -116,7 +116,7 @@ function* replace(
 
 /**
  * Returns the settings that the database gets if this load creates it. Only a manager chooses its
- * size limit.
+ * quotas.
  */
 function inherited(
   session: Session,
@@ -125,7 +125,7 @@ function inherited(
 ): Map<string, string> {
   const values = new Map(template && valuesOf(session, template));
   values.delete('access');
-  if (!manages(session.identity, name)) values.delete('max-size');
+  if (!manages(session.identity, name)) for (const quota of quotaNames) values.delete(quota);
   return values;
 }
 

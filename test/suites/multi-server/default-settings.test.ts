@@ -17,7 +17,13 @@ const valuesAt = (at: number) =>
   );
 const [builtIn, changed] = [
   valuesAt(0),
-  { ...valuesAt(1), 'max-size': '1GB', access: 'read-write' },
+  {
+    ...valuesAt(1),
+    'max-size': '1GB',
+    'max-connections': '50',
+    'statement-timeout': '1min',
+    access: 'read-write',
+  },
 ];
 
 function commandsFor(cluster: TestCluster) {

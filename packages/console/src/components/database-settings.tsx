@@ -4,6 +4,7 @@ import {
   type DatabaseSettingValues,
   databaseSettingTable,
   inheritedValue,
+  quotaNames,
 } from '../../../../src/protocol/database-settings.ts';
 import { sendCommand } from '../api.ts';
 import { usePolled } from '../live.ts';
@@ -85,7 +86,7 @@ function SettingField({ initial, name }: { initial: string; name: DatabaseSettin
   const field = { name, value, onInput, 'aria-label': 'Value' };
   return (
     <p>
-      {name === 'max-size' ? (
+      {quotaNames.some((quota) => quota === name) ? (
         <input {...field} required />
       ) : (
         <select {...field}>
