@@ -56,10 +56,11 @@ export function readRowid(bytes: Uint8Array, at: number, length: number): number
   return length === 8 ? high : BigInt.asIntN(64, (high << 8n) | BigInt(bytes[at + 8] ?? 0));
 }
 
-/** Encodes an unsigned 32-bit integer as a varint. */
+/** Encodes an unsigned integer of up to 53 bits as a varint. */
 export function encodeVarint(value: number): number[] {
-  const bytes = [value & 0x7f];
-  for (let rest = value >>> 7; rest > 0; rest >>>= 7) bytes.unshift(0x80 | (rest & 0x7f));
+  const bytes = [value % 128];
+  for (let rest = Math.floor(value / 128); rest > 0; rest = Math.floor(rest / 128))
+    bytes.unshift(0x80 | (rest % 128));
   return bytes;
 }
 

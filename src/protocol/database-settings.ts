@@ -148,12 +148,16 @@ export function problemOfSetting(name: string, value: string): string | undefine
 }
 
 /**
- * Returns true if every member must enforce this value, because a lapse would do lasting harm. That
- * leaves out the limits on connections and time, for which a member falls back on its own.
+ * The settings that every member must enforce, because a lapse would do lasting harm. That leaves
+ * out the limits on connections and time, for which a member falls back on its own.
  */
+export const limitNames = ['max-size', 'access'] as const;
+
+/** Returns true if this is a value of one of `limitNames` that restricts clients. */
 export function isLimit(name: string, value: string): boolean {
-  if (name !== 'max-size' && name !== 'access') return false;
-  return value !== inheritedValue && value !== databaseSettingTable[name].values[0];
+  const limit = limitNames.find((one) => one === name);
+  if (limit === undefined) return false;
+  return value !== inheritedValue && value !== databaseSettingTable[limit].values[0];
 }
 
 function isValueOf(name: DatabaseSettingName, value: string): boolean {

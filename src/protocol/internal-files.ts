@@ -34,11 +34,15 @@ export function isInternalName(name: string): boolean {
  * Checks, from its first page, whether a database really is an internal one. Older releases did not
  * reserve the names, so it may be a user's database.
  */
-export function isInternalFile(name: string, { buffer, byteOffset, length }: Uint8Array): boolean {
+export function isInternalFile(name: string, pageOne: Uint8Array): boolean {
   const schema = schemas.get(name);
-  if (schema === undefined) return false;
-  const pageOne = Buffer.from(buffer, byteOffset, length);
-  return pageOne.readUInt32BE(userVersionOffset) > 0 && pageOne.includes(schema);
+  if (schema === undefined || formatVersionOf(pageOne) === 0) return false;
+  return Buffer.from(pageOne.buffer, pageOne.byteOffset, pageOne.length).includes(schema);
+}
+
+/** Returns the version of an internal database's format, given its first page. */
+export function formatVersionOf({ buffer, byteOffset }: Uint8Array): number {
+  return new DataView(buffer, byteOffset).getUint32(userVersionOffset);
 }
 
 const importPrefix = '.dqlited-import-';

@@ -5,22 +5,23 @@ import {
   defaultsOwner,
   inheritedValue,
   isLimit,
+  limitNames,
   settingsDatabase,
   withDefaults,
 } from '../protocol/database-settings.ts';
 import { importTargetOf, isInternalName } from '../protocol/internal-files.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
-import type { Version } from '../vfs/versions/version.ts';
-import { type InternalStore, isDropping, isReserved, writeInternal } from './internal-databases.ts';
+import { isDropping, isReserved } from './internal-databases.ts';
+import type { KeyedFile } from './keyed-file.ts';
+import { type KeyedStore, KeyedTable } from './keyed-table.ts';
 import {
-  pagesOfSettings,
+  isRevocationOwner,
   type RevocationScope,
-  readSettings,
   revocationOwners,
-  type StoredSettings,
+  settingsFormat,
   stringsExamined,
-  withRevocation,
 } from './settings-file.ts';
+import type { TextRow } from './text-table.ts';
 
 /** The settings of one database. */
 export interface SettingsOfDatabase {
@@ -41,7 +42,6 @@ export interface SettingsOfDatabase {
 const hasRevoked = 'has-revoked';
 
 const noValues: ReadonlyMap<string, string> = new Map();
-const noRows: StoredSettings = new Map();
 const builtIn = settingsOf(noValues);
 
 /**
@@ -54,16 +54,18 @@ const builtIn = settingsOf(noValues);
  * any leftover rows before it creates a database.
  */
 export class DatabaseSettings {
-  readonly #deps: InternalStore & { readonly restoring: boolean };
-  readonly #rows = new WeakMap<Version, StoredSettings>();
-  readonly #settings = new WeakMap<ReadonlyMap<string, string>, SettingsOfDatabase>();
+  readonly #deps: KeyedStore;
+  readonly #table: KeyedTable;
+  /** The settings that have been looked up in the committed state. */
+  #cached:
+    | { readonly file: KeyedFile; readonly byName: Map<string, SettingsOfDatabase> }
+    | undefined;
   /** The values that `inherit` has chosen for the database that a transaction creates. */
   readonly #inherited = new WeakMap<SpeculativeTransaction, ReadonlyMap<string, string>>();
-  /** The rows that were read last. They stand in while a snapshot overwrites the pages. */
-  #latest = noRows;
 
-  constructor(deps: InternalStore & { readonly restoring: boolean }) {
+  constructor(deps: KeyedStore) {
     this.#deps = deps;
+    this.#table = new KeyedTable(deps, settingsFormat);
   }
 
   /**
@@ -96,28 +98,44 @@ export class DatabaseSettings {
 
   /** Like `valuesOf`, but returns only the values that have been set under this name. */
   ownValuesOf(name: string): ReadonlyMap<string, string> {
-    return this.#rowsAt('committed').get(name) ?? noValues;
+    return valuesIn(this.#table.at('committed'), name);
   }
 
   /** Like `of(name).access`, but may be called at any time. */
   accessOf(name: string): SettingsOfDatabase['access'] {
-    if (!this.#deps.restoring) return this.of(name).access;
-    const rows = this.#latest;
-    return settingsOf(new Map([...(rows.get(defaultsOwner) ?? []), ...(rows.get(name) ?? [])]))
-      .access;
+    return (this.#deps.restoring ? this.#settingsOf(name) : this.of(name)).access;
+  }
+
+  /** Returns the databases for which this setting may differ from its built-in default. */
+  databasesWith(name: DatabaseSettingName): Iterable<string> {
+    return this.#databasesOf(name, this.#table.at('committed').rows([name]));
+  }
+
+  /**
+   * Returns the databases for which the last commit may have changed this setting. A caller must ask
+   * after each commit of `settingsDatabase`.
+   */
+  databasesWithChanged(name: DatabaseSettingName): Iterable<string> {
+    return this.#databasesOf(name, this.#table.lastChangedRows());
+  }
+
+  /** Call this once a snapshot has replaced the databases. */
+  restored(): void {
+    this.#table.restored();
   }
 
   /**
    * An object that is replaced whenever `validFrom` may have changed. A leader counts a revocation
    * as soon as it has proposed it, so that no token outlives its database by even one transaction.
    */
-  get revocations(): StoredSettings {
-    return this.#deps.restoring ? this.#latest : this.#rowsAt('head');
+  get revocations(): object {
+    return this.#table.at('head');
   }
 
   /** Returns the first `iat` that is valid for a database or a holder, if it has been revoked. */
   validFrom(scope: RevocationScope, name: string): number | undefined {
-    const second = this.revocations.get(revocationOwners[scope])?.get(name);
+    const key = settingsFormat.keyOf([revocationOwners[scope], name]);
+    const second = this.#table.at('head').get(key)[0]?.[2];
     return second === undefined ? undefined : Number(second);
   }
 
@@ -127,18 +145,19 @@ export class DatabaseSettings {
    */
   revoke(scope: RevocationScope, name: string, second: number, cause: 'request' | 'drop'): void {
     if (cause === 'request') this.set(defaultsOwner, hasRevoked, '1');
-    const rows = this.#rowsAt('head');
-    const after = withRevocation(rows, scope, name, second);
-    if (after !== rows) this.#write(after);
+    // A later revocation is kept, whatever a clock says.
+    if (second <= (this.validFrom(scope, name) ?? 0)) return;
+    const row = [revocationOwners[scope], name, String(second)];
+    this.#table.write(new Map([[settingsFormat.keyOf(row), [row]]]));
   }
 
   /** True if an older leader would lift a limit or a revocation that someone has asked for. */
   get hasLimits(): boolean {
-    const rows = this.#deps.restoring ? this.#latest : this.#rowsAt('head');
-    if (rows.get(defaultsOwner)?.has(hasRevoked) === true) return true;
-    return [...rows].some(
-      ([owner, values]) => !owner.startsWith('\0') && [...values].some((row) => isLimit(...row)),
-    );
+    const file = this.#table.at('head');
+    if (valuesIn(file, defaultsOwner).has(hasRevoked)) return true;
+    for (const [owner = '', name = '', value = ''] of file.rows(limitNames))
+      if (!isRevocationOwner(owner) && isLimit(name, value)) return true;
+    return false;
   }
 
   /** Gives a database these values if `transaction`, which is not proposed yet, creates it. */
@@ -177,20 +196,18 @@ export class DatabaseSettings {
     name: DatabaseSettingName | typeof stringsExamined | typeof hasRevoked,
     value: string,
   ): void {
-    const rows = this.#rowsAt('head');
-    const values = new Map(rows.get(database));
-    if (value === (values.get(name) ?? inheritedValue)) return;
+    const values = valuesIn(this.#table.at('head'), database);
     if (value === inheritedValue) values.delete(name);
     else values.set(name, value);
-    this.#write(new Map(rows).set(database, values));
+    this.#write(database, values);
   }
 
   /**
-   * Proposes the settings as they are, which gives the log a transaction without any user's data.
-   * This server must be a leader that accepts writes.
+   * Proposes a transaction that changes no setting, which gives the log an entry without any user's
+   * data. This server must be a leader that accepts writes.
    */
   rewrite(): void {
-    if (this.isReserved(settingsDatabase)) this.#write(this.#rowsAt('head'), true);
+    if (this.isReserved(settingsDatabase)) this.#table.touch();
   }
 
   /**
@@ -215,41 +232,45 @@ export class DatabaseSettings {
 
   #replace(database: string, values = noValues): void {
     if (database === settingsDatabase || database === defaultsOwner) return;
-    const rows = this.#rowsAt('head');
-    if (values.size > 0) this.#write(new Map(rows).set(database, values));
-    else if (rows.has(database))
-      this.#write(new Map([...rows].filter(([name]) => name !== database)));
+    if (this.isReserved(settingsDatabase)) this.#write(database, values);
+  }
+
+  #write(database: string, values: ReadonlyMap<string, string>): void {
+    const rows = Array.from(values, ([name, value]) => [database, name, value]);
+    this.#table.write(new Map([[database, rows]]));
   }
 
   #settingsOf(name: string): SettingsOfDatabase {
-    const rows = this.#rowsAt('committed');
-    const values = rows.get(name) ?? rows.get(defaultsOwner);
-    if (values === undefined) return builtIn;
-    let settings = this.#settings.get(values);
+    const file = this.#table.at('committed');
+    if (this.#cached?.file !== file) this.#cached = { file, byName: new Map() };
+    const { byName } = this.#cached;
+    let settings = byName.get(name);
     if (settings === undefined) {
-      settings = settingsOf(new Map([...(rows.get(defaultsOwner) ?? []), ...values]));
-      this.#settings.set(values, settings);
+      const own = valuesIn(file, name);
+      settings =
+        own.size === 0 && name !== defaultsOwner
+          ? this.defaults
+          : settingsOf(new Map([...valuesIn(file, defaultsOwner), ...own]));
+      byName.set(name, settings);
     }
     return settings;
   }
 
-  #rowsAt(which: 'committed' | 'head'): StoredSettings {
-    const database = this.#deps.replicas.get(settingsDatabase)?.database;
-    if (database === undefined) return noRows;
-    const version = database[which];
-    let rows = this.#rows.get(version);
-    if (rows === undefined) {
-      rows = readSettings((page) => database.page(page, version));
-      this.#rows.set(version, rows);
-    }
-    this.#latest = rows;
-    return rows;
+  /** Returns the databases to which those of `rows` apply that give this setting a value. */
+  #databasesOf(setting: DatabaseSettingName, rows: Iterable<TextRow>): Iterable<string> {
+    const { replicas } = this.#deps;
+    const owners = new Set<string>();
+    for (const [owner = '', name] of rows) if (name === setting) owners.add(owner);
+    if (owners.has(defaultsOwner)) return replicas.keys();
+    return [...owners].filter((owner) => replicas.has(owner));
   }
+}
 
-  #write(rows: StoredSettings, repeatsAll = false): void {
-    const pages = pagesOfSettings(rows).map((content, at) => ({ number: at + 1, content }));
-    writeInternal(this.#deps, settingsDatabase, pages, pages.length, repeatsAll);
-  }
+function valuesIn(file: KeyedFile, owner: string): Map<string, string> {
+  const values = new Map<string, string>();
+  for (const [, name, value] of file.get(owner))
+    if (name !== undefined && value !== undefined) values.set(name, value);
+  return values;
 }
 
 function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {

@@ -1,10 +1,13 @@
 // The file format of the database settings: one row for each setting that has been given a value.
-// Version 2 adds a row for each revocation. Older releases carry those along without reading them.
+// Version 2 adds a row for each revocation, and version 3 derives each rowid from the row's key.
+// Older releases read all versions, and write the whole file in their own.
 
+import type { Page } from '../protocol/commands.ts';
 import { defaultsOwner, settingsDatabase, settingsSchema } from '../protocol/database-settings.ts';
 import { isInternalFile } from '../protocol/internal-files.ts';
 import type { ReadPage } from '../vfs/table-reader.ts';
-import { pagesOfTextRows, readTextRows } from './text-table.ts';
+import { KeyedFile, type KeyedFormat } from './keyed-file.ts';
+import { readTextRows } from './text-table.ts';
 
 /**
  * The settings that have been given a value, keyed by database name (or `defaultsOwner`) and then by
@@ -33,15 +36,20 @@ export const revocationOwners = { database: '\0database', holder: '\0holder' } a
 
 export type RevocationScope = keyof typeof revocationOwners;
 
-/** Returns the settings with one more revocation. A later one is kept, whatever a clock says. */
-export function withRevocation(
-  stored: StoredSettings,
-  scope: RevocationScope,
-  name: string,
-  second: number,
-): StoredSettings {
-  const revoked = new Map([[name, String(second)]]);
-  return withRevocationsOf(stored, new Map([[revocationOwners[scope], revoked]]));
+/**
+ * The settings of a database share its name as their key. Each revocation has a key of its own,
+ * because all revocations of a scope have the same owner.
+ */
+export const settingsFormat: KeyedFormat = {
+  database: settingsDatabase,
+  name: 'settings',
+  schema: settingsSchema,
+  formatVersion: 3,
+  keyOf: ([owner = '', name]) => (isRevocationOwner(owner) ? `${owner}\0${name}` : owner),
+};
+
+export function isRevocationOwner(owner: string): boolean {
+  return owner.startsWith('\0');
 }
 
 /** Adds the revocations of `other`. Returns `stored` itself if it has them all. */
@@ -73,10 +81,9 @@ export function readSettings(read: ReadPage): StoredSettings {
 }
 
 /** Builds all pages of a file that contains these settings. */
-export function pagesOfSettings(stored: StoredSettings): Buffer[] {
+export function pagesOfSettings(stored: StoredSettings): readonly Page[] {
   const rows = [...stored].flatMap(([database, settings]) =>
     Array.from(settings, ([name, value]) => [database, name, value]),
   );
-  const formatVersion = Object.values(revocationOwners).some((owner) => stored.has(owner)) ? 2 : 1;
-  return pagesOfTextRows({ name: 'settings', schema: settingsSchema, formatVersion }, rows);
+  return KeyedFile.build(settingsFormat, rows).pages;
 }

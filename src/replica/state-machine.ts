@@ -66,6 +66,7 @@ export class SqlStateMachine implements CheckpointedMachine {
       onRestored: (entry, databases) => {
         this.#applier.skipTo(entry);
         this.#marks.set(entry, databases);
+        this.settings.restored();
         commits.replaced(entry);
       },
       onBadSnapshot: stop,

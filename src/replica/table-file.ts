@@ -29,6 +29,12 @@ export interface Child {
   readonly lastRowid: number;
 }
 
+/** The number of a page, and the largest rowid that its subtree may have. */
+export interface ChildPointer {
+  readonly number: number;
+  readonly lastRowid: number;
+}
+
 /** The table of an internal database. */
 export interface InternalTable {
   readonly name: string;
@@ -51,24 +57,31 @@ export function firstPage(
   return withCells(page, databaseHeaderBytes, [row]);
 }
 
-/**
- * Builds the next level of interior pages. The children are distributed evenly, because SQLite
- * treats an interior page with a single child as corrupt.
- */
+/** Builds the next level of interior pages, for children whose numbers are consecutive. */
 export function parentsOf(
   children: readonly Pick<Child, 'lastRowid'>[],
   firstNumber: number,
 ): Child[] {
+  return interiorPagesOf(
+    children.map(({ lastRowid }, at) => ({ number: firstNumber + at, lastRowid })),
+  );
+}
+
+/**
+ * Builds as few interior pages as will hold these children. They are distributed evenly, because
+ * SQLite treats an interior page with a single child as corrupt.
+ */
+export function interiorPagesOf(children: readonly ChildPointer[]): Child[] {
   const length = Math.ceil(children.length / maxChildren);
   return Array.from({ length }, (_, parent) => {
     const from = Math.floor((parent * children.length) / length);
     const last = Math.floor(((parent + 1) * children.length) / length) - 1;
-    const cells = children.slice(from, last).map(({ lastRowid }, at) => {
+    const cells = children.slice(from, last).map(({ lastRowid, number }) => {
       const cell = Buffer.from([0, 0, 0, 0, ...encodeVarint(lastRowid)]);
-      cell.writeUInt32BE(firstNumber + from + at);
+      cell.writeUInt32BE(number);
       return cell;
     });
-    const page = withCells(Buffer.alloc(pageBytes), 0, cells, firstNumber + last);
+    const page = withCells(Buffer.alloc(pageBytes), 0, cells, children[last]?.number);
     return { page, lastRowid: children[last]?.lastRowid ?? 0 };
   });
 }
@@ -115,14 +128,16 @@ export function leafCell(rowid: number, columns: readonly Column[]): Buffer {
   return Buffer.concat([Buffer.from(head), body]);
 }
 
-type Column = string | number | Uint8Array;
+type Column = string | number | Uint8Array | null;
 
 function serialType(column: Column): number {
+  if (column === null) return 0;
   if (typeof column === 'number') return 1;
   return (typeof column === 'string' ? 13 : 12) + 2 * column.length;
 }
 
 function bytesOf(column: Column): Uint8Array {
+  if (column === null) return Buffer.of();
   if (typeof column === 'number') return Buffer.of(column);
   return typeof column === 'string' ? Buffer.from(column, 'latin1') : column;
 }

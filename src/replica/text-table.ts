@@ -36,7 +36,7 @@ export function pagesOfTextRows(table: InternalTable, rows: readonly TextRow[]):
 }
 
 /** Returns a record's leading TEXT columns. */
-function textsOf(record: RecordReader): string[] {
+export function textsOf(record: RecordReader): string[] {
   const texts: string[] = [];
   while (record.next() && record.isText) texts.push(record.latin1());
   return texts;

@@ -15,8 +15,8 @@ const defaults = {
   foreignKeys: 'auto',
   quotedStrings: 'auto',
   maxBytes: undefined,
-  'max-connections': 'unlimited',
-  'statement-timeout': 'unlimited',
+  maxConnections: undefined,
+  statementTimeoutMs: undefined,
   access: 'read-write',
 };
 const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
@@ -52,7 +52,7 @@ t.test('native SQLite finds every row of the file, at each depth of its tree', a
     const rows = new Map(
       Array.from({ length: count }, (_, i) => [nameOf(i), new Map([['changes', 'on']])]),
     );
-    const pages = pagesOfSettings(rows);
+    const pages = pagesOfSettings(rows).map(({ content }) => content);
     writeFileSync(file, Buffer.concat(pages));
     const found = sqlite(
       file,
@@ -60,8 +60,11 @@ t.test('native SQLite finds every row of the file, at each depth of its tree', a
       'PRAGMA user_version',
       "SELECT count(DISTINCT database) FROM settings WHERE database LIKE 'é%' AND name = 'changes' AND value = 'on'",
     );
-    t.equal(found, `ok\n1\n${count}\n`);
-    t.strictSame([...readSettings((page) => pages[page - 1]).keys()], [...rows.keys()]);
+    t.equal(found, `ok\n3\n${count}\n`);
+    t.strictSame(
+      [...readSettings((page) => pages[page - 1]).keys()].sort(),
+      [...rows.keys()].sort(),
+    );
   }
 });
 

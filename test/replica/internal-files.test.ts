@@ -4,7 +4,7 @@ import t from 'tap';
 import { pageType, readVarint, varintBytes } from '../../src/base/btree-format.ts';
 import { settingsSchema } from '../../src/protocol/database-settings.ts';
 import { leasesSchema } from '../../src/protocol/internal-files.ts';
-import { pagesOfSettings, readSettings, withRevocation } from '../../src/replica/settings-file.ts';
+import { pagesOfSettings, readSettings } from '../../src/replica/settings-file.ts';
 import { leafCell, parentsOf, withCells } from '../../src/replica/table-file.ts';
 import { pagesOfTextRows, readTextRows } from '../../src/replica/text-table.ts';
 import { pagesOfLeases, readLeases } from '../../src/run/server/state/lease-file.ts';
@@ -37,32 +37,29 @@ function childrenOf(page: Buffer): number[] {
   return [...cells.flat(), page.readUInt32BE(8)];
 }
 
-t.test('settings and leases are written with the same bytes as in format 1', (t) => {
-  for (const [name, read, pagesOf] of [
-    ['database-settings', readSettings, pagesOfSettings],
-    ['leases', readLeases, pagesOfLeases],
-  ]) {
-    const file = fixture(name);
-    const stored = read(readerOf([file.subarray(0, 4096), file.subarray(4096)]));
-    t.ok(Buffer.concat(pagesOf(stored)).equals(file), name);
-  }
+t.test('leases are written with the same bytes as in format 1', (t) => {
+  const file = fixture('leases');
+  const stored = readLeases(readerOf([file.subarray(0, 4096), file.subarray(4096)]));
+  t.ok(Buffer.concat(pagesOfLeases(stored)).equals(file));
   t.end();
 });
 
-t.test('revocations are written with the same bytes as in format 2, and never move back', (t) => {
-  const file = readFileSync(
-    join(import.meta.dirname, '../fixtures/database-settings/format-2.sqlite'),
+t.test('settings in format 2 are read, and written with the same bytes as in format 3', (t) => {
+  const [older, newer] = [2, 3].map((format) =>
+    readFileSync(
+      join(import.meta.dirname, `../fixtures/database-settings/format-${format}.sqlite`),
+    ),
   );
-  let stored = withRevocation(
-    new Map([['app', new Map([['max-size', '100MB']])]]),
-    'database',
-    'app',
-    1800000000,
+  const stored = readSettings(readerOf([older.subarray(0, 4096), older.subarray(4096)]));
+  t.strictSame(
+    stored,
+    new Map([
+      ['app', new Map([['max-size', '100MB']])],
+      ['\0database', new Map([['app', '1800000000']])],
+      ['\0holder', new Map([['alice', '1800000001']])],
+    ]),
   );
-  stored = withRevocation(stored, 'holder', 'alice', 1800000001);
-  stored = withRevocation(stored, 'database', 'app', 1700000000);
-  t.strictSame(readSettings(readerOf([file.subarray(0, 4096), file.subarray(4096)])), stored);
-  t.ok(Buffer.concat(pagesOfSettings(stored)).equals(file));
+  t.ok(Buffer.concat(pagesOfSettings(stored).map(({ content }) => content)).equals(newer));
   t.end();
 });
 

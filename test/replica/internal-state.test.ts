@@ -14,6 +14,8 @@ const builtIn = {
   foreignKeys: 'auto',
   quotedStrings: 'auto',
   maxBytes: undefined,
+  maxConnections: undefined,
+  statementTimeoutMs: undefined,
   access: 'read-write',
 };
 const deletion = headerPage(0);
@@ -25,11 +27,7 @@ const claim = (id: string, state: string, databases: string[], silentAt = 0) => 
 function leaderWith(rows: Record<string, Record<string, string>> = {}) {
   const server = machineWithConsensus();
   const stored = Object.entries(rows).map(([name, own]) => [name, new Map(Object.entries(own))]);
-  const pages = pagesOfSettings(new Map(stored)).map((content, at) => ({
-    number: at + 1,
-    content,
-  }));
-  if (stored.length > 0) server.receive(settingsDatabase, pages);
+  if (stored.length > 0) server.receive(settingsDatabase, pagesOfSettings(new Map(stored)));
   server.receive('app');
   server.consensus.lead();
   const { settings } = server.machine;

@@ -73,8 +73,7 @@ export async function addLaterRevocations(
       const problem = `a user's database was named ${settingsDatabase} at that time`;
       return { revoked: [], reused, problems: [problem] };
     }
-    const written = pagesOfSettings(after).map((content, at) => ({ number: at + 1, content }));
-    files.open(settingsDatabase).applyRemote(written);
+    files.open(settingsDatabase).applyRemote(pagesOfSettings(after));
   }
   // As with any revocation, a token that is issued afterwards must work.
   if (created.length > 0) await sleep(nodeClock, msUntilIssuedFrom(second, Date.now()));

@@ -111,10 +111,11 @@ export class Feeds implements CommitSubscriber {
   }
 
   committed(commit: Commit): void {
-    const { replicas } = this.#deps.machine;
+    const { replicas, settings } = this.#deps.machine;
     const { name } = commit.database;
     const feed = this.#feeds.get(name);
-    if (name === settingsDatabase) for (const one of replicas.keys()) this.#switch(one, commit);
+    if (name === settingsDatabase)
+      for (const one of settings.databasesWithChanged('changes')) this.#switch(one, commit);
     else if (feed?.isOn !== true) this.#switch(name, commit);
     else if (replicas.get(name)?.replicated === true) feed.record(commit);
     else feed.recordDrop(commit);
@@ -125,8 +126,9 @@ export class Feeds implements CommitSubscriber {
     for (const [name, feed] of this.#feeds) {
       if (feed.isOn && !settings.of(name).changes) feed.end();
     }
-    for (const [name, { database }] of replicas) {
-      if (!settings.of(name).changes) continue;
+    for (const name of settings.databasesWith('changes')) {
+      const database = replicas.get(name)?.database;
+      if (database === undefined || !settings.of(name).changes) continue;
       const known = this.#feeds.get(name);
       const continues = known !== undefined && (known.isOn || known.state === 'stored');
       (continues ? known : this.#addEmpty(name)).resume(index, database);
