@@ -11,6 +11,8 @@ export interface ListedDatabase {
    */
   readonly exactName: string;
   readonly sizeBytes: number;
+  /** The size without free pages, if the schemas were requested and the server reports it. */
+  readonly usedBytes: number | undefined;
   /**
    * The time of the last write, in Unix milliseconds, or undefined if there has been none since the
    * server started.
@@ -40,14 +42,22 @@ export async function listDatabasesOn(
   signal: AbortSignal | undefined,
   withSchemas = false,
 ): Promise<readonly ListedDatabase[]> {
-  connection.send({ kind: 'list', format: withSchemas ? 3n : 2n });
-  const response = await connection.receive(signal);
-  const kind = withSchemas ? 'databasesWithSchemas' : 'databasesWithTables';
+  connection.send({ kind: 'list', format: withSchemas ? 4n : 2n });
+  let response = await connection.receive(signal);
+  // A server that does not know a format answers in the first one.
+  const isOlder = withSchemas && response.kind === 'databases';
+  if (isOlder) {
+    connection.send({ kind: 'list', format: 3n });
+    response = await connection.receive(signal);
+  }
+  const detailed = isOlder ? 'databasesWithSchemas' : 'databasesWithUsedBytes';
+  const kind = withSchemas ? detailed : 'databasesWithTables';
   const { databases } = connection.expect(response, kind);
   const listed = databases.map((database) => ({
     name: textOfName(database.name),
     exactName: database.name,
     sizeBytes: database.sizeBytes,
+    usedBytes: 'usedBytes' in database ? Number(database.usedBytes) : undefined,
     writtenMs: database.writtenMs === 0 ? undefined : database.writtenMs,
     tables: database.tables,
     schema: ('schema' in database && String(database.schema)) || undefined,

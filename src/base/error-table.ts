@@ -162,7 +162,7 @@ const ownErrors = {
   overMaxSize: {
     wire: 13,
     message: 'the database is full: see its max-size setting',
-    doc: 'None of the transaction was stored. Reads, deletes and VACUUM still work.',
+    doc: 'The message gives the sizes. The statement changed nothing, and its transaction is usually rolled back. Reads, deletes and VACUUM [still work](../operations/databases.md#quotas).',
   },
   memoryFull: {
     wire: 13,
@@ -544,6 +544,12 @@ const ownErrors = {
     message:
       'interrupted: the statement ran for longer than --statement-timeout: see "dqlited settings"',
     doc: 'If the statement was a write, it changed nothing. SQLite may have rolled back the open transaction. Make the statement faster, or [raise the limit](../operations/running.md#large-transactions) on the leader.',
+  },
+  databaseTimeout: {
+    wire: 9,
+    message:
+      "interrupted: the statement ran for longer than the database's statement-timeout setting",
+    doc: 'Like `statementTimeout`, but the limit is [that of the database](../operations/databases.md#quotas).',
   },
   threadsBusy: {
     wire: 5,

@@ -219,6 +219,7 @@ export type SubscriptionCounts = {
 export type DatabaseStatus = Readonly<DatabaseUse> & {
   readonly name: string;
   readonly sizeBytes: number;
+  readonly usedBytes: number;
   /** See `DatabaseUsage.activity`. */
   readonly activity: number;
   /** The number of transaction conflicts, by table. */

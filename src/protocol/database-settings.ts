@@ -89,7 +89,7 @@ export const databaseSettingTable = {
   },
   'max-size': {
     values: ['unlimited', anySize],
-    doc: 'such as 100MB: a write that would grow the database past it fails',
+    doc: 'such as 100MB: a commit that would grow the data past it fails',
   },
   'max-connections': {
     values: ['unlimited', anyCount],

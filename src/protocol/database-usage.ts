@@ -17,6 +17,8 @@ export interface UsageQuery {
 export interface DatabaseUsage {
   readonly name: string;
   readonly sizeBytes: number;
+  /** The size without free pages, which is what `maxSizeBytes` limits. A leader of 0.8.0 omits it. */
+  readonly usedBytes: number;
   readonly maxSizeBytes: number | null;
   readonly access: 'read-write' | 'read-only' | 'none';
   readonly tables: number;

@@ -39,7 +39,11 @@ const openFlagTable = {
   },
   administers: {
     bit: 40,
-    doc: "The database's `access` setting does not bind this session, provided that the client may change that setting. The `dqlited` commands set this flag.",
+    doc: "The database's `access` and `statement-timeout` settings do not bind this session, nor does `max-size` bound its temporary tables, provided that the client may change those settings. The `dqlited` commands set this flag.",
+  },
+  adHoc: {
+    bit: 41,
+    doc: 'Narrows `administers` to the `access` setting. `dqlited sql` sets this flag.',
   },
 } as const satisfies Record<string, OpenFlagRow>;
 
@@ -51,6 +55,7 @@ export const openFlag = {
   toldState: 1n << BigInt(openFlagTable.toldState.bit),
   replaces: 1n << BigInt(openFlagTable.replaces.bit),
   administers: 1n << BigInt(openFlagTable.administers.bit),
+  adHoc: 1n << BigInt(openFlagTable.adHoc.bit),
   batches: 1n << BigInt(openFlagTable.batches.bit),
 } as const;
 

@@ -342,7 +342,7 @@ export const requestTable = {
   list: {
     type: 15,
     schemas: [listSchema],
-    doc: 'Lists the databases on this server that the client may read. Format 2 includes the number of tables in each, and format 1 does not. Format 3 adds a fingerprint of each schema.',
+    doc: 'Lists the databases on this server that the client may read. Format 2 includes the number of tables in each, and format 1 does not. Format 3 adds a fingerprint of each schema, and format 4 also the size without free pages.',
     fields: { format: uint64 },
   },
   cluster: {

@@ -215,6 +215,23 @@ export const responseTable = {
       ),
     },
   },
+  databasesWithUsedBytes: {
+    type: 9,
+    schemas: [extensionSchema + 4],
+    doc: 'Answers LIST with format 4.',
+    fields: {
+      databases: listOf(
+        structOf({
+          name: nameText,
+          sizeBytes: count64,
+          usedBytes: count64,
+          writtenMs: count64,
+          tables: count64,
+          schema: text,
+        }),
+      ),
+    },
+  },
   checkedFiles: {
     type: 9,
     schemas: [extensionSchema + 2],

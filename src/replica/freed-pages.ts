@@ -1,4 +1,6 @@
 import type { Clock } from '../base/clock.ts';
+import { pageBytes } from '../protocol/commands.ts';
+import { usedPageCount } from '../vfs/max-size.ts';
 import { freePageCount } from '../vfs/page-one.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Version } from '../vfs/versions/version.ts';
@@ -86,6 +88,12 @@ export class FreedPages {
     const pageOne = peekAt(database, 1, version);
     return pageOne === undefined ? 0 : freePageCount(pageOne);
   }
+}
+
+/** Returns the size of the committed data as `max-size` counts it. This may read a page from disk. */
+export function usedBytesOf(database: Database): number {
+  const { committed } = database;
+  return usedPageCount(committed.pageCount, peekAt(database, 1, committed)) * pageBytes;
 }
 
 /**

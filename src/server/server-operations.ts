@@ -24,6 +24,7 @@ import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { ownCapabilities } from '../protocol/capabilities.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
+import { usedBytesOf } from '../replica/freed-pages.ts';
 import { leaseStatuses } from '../run/server/lease-status.ts';
 import { system } from '../runtime/native/system.ts';
 import { fallbacksInUse } from '../runtime/process/fallbacks.ts';
@@ -429,6 +430,10 @@ export class ServerOperations implements Operations {
       ...gateway.shared.useOf(replica),
       name: textOfName(name),
       sizeBytes: replica.database.committedPageCount * pageBytes,
+      // This may read from disk, and the metrics need it for only a few databases.
+      get usedBytes() {
+        return usedBytesOf(replica.database);
+      },
       activity: gateway.shared.activityOf(replica),
       conflicts: Array.from(gateway.shared.conflictsOf(replica), ([table, count]) => ({
         table,

@@ -41,7 +41,7 @@ export function limitError(
     }
     case resultCode.full: {
       const refusal = file.takeRefusal() ?? core.vfs.temporarySpace.takeRefusal();
-      return refusal && DqliteError.of(refusal);
+      return typeof refusal === 'string' ? DqliteError.of(refusal) : refusal;
     }
     case resultCode.tooBig:
       return DqliteError.of(doing === 'compile' ? 'statementTooLong' : 'valueTooLarge');

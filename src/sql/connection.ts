@@ -99,6 +99,7 @@ export class SqliteConnection implements CoreConnection {
   recorder: ConnectionRecorder | undefined;
   shouldStop: StopCheck | undefined;
   deniesSelects = false;
+  isMaintenance = false;
   hasExtensionState = false;
   refusalToDrop: (() => DqliteError | undefined) | undefined;
   hasReachedForeignCode = false;
@@ -412,8 +413,11 @@ export class SqliteConnection implements CoreConnection {
       withStoredStrings(this, text, () => added.run(text));
       return false;
     };
-    const write = (): void =>
-      void (isRecording(this) ? runRecorded(this, { sql: text }, run) : run());
+    const write = (): void => {
+      this.file.noteIntent('adds');
+      if (isRecording(this)) runRecorded(this, { sql: text }, run);
+      else run();
+    };
     return { statement: new ServerStatement(text, write, this.core.statementFingerprint), tail };
   }
 

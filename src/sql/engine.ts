@@ -203,6 +203,8 @@ export interface Connection {
    * defense, the VFS denies the write lock.
    */
   readOnlyFor: string | undefined;
+  /** True if `max-size` does not bound the temporary tables. See `openFlag.administers`. */
+  isMaintenance: boolean;
   /** Returns the error for `PRAGMA delete_database` if the client may not drop the database. */
   refusalToDrop: (() => DqliteError | undefined) | undefined;
   /** True if the client may have enabled `writable_schema`. */

@@ -4,6 +4,7 @@ import {
   changesRows,
   firstKeyword,
   foldCase,
+  mainKeyword,
   type TransactionControl,
   transactionControlOf,
 } from '../base/sql-kinds.ts';
@@ -11,6 +12,7 @@ import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
+import type { WriteIntent } from '../vfs/files/main-file.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { outOfMemory } from './connection-errors.ts';
 import { addPlanned } from './connection-history.ts';
@@ -36,6 +38,9 @@ import {
   releaseLeftoverSnapshot,
 } from './stale-state.ts';
 import type { StatementFingerprint } from './statement-fingerprint.ts';
+import { withinTemporaryLimit } from './temporary-limit.ts';
+
+const removals: ReadonlySet<string> = new Set(['DELETE', 'DROP', 'VACUUM']);
 
 const nothing = new Uint8Array(0);
 
@@ -93,6 +98,10 @@ export class SqliteStatement implements Statement {
   readonly #mayWriteAnywhere: boolean;
   /** False for the server's own SQL, and for EXPLAIN. */
   readonly #usesTables: boolean;
+  /** Undefined for the server's own SQL, which is part of a client's statement. */
+  readonly #intent: WriteIntent | undefined;
+  /** True if it writes to a temporary database, or may make a full-text index there do so. */
+  readonly #mayFillTemporary: boolean;
   /** What the authorizer has reported, and after how many recompilations. */
   #reported: readonly TableRead[];
   #reportedOf = 0;
@@ -168,6 +177,8 @@ export class SqliteStatement implements Statement {
     this.#reported = connection.uses.takeReads() ?? [];
     const isClientWrite = !this.readOnly && this.#usesTables;
     this.schemaChange = isClientWrite && mayChangeSchema ? schemaChangeOf(this.sql) : undefined;
+    this.#intent = connection.uses.paused ? undefined : this.#findIntent();
+    this.#mayFillTemporary = connection.uses.writesTemporary || this.controls;
     this.#reparsesTables =
       !this.readOnly &&
       mayChangeSchema &&
@@ -227,6 +238,13 @@ export class SqliteStatement implements Statement {
       this.#names = undefined;
     }
     return this.#fingerprint;
+  }
+
+  /** The authorizer cannot tell a statement's own writes from those of foreign keys and modules. */
+  #findIntent(): WriteIntent {
+    if (this.analyzes) return 'adds';
+    if (this.readOnly || this.controls || this.explains || this.writesTemporaryOnly) return 'none';
+    return removals.has(mainKeyword(this.#sqlInPlace())) ? 'removes' : 'adds';
   }
 
   #sqlInPlace(): Uint8Array {
@@ -319,6 +337,16 @@ export class SqliteStatement implements Statement {
   }
 
   step(): boolean {
+    const connection = this.#connection;
+    if (this.#intent === undefined) return this.#stepUnlimited();
+    connection.file.noteIntent(this.#intent);
+    // DETACH frees a pager, and a statement that writes does all of that in its first step.
+    const mayWrite = (!this.readOnly || this.controls) && !this.#attaches && !this.#hasBegun;
+    if (!mayWrite || !connection.hasTemporary) return this.#stepUnlimited();
+    return withinTemporaryLimit(connection, this.#mayFillTemporary, () => this.#stepUnlimited());
+  }
+
+  #stepUnlimited(): boolean {
     if (this.#isPlain && this.#connection.autocommit) return this.#step();
     if (!this.#reparsesTables) return this.#stepRecorded();
     return withStoredStrings(this.#connection, this.sql, () => this.#stepRecorded());

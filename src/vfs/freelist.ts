@@ -1,4 +1,4 @@
-// Free pages may keep deleted values in the page store (see `WriteTransaction.storeBlankPages`).
+// Free pages may keep deleted values in the page store (see `WriteTransaction.prepareCommit`).
 // This file defines which of their bytes mean nothing to SQLite, and so are zeros for every reader.
 
 import { pageBytes } from '../protocol/commands.ts';

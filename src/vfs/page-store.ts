@@ -61,7 +61,7 @@ export interface PageCapacity {
   readonly changes: number;
   /** True if all cluster members support transactions that span several log entries. */
   readonly takesParts: boolean;
-  /** The size that the database's `max-size` setting allows, in pages. */
+  /** The database's `max-size` setting, in pages. See max-size.ts. */
   readonly maxPages?: number;
 }
 
@@ -86,10 +86,9 @@ export function refusalOfGrowth(
   capacity: PageCapacity,
   before: number,
   after: number,
-): 'databaseFull' | 'overMaxSize' | 'memoryFull' | undefined {
+): 'databaseFull' | 'memoryFull' | undefined {
   if (after <= before) return undefined;
   if (after > limits.databasePages) return 'databaseFull';
-  if (after > (capacity.maxPages ?? after)) return 'overMaxSize';
   return after - before > capacity.growth ? 'memoryFull' : undefined;
 }
 

@@ -66,7 +66,7 @@ export class Connection {
   /** Set once the connection is known to lead to the leader. */
   route: Route | undefined;
   /** See `Dial.administers`. */
-  administers = false;
+  administers: Dial['administers'];
   readonly socket: Socket;
   readonly #framer: Framer;
   readonly #writer = new Writer();
@@ -126,7 +126,7 @@ export class Connection {
     const socket = await dialSocket(address, signal, dial, (bytes) => receive(bytes));
     const connection = new Connection(address, socket, maxResponseBytes);
     receive = (bytes) => connection.#received(bytes);
-    connection.administers = dial.administers === true;
+    connection.administers = dial.administers;
     return connection;
   }
 

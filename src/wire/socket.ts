@@ -37,8 +37,8 @@ export interface Dial {
   readonly login?: Login;
   /** Set on a server's dialer, because members must reach each other at their own addresses. */
   readonly avoidsRelays?: boolean;
-  /** Set on the dialer of a command. See `openFlag.administers`. */
-  readonly administers?: boolean | undefined;
+  /** Set on the dialer of a command. See `openFlag.administers` and `openFlag.adHoc`. */
+  readonly administers?: boolean | 'adHoc' | undefined;
 }
 
 /**

@@ -37,13 +37,13 @@ const names = async (): Promise<string[]> =>
 t.test('the list shows size, tables and last write', async (t) => {
   const { out } = await run('database', 'list', '--json');
   t.match(JSON.parse(out), [
-    { name: 'a/b', sizeBytes: 8192, tables: 1, lastWrite: /^20\d\d-/ },
+    { name: 'a/b', sizeBytes: 8192, usedBytes: 8192, tables: 1, lastWrite: /^20\d\d-/ },
     { name: 'app' },
     { name: 'other' },
   ]);
   t.match(
     (await run('database', 'list')).out,
-    /^NAME +SIZE +TABLES +SCHEMA +LAST WRITE\na\/b +0\.01 MB +1 /,
+    /^NAME +SIZE +USED +TABLES +SCHEMA +LAST WRITE\na\/b +0\.01 MB +0\.01 MB +1 /,
   );
 });
 

@@ -89,7 +89,8 @@ export class DatabaseConnection {
     const filename = nameOfText(database);
     const plain = openFlag.plainValues | (textsWithNul === true ? openFlag.describedRows : 0n);
     const values = declaredTypes === true ? openFlag.describedRows : plain;
-    const role = connection.administers ? openFlag.administers : 0n;
+    const adHoc = connection.administers === 'adHoc' ? openFlag.adHoc : 0n;
+    const role = connection.administers ? openFlag.administers | adHoc : 0n;
     const flags =
       values | role | openFlag.batches | (reads === undefined ? 0n : openFlag.readsAnywhere);
     try {

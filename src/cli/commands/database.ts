@@ -204,20 +204,28 @@ function textOfSettings(all: Settings, only: string | undefined, asJson: boolean
   return `${asJson ? toJson(all[only]) : all[only]}\n`;
 }
 
-function asJson({ name, schema, sizeBytes, tables, writtenMs }: ListedDatabase) {
+function asJson({ name, schema, sizeBytes, tables, usedBytes, writtenMs }: ListedDatabase) {
   const lastWrite = writtenMs === undefined ? null : new Date(writtenMs).toISOString();
-  return { name, sizeBytes, tables, schema: schema ?? null, lastWrite };
+  return {
+    name,
+    sizeBytes,
+    usedBytes: usedBytes ?? null,
+    tables,
+    schema: schema ?? null,
+    lastWrite,
+  };
 }
 
 function tableOf(databases: readonly ListedDatabase[]): string {
-  const rows = databases.map(({ name, schema, sizeBytes, tables, writtenMs }) => [
+  const rows = databases.map(({ name, schema, sizeBytes, tables, usedBytes, writtenMs }) => [
     name,
     megabytes(sizeBytes),
+    usedBytes === undefined ? 'unknown' : megabytes(usedBytes),
     String(tables),
     schema ?? 'unknown',
     writtenMs === undefined ? 'before the leader started' : new Date(writtenMs).toISOString(),
   ]);
-  return textTable(['NAME', 'SIZE', 'TABLES', 'SCHEMA', 'LAST WRITE'], rows);
+  return textTable(['NAME', 'SIZE', 'USED', 'TABLES', 'SCHEMA', 'LAST WRITE'], rows);
 }
 
 function leaderOf({ servers, dial, timeout }: ServersOptions): LeaderAccess {

@@ -65,8 +65,13 @@ Examples:
   dqlited sql app`,
     );
   withServers(command, timeoutMs).action(
-    async (database: string, words: readonly string[], options: SqlOptions) => {
+    async (database: string, words: readonly string[], given: SqlOptions) => {
       checkWords(database, words);
+      const role = { administers: 'adHoc' } as const;
+      const options = {
+        ...given,
+        dial: Object.assign(given.dial.bind(undefined), given.dial, role),
+      };
       // A shell may outlast an upgrade, and some dot commands are loaded on demand.
       holdCode();
       if (options.each) {

@@ -2,9 +2,14 @@ import { foldedName, quotedName, quotedText } from '../../base/sql-names.ts';
 import { SqlError } from '../../wire/client-error.ts';
 import type { SchemaEdit } from './schema-edits.ts';
 
-/** How much data a database holds. The maps are keyed by case-folded name. */
-export interface Census {
+export interface Sizes {
   readonly sizeBytes: number;
+  /** The size without free pages. */
+  readonly usedBytes: number;
+}
+
+/** How much data a database holds. The maps are keyed by case-folded name. */
+export interface Census extends Sizes {
   readonly tables: ReadonlyMap<string, TableCount>;
 }
 
@@ -32,23 +37,29 @@ export interface LostData {
 
 type Query = (sql: string) => Promise<string[][]>;
 
-/** Returns the size of the database in bytes, as `max-size` counts it. */
-export const readSize = 'SELECT page_count * page_size FROM pragma_page_count, pragma_page_size';
+const readSizes = `SELECT page_count * page_size, (page_count - freelist_count) * page_size
+  FROM pragma_page_count, pragma_freelist_count, pragma_page_size`;
 const listTables = `SELECT name, type FROM pragma_table_list
   WHERE schema = 'main' AND type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'dqlited_*' ORDER BY 1`;
 /** Half of the columns that a table or a result may have. */
 const columnsPerScan = 1000;
 
+/** Measures the database as the session sees it. */
+export async function sizesOf(query: Query): Promise<Sizes> {
+  const [[sizeBytes, usedBytes] = []] = await query(readSizes);
+  return { sizeBytes: Number(sizeBytes), usedBytes: Number(usedBytes) };
+}
+
 /** Counts the rows and values of every table, which reads the whole database. */
 export async function takeCensus(query: Query): Promise<Census> {
-  const [[sizeBytes] = []] = await query(readSize);
+  const sizes = await sizesOf(query);
   const tables = new Map<string, TableCount>();
   for (const [name = '', type] of await query(listTables)) {
     const table =
       type === 'virtual' ? await countVirtual(query, name) : await countTable(query, name);
     tables.set(foldedName(name), table);
   }
-  return { sizeBytes: Number(sizeBytes), tables };
+  return { ...sizes, tables };
 }
 
 async function countTable(query: Query, name: string): Promise<TableCount> {

@@ -4,13 +4,14 @@ import { isExpected } from '../../base/errors.ts';
 import { parseSize } from '../../base/quantities.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { quotedText } from '../../base/sql-names.ts';
+import { maxFileBytes } from '../../vfs/max-size.ts';
 import { BusyError, SqlError } from '../../wire/client-error.ts';
 import { pause, signalOf } from '../../wire/deadline.ts';
 import { type NewSession, settingsOf } from '../each-database.ts';
 import type { Statement } from '../sql/script-reader.ts';
 import { StatementSender } from '../sql/statement-sender.ts';
 import type { SqlRunner } from '../sql-runner.ts';
-import { readSize } from './census.ts';
+import { type Sizes, sizesOf } from './census.ts';
 import type { Migration } from './migration-files.ts';
 import type { MigrationFolder } from './migration-folder.ts';
 import { type Plan, planOf } from './migration-plan.ts';
@@ -103,8 +104,8 @@ export class Migrator {
   }
 
   /**
-   * Finds the statement with which the next file outgrows `max-size`, which the server may notice only
-   * at COMMIT. This runs the file again, and rolls it back.
+   * Finds the statement with which the next file outgrows `max-size` for good, which the server notices
+   * only at COMMIT. This runs the file again, and rolls it back.
    */
   lineOverMaxSize(): Promise<number | undefined> {
     const [file] = this.#pending;
@@ -114,15 +115,19 @@ export class Migrator {
       if (file === undefined || maxBytes === undefined) return undefined;
       await this.#setUp(file);
       await this.#query('BEGIN EXCLUSIVE');
-      const sizeNow = async (): Promise<number> => Number((await this.#query(readSize))[0]?.[0]);
-      const allowed = Math.max(maxBytes, await sizeNow());
+      const measure = (): Promise<Sizes> => sizesOf((sql) => this.#query(sql));
+      const before = await measure();
+      let line: number | undefined;
       for await (const statements of file.statements()) {
         for (const statement of statements) {
           await this.#run([statement]);
-          if ((await sizeNow()) > allowed) return statement.line;
+          const { sizeBytes, usedBytes } = await measure();
+          if (sizeBytes > Math.max(maxFileBytes(maxBytes), before.sizeBytes)) return statement.line;
+          const isOver = usedBytes > Math.max(maxBytes, before.usedBytes);
+          line = isOver ? (line ?? statement.line) : undefined;
         }
       }
-      return undefined;
+      return line;
     });
   }
 

@@ -87,6 +87,6 @@ function waitOf(ms: number): string {
 
 function sizeOf(rehearsals: readonly Rehearsal[]): string {
   const total = (when: 'before' | 'after'): string =>
-    megabytes(rehearsals.reduce((sum, { sizeBytes }) => sum + (sizeBytes?.[when] ?? 0), 0));
+    megabytes(rehearsals.reduce((sum, { usedBytes }) => sum + (usedBytes?.[when] ?? 0), 0));
   return `${total('before')} -> ${total('after')}`;
 }

@@ -21,6 +21,7 @@ export interface Rehearsal {
   /** The file that would hold the write lock longest. */
   readonly longestLock?: { readonly file: string; readonly ms: number } | undefined;
   readonly sizeBytes?: BeforeAndAfter<number>;
+  readonly usedBytes?: BeforeAndAfter<number>;
   /** The number of rows in each table. */
   readonly rows?: BeforeAndAfter<Record<string, number>>;
   readonly lost?: readonly (LostData | VanishedObject)[];
@@ -72,6 +73,7 @@ async function rehearseOn(migrator: Migrator, database: string): Promise<Rehears
     applied: applied.map(({ name }) => name),
     longestLock,
     sizeBytes: { before: before.sizeBytes, after: after.sizeBytes },
+    usedBytes: { before: before.usedBytes, after: after.usedBytes },
     rows: { before: rowsOf(before), after: rowsOf(after) },
     lost: [...lostData(before, after, applied.flatMap(schemaEditsOf)), ...vanished],
   };
@@ -79,9 +81,9 @@ async function rehearseOn(migrator: Migrator, database: string): Promise<Rehears
 
 async function failureOf(cause: Error, migrator: Migrator): Promise<Failed> {
   const { file, line } = migrator.position;
-  const { message } = errorTable.overMaxSize;
-  const lacksLine = line === undefined && cause.message.endsWith(message);
+  const at = cause.message.indexOf(errorTable.overMaxSize.message);
+  const lacksLine = line === undefined && at >= 0;
   const found = lacksLine ? await migrator.lineOverMaxSize() : undefined;
   if (found === undefined) return { error: explain(cause, {}).line ?? '', file, line };
-  return { error: `${file}, line ${found}: ${message}`, file, line: found };
+  return { error: `${file}, line ${found}: ${cause.message.slice(at)}`, file, line: found };
 }

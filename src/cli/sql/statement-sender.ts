@@ -1,6 +1,7 @@
 import { parseSize } from '../../base/quantities.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import type { Value } from '../../protocol/values.ts';
+import { maxFileBytes } from '../../vfs/max-size.ts';
 import { SqlError } from '../../wire/client-error.ts';
 import { settingsOf } from '../each-database.ts';
 import type { Progress, SqlRunner } from '../sql-runner.ts';
@@ -117,8 +118,8 @@ export class StatementSender {
   }
 
   /**
-   * Returns false if a batch is too large for a request, or may exceed `max-size`. That error ends
-   * the transaction, so the rows could not be sent again to find its line.
+   * Returns false if a batch is too large for a request, or may take the file past what `max-size`
+   * allows. That error ends the transaction, so the rows could not be sent again to find its line.
    */
   async #hasRoomFor(batchBytes: number, signal: AbortSignal | undefined): Promise<boolean> {
     const runner = this.#runner;
@@ -126,7 +127,7 @@ export class StatementSender {
     this.#maxSizeBytes ??=
       parseSize((await settingsOf(runner, signal))?.['max-size'] ?? '') ?? Number.POSITIVE_INFINITY;
     if (this.#maxSizeBytes === Number.POSITIVE_INFINITY) return true;
-    const allowedBytes = this.#maxSizeBytes - maxGrowth * batchBytes;
+    const allowedBytes = maxFileBytes(this.#maxSizeBytes) - maxGrowth * batchBytes;
     let fits = false;
     const take = ([value]: readonly Value[]): void => {
       fits = value?.type === 'integer' && value.value <= allowedBytes;

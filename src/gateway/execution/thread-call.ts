@@ -219,8 +219,9 @@ export class ThreadCall {
       requester.onInterrupt = () => {
         if (honorsInterrupt || !requester.input.interrupted) running.interrupt();
       };
-      const timeoutMs = this.timeoutMs ?? limits.statementTimeoutMs;
-      const deadline = new ThreadDeadline(clock, timeoutMs, running);
+      const runMs = this.timeoutMs ?? this.#context.running.timeoutMs;
+      const waitMs = this.timeoutMs ?? limits.statementTimeoutMs;
+      const deadline = new ThreadDeadline(clock, runMs, waitMs, running);
       try {
         yield* requester.task.pause((waiter) => running.wait(waiter), 'notLeader');
       } finally {
@@ -242,6 +243,7 @@ export class ThreadCall {
     if (message.type === 'done') return message;
     const error = this.#errorOf(message);
     const { stoppedBy } = running;
+    if (stoppedBy === 'statementTimeout') throw this.#context.running.timeoutError(message.culprit);
     throw stoppedBy === undefined ? error : DqliteError.of(stoppedBy, message.culprit);
   }
 

@@ -153,7 +153,7 @@ function* validateOnThread(context: ExecutionContext, settings: Settings): Steps
   // The writers in the queue must not time out because of a validation that may yet fail.
   call.timeoutMs = Math.min(
     Math.max(limits.busyTimeoutMs / 2, minValidationMs),
-    limits.statementTimeoutMs || Number.POSITIVE_INFINITY,
+    context.running.timeoutMs || Number.POSITIVE_INFINITY,
   );
   try {
     yield* call.next();

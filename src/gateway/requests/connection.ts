@@ -73,6 +73,7 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   if (!follows && !session.ready) yield* session.untilReady();
   const format = formatOf(flags, session.replies.isPythonDriver);
   session.openDatabase(filename, { follows, format }, (flags & openFlag.administers) !== 0n);
+  session.isAdHoc = (flags & openFlag.adHoc) !== 0n;
   const isDescribed = format === 'described';
   const reportsState = isDescribed && (flags & openFlag.toldState) !== 0n;
   session.replies.toldState = reportsState ? new ReportedState() : undefined;

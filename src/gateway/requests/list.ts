@@ -1,7 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
-import { peekAt } from '../../replica/freed-pages.ts';
+import { peekAt, usedBytesOf } from '../../replica/freed-pages.ts';
 import { countTables } from '../../vfs/count-tables.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -9,6 +9,7 @@ import { waitForTurn } from '../waiting/waits.ts';
 
 const formatWithTables = 2n;
 const formatWithSchemas = 3n;
+const formatWithUsedBytes = 4n;
 
 /** How long the listing runs before it yields to other sessions. */
 const timeSliceMs = 2;
@@ -17,7 +18,8 @@ const timeSliceMs = 2;
 export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
   const { clock, machine, schemaFingerprintOf } = session.shared;
   const { rights } = session.identity;
-  const withSchemas = format === formatWithSchemas;
+  const withUsedBytes = format === formatWithUsedBytes;
+  const withSchemas = withUsedBytes || format === formatWithSchemas;
   const withTables = withSchemas || format === formatWithTables;
   const databases = [];
   let sliceBeganAt = clock.now();
@@ -34,11 +36,13 @@ export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
     databases.push({
       name,
       sizeBytes: database.committedPageCount * pageBytes,
+      usedBytes: withUsedBytes ? usedBytesOf(database) : 0,
       writtenMs: lastWriteMs,
       tables: withTables ? countTables((page) => peekAt(database, page, database.committed)) : 0,
       schema: (withSchemas && schemaFingerprintOf?.(database)) || '',
     });
   }
-  if (withSchemas) session.reply({ kind: 'databasesWithSchemas', databases });
+  if (withUsedBytes) session.reply({ kind: 'databasesWithUsedBytes', databases });
+  else if (withSchemas) session.reply({ kind: 'databasesWithSchemas', databases });
   else session.reply({ kind: withTables ? 'databasesWithTables' : 'databases', databases });
 }

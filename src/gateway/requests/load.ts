@@ -25,7 +25,7 @@ import { newDigest } from './new-digest.ts';
  * the open database.
  */
 export function* load(session: Session, request: RequestOf<'load'>): Steps {
-  const { check, database, first, pageCount, pages } = request;
+  const { check, database, first, pages } = request;
   const digest = first === 1 && check !== undefined ? yield* newDigest(session) : undefined;
   if (!session.ready) yield* session.untilReady();
   const open = session.database(database);
@@ -33,7 +33,7 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
     const maxSize = inherited(session, open, check?.template).get('max-size');
     if (maxSize !== undefined && isLimit('max-size', maxSize)) yield* checkLimitsHold(session);
     session.arriving?.release();
-    session.arriving = begin(session, open, pageCount, digest, maxSize !== undefined);
+    session.arriving = begin(session, open, request, digest, maxSize !== undefined);
   }
   const { arriving } = session;
   if (arriving === undefined || first !== arriving.arrivedPages + 1) {
@@ -66,7 +66,7 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
 function begin(
   session: Session,
   open: OpenDatabase,
-  pageCount: number,
+  { pageCount, pages }: RequestOf<'load'>,
   digest: PagesDigest | undefined,
   bringsLimit: boolean,
 ): NewContent {
@@ -74,8 +74,9 @@ function begin(
   if (open.transaction.needsEnd) throw DqliteError.of('openTransaction');
   const { database, written } = replicaOf(session, open);
   if (bringsLimit && !written) database.maxPages = undefined;
-  const { capacityOnDisk: capacity, head, store } = database;
-  const { limits } = store;
+  database.checkMaxSize(pageCount, pages);
+  const { head, store } = database;
+  const { capacityOnDisk: capacity, limits } = store;
   const refusal =
     refusalOfChange(limits, capacity, pageCount - 1) ??
     refusalOfGrowth(limits, capacity, head.pageCount, pageCount);

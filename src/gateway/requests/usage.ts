@@ -3,7 +3,7 @@ import { pageBytes } from '../../protocol/commands.ts';
 import type { DatabaseUsage, UsagePage, UsageQuery } from '../../protocol/database-usage.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
-import { peekAt } from '../../replica/freed-pages.ts';
+import { peekAt, usedBytesOf } from '../../replica/freed-pages.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { countTables } from '../../vfs/count-tables.ts';
 import { manages, sees } from '../access/access.ts';
@@ -70,6 +70,7 @@ function usageOf({ identity, shared }: Session, name: string, replica: Replica):
   return {
     name,
     sizeBytes: database.committedPageCount * pageBytes,
+    usedBytes: usedBytesOf(database),
     maxSizeBytes: maxBytes ?? null,
     access,
     tables: countTables((page) => peekAt(database, page, database.committed)),

@@ -75,6 +75,7 @@ export class OpenDatabase {
   readonly #shared: Shared;
   readonly #machine: SqlStateMachine;
   readonly #driversQuoteStrings: boolean;
+  readonly #isMaintenance: () => boolean;
   readonly #term: Term | undefined;
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
@@ -222,6 +223,7 @@ export class OpenDatabase {
     this.follows = follows;
     this.#machine = machine;
     this.#driversQuoteStrings = shared.driversQuoteStrings;
+    this.#isMaintenance = options.isMaintenance;
     this.#term = machine.leadingTerm;
     this.replica = replica;
     this.fork = fork;
@@ -309,6 +311,9 @@ export class OpenDatabase {
     this.chooseQuotingRule(settings);
     const { access, maxBytes } = settings;
     this.replica.database.maxPages = maxBytes && Math.floor(maxBytes / pageBytes);
+    const isMaintenance = this.#isMaintenance();
+    this.connection.isMaintenance = isMaintenance;
+    this.running.databaseTimeoutMs = isMaintenance ? undefined : settings.statementTimeoutMs;
     if (access !== 'read-write') this.isRestricted = true;
     this.connection.history.statisticsEpoch = this.#common.readers.statisticsEpoch;
     this.conditions.reset(this.transaction.hasSnapshot);

@@ -13,6 +13,8 @@ export interface OpenOptions {
   readonly format: RowFormat;
   /** Throws if the client has lost its right to write since its request was authorized. */
   readonly checkWriter: () => void;
+  /** Returns true for a manager's command such as `migrate`. See `openFlag.administers`. */
+  readonly isMaintenance: () => boolean;
   /** See `Connection.refusalToDrop`. */
   readonly refusalToDrop: Connection['refusalToDrop'];
   /** Called before a transaction that drops the database is proposed. */

@@ -15,6 +15,7 @@ import {
   concernsOpenDatabase,
   type DatabaseUser,
   type Identity,
+  manages,
   readerOf,
   refusalToDrop,
   refusalToRead,
@@ -87,6 +88,8 @@ export class Session implements MemoryHolder, Requester {
   readonly #transactionMonitor: TransactionMonitor;
   #database: OpenDatabase | undefined;
   #administers = false;
+  /** See `openFlag.adHoc`. */
+  isAdHoc = false;
   /** True if the previous `enforceAccess` found a request that the client may no longer make. */
   #wasOverdue = false;
   #ended = false;
@@ -255,6 +258,8 @@ export class Session implements MemoryHolder, Requester {
       follows,
       fork,
       checkWriter: () => this.checkWriter(name),
+      isMaintenance: () =>
+        administers && !this.isAdHoc && manages(this.identity, importTargetOf(name) ?? name),
       refusalToDrop: () => refusalToDrop(this.identity, name),
       onDropping: fork ? () => {} : () => this.#dropping(name),
       requester: this,

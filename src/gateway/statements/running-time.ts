@@ -27,6 +27,8 @@ export type RunningLimits = Pick<SessionLimits, 'statementTimeoutMs' | 'minBudge
 
 /** Times the statements of one request, and decides when to interrupt a running statement. */
 export class RunningTime {
+  /** The database's `statement-timeout` setting, if that binds the session. */
+  databaseTimeoutMs: number | undefined;
   readonly #clock: Clock;
   readonly #limits: RunningLimits;
   readonly #budget: MainThreadBudget;
@@ -80,6 +82,27 @@ export class RunningTime {
     return this.#overBudget;
   }
 
+  /** The time that a statement may run for, or 0 if there is no limit. */
+  get timeoutMs(): number {
+    return this.#lowerTimeoutMs ?? this.#limits.statementTimeoutMs;
+  }
+
+  /** Returns the error for a statement that has exceeded `timeoutMs`, which names the limit. */
+  timeoutError(detail?: string): DqliteError {
+    const ms = this.#lowerTimeoutMs;
+    if (ms === undefined) return DqliteError.of('statementTimeout', detail);
+    return DqliteError.of(
+      'databaseTimeout',
+      detail === undefined ? `${ms} ms` : `${ms} ms: ${detail}`,
+    );
+  }
+
+  get #lowerTimeoutMs(): number | undefined {
+    const ms = this.databaseTimeoutMs;
+    if (ms === undefined) return undefined;
+    return ms < (this.#limits.statementTimeoutMs || Number.POSITIVE_INFINITY) ? ms : undefined;
+  }
+
   /** Resets the state for a new request. */
   reset(): void {
     this.#beganAt = undefined;
@@ -87,12 +110,12 @@ export class RunningTime {
   }
 
   /**
-   * Converts an "interrupted" error to `statementTimeout` if the timeout caused it. SQLite itself
+   * Converts an "interrupted" error to `timeoutError` if the timeout caused it. SQLite itself
    * does not know why a statement was interrupted.
    */
   explain(error: DqliteError): DqliteError {
     const isInterrupt = error.wire === errorTable.interrupted.wire;
-    return isInterrupt && this.#timedOut ? DqliteError.of('statementTimeout') : error;
+    return isInterrupt && this.#timedOut ? this.timeoutError() : error;
   }
 
   /**
@@ -108,8 +131,8 @@ export class RunningTime {
     this.#overBudget = false;
     this.#beganAt ??= now;
     this.#seenAt = now;
-    const { statementTimeoutMs } = this.#limits;
-    this.#stopAt = statementTimeoutMs > 0 ? ((now + statementTimeoutMs) as Instant) : never;
+    const { timeoutMs } = this;
+    this.#stopAt = timeoutMs > 0 ? ((now + timeoutMs) as Instant) : never;
     this.#checkAt = (now + checkIntervalMs) as Instant;
   }
 

@@ -42,11 +42,21 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_size_bytes',
     type: 'gauge',
-    help: `Size of a database. This metric and the next three cover ${maxNamed} of the databases that the client may read: the ${maxNamed / 2} busiest, and then the largest`,
+    help: `Size of a database. This metric and the next four cover ${maxNamed} of the databases that the client may read: the ${maxNamed / 2} busiest, and then the largest`,
     read: (sample) =>
       named(sample).map(({ name, sizeBytes }) => ({
         labels: { database: name },
         value: sizeBytes,
+      })),
+  },
+  {
+    name: 'dqlited_database_used_bytes',
+    type: 'gauge',
+    help: 'Size of a database without its free pages, which is what max-size limits',
+    read: (sample) =>
+      named(sample).map(({ name, usedBytes }) => ({
+        labels: { database: name },
+        value: usedBytes,
       })),
   },
   {

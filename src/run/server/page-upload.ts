@@ -85,12 +85,13 @@ export class PageUpload {
     const count = claimedPageCount(pageOne);
     if (!isPageOne(pageOne) || count === 0 || count > highestPage)
       throw DqliteError.of('notADatabase');
+    this.#database.checkMaxSize(count, pageOne);
     this.#pageCount = count;
   }
 
   #checkLimits(morePages: number): void {
-    const { capacityOnDisk, head, store } = this.#database;
-    const { limits } = store;
+    const { head, store } = this.#database;
+    const { capacityOnDisk, limits } = store;
     // If pages can spill, they only pile up in memory when the disk has no room for them.
     const noRoom = store.memory.deps.createSpillFile ? 'temporaryDiskFull' : 'memoryFull';
     const refusal =

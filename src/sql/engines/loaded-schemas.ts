@@ -1,5 +1,6 @@
 import { textOfName } from '../../protocol/kinds.ts';
 import { latin1At } from '../../vfs/files/linear-memory.ts';
+import { Pager } from './pager.ts';
 import { offsets, sizes, flags as sqliteFlags } from './private-structs.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
@@ -37,6 +38,14 @@ export class LoadedSchemas {
       .slice(1)
       .filter((database) => this.#memory.readUint32(database + Db.pBt) !== 0)
       .map((database) => textOfName(this.#nameAt(database + Db.zDbSName)));
+  }
+
+  /** The pagers of `main` and of the databases in `temporaryNames`. */
+  get pagers(): Pager[] {
+    return this.#databases()
+      .map((database) => this.#memory.readUint32(database + Db.pBt))
+      .filter((btree) => btree !== 0)
+      .map((btree) => new Pager(this.#memory, btree));
   }
 
   /** Clears the planner's marks, and returns the tables that had one, as `schema.table`. */

@@ -1,3 +1,4 @@
+import { pageBytes } from '../../protocol/commands.ts';
 import { latin1At } from '../../vfs/files/linear-memory.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import { scratchDatabase } from '../schema-queries.ts';
@@ -34,9 +35,19 @@ export function privateLayoutOf(core: SqliteCore): PrivateLayout {
   connection.holds('SELECT 1 FROM sqlite_schema');
   if (!connection.schemas.hasKnownLayout)
     throw unsupportedBuild('its schema has an unknown layout');
+  if (!hasKnownPager(connection)) throw unsupportedBuild('its pager has an unknown layout');
   connection.close();
   layouts.set(build.name, layout);
   return layout;
+}
+
+function hasKnownPager(connection: CoreConnection): boolean {
+  const maxPageCount = 1_234_567;
+  connection.holds(`PRAGMA max_page_count=${maxPageCount}`);
+  const [main] = connection.schemas.pagers;
+  return (
+    main?.maxPageCount === maxPageCount && main.pageBytes === pageBytes && main.pageCount === 1
+  );
 }
 
 /** The offset of `xColumn` in `sqlite3_module`. */

@@ -13,6 +13,8 @@ export interface SessionState {
   connection?: ConnectionState;
   /** See `Connection.readOnlyFor`. */
   readOnlyFor?: string;
+  /** See `Connection.isMaintenance`. */
+  isMaintenance?: true;
   /** See `ConnectionHistory`. */
   plannedTables?: readonly string[];
   hasAnalyzed?: boolean;
@@ -27,13 +29,14 @@ export interface SessionState {
 
 /** Captures what a thread needs to stand in for the session's connection. */
 export function captureSession(
-  { history, readOnlyFor }: Connection,
+  { history, isMaintenance, readOnlyFor }: Connection,
   connection: ConnectionState,
   counts: Counts,
 ): SessionState {
   const { dataVersionBase, plannedTables, statisticsEpoch } = history;
   const session: SessionState = { counts, connection, statisticsEpoch, dataVersionBase };
   if (readOnlyFor !== undefined) session.readOnlyFor = readOnlyFor;
+  if (isMaintenance) session.isMaintenance = true;
   if (plannedTables.size > 0) session.plannedTables = [...plannedTables];
   return session;
 }
@@ -49,6 +52,7 @@ export function restoreSession(to: Connection, session: SessionState, settings: 
   } satisfies ConnectionHistory);
   if (connection !== undefined) finish(to.writeState({ ...connection, settings }));
   to.readOnlyFor = session.readOnlyFor;
+  to.isMaintenance = session.isMaintenance === true;
 }
 
 /**

@@ -38,6 +38,12 @@ export interface Concurrent {
 }
 
 /**
+ * What a client's statement asks of the database. `removes` stands for deleting, dropping and
+ * vacuuming, `adds` for any other write, and `none` for the rest.
+ */
+export type WriteIntent = 'none' | 'removes' | 'adds';
+
+/**
  * The main database file of one SQL connection, which SQLite sees as a file with a rollback
  * journal. Reads are served from the version that the current transaction has pinned, and written
  * pages are collected in a `WriteTransaction`.
@@ -113,6 +119,8 @@ export class MainFile {
   #reads = 0;
   #readsFromFile = 0;
   #refusal: WriteRefusal | undefined;
+  /** The intent of the write transaction's statements taken together. */
+  #intent: WriteIntent = 'none';
   #level: number = lockLevel.none;
   #version: Version | undefined;
   #transaction: WriteTransaction | undefined;
@@ -166,6 +174,12 @@ export class MainFile {
     this.#touched = touched;
     // Invalidate SQLite's page cache, because reads served from that cache would not be tracked.
     if (touched !== undefined) this.#dropsCache = true;
+  }
+
+  /** Call this before each of a client's statements runs. `max-size` is lenient with removals. */
+  noteIntent(intent: WriteIntent): void {
+    if (this.#transaction === undefined || this.#intent === 'none' || intent === 'adds')
+      this.#intent = intent;
   }
 
   get isConcurrent(): boolean {
@@ -403,7 +417,7 @@ export class MainFile {
     if (this.#lost()) return resultCode.leadershipLost;
     if (this.#transaction === undefined) return resultCode.ok;
     if (this.#isConcurrent) return resultCode.busySnapshot;
-    if (!this.#transaction.storeBlankPages()) {
+    if (!this.#transaction.prepareCommit(this.#intent === 'removes')) {
       this.#refusal = this.#transaction.refusal;
       return resultCode.full;
     }

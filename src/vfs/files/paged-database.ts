@@ -1,17 +1,18 @@
+import type { DqliteError } from '../../base/errors.ts';
 import type { Annotation } from '../../protocol/annotation.ts';
 import type { UnencodedPart } from '../checkpoint/unencoded-part.ts';
 import type { PageCapacity, PageStore, PageStoreLimits } from '../page-store.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from '../versions/version.ts';
 
-/** The name of the error that explains why a transaction may not write a page. */
+/** The error, or its name, that explains why a transaction may not write a page or commit. */
 export type WriteRefusal =
   | 'transactionTooLarge'
   | 'tooLargeForMembers'
   | 'databaseFull'
-  | 'overMaxSize'
   | 'memoryFull'
-  | 'temporaryDiskFull';
+  | 'temporaryDiskFull'
+  | DqliteError;
 
 /**
  * Where a transaction writes its pages: the `PageStore` on the main thread, or a `ThreadStore` on

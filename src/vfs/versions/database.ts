@@ -8,6 +8,7 @@ import type {
   PagedDatabase,
   SpeculativeTransaction,
 } from '../files/paged-database.ts';
+import { refusalOfData, refusalOfFileSize, usedPageCount } from '../max-size.ts';
 import {
   claimedPageCount,
   deletedDatabasePage,
@@ -129,17 +130,22 @@ export class Database implements PagedDatabase {
   }
 
   get capacity(): PageCapacity {
-    return this.#withinMaxSize(this.store.capacity);
+    const { maxPages, store } = this;
+    return maxPages === undefined ? store.capacity : { ...store.capacity, maxPages };
   }
 
-  /** See `PageStore.capacityOnDisk`. */
-  get capacityOnDisk(): PageCapacity {
-    return this.#withinMaxSize(this.store.capacityOnDisk);
-  }
-
-  #withinMaxSize(capacity: PageCapacity): PageCapacity {
-    const { maxPages } = this;
-    return maxPages === undefined ? capacity : { ...capacity, maxPages };
+  /**
+   * Checks `max-size` for a version that a client uploads as pages.
+   * @throws DqliteError `overMaxSize`
+   */
+  checkMaxSize(pageCount: number, pageOne: Uint8Array): void {
+    const { head, maxPages } = this;
+    if (maxPages === undefined) return;
+    const before = usedPageCount(head.pageCount, readablePageOne(this, head));
+    const refusal =
+      refusalOfData(maxPages, before, usedPageCount(pageCount, pageOne)) ??
+      refusalOfFileSize(maxPages, head.pageCount, pageCount);
+    if (refusal !== undefined) throw refusal;
   }
 
   /** The number of pinned versions. */

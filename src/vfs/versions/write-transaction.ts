@@ -8,6 +8,7 @@ import type {
   SpeculativeTransaction,
   WriteRefusal,
 } from '../files/paged-database.ts';
+import { refusalOfData, refusalOfFileSize, usedPageCount } from '../max-size.ts';
 import {
   claimedPageCount,
   freezeCounters,
@@ -18,6 +19,7 @@ import {
 import { blankPage, PageSet } from '../page-set.ts';
 import { type PageCapacity, refusalOfChange, refusalOfGrowth } from '../page-store.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
+import { readablePageOne } from './readable-page-one.ts';
 import type { Version } from './version.ts';
 
 /**
@@ -48,7 +50,7 @@ export class WriteTransaction {
   deletion = false;
   /** The size of the database within this transaction, in pages. */
   pageCount: number;
-  /** Why the last page write was rejected. */
+  /** Why the last page write or the commit was rejected. */
   refusal: WriteRefusal | undefined;
   /** Set when the transaction commits. */
   annotation: Annotation | undefined;
@@ -111,10 +113,26 @@ export class WriteTransaction {
   }
 
   /**
-   * Call this before the transaction commits. It stores the pages of zeros if they are few, and
-   * otherwise only those that are not free, such as the end of a `zeroblob`. Returns false like `write`.
+   * Call this before the transaction commits. Returns false like `write`.
+   * @param onlyRemoves see `refusalOfData`
    */
-  storeBlankPages(): boolean {
+  prepareCommit(onlyRemoves: boolean): boolean {
+    const { maxPages } = this.#capacity;
+    if (maxPages !== undefined && this.pageCount > maxPages && this.#slots.has(1)) {
+      const { base } = this;
+      const before = usedPageCount(base.pageCount, readablePageOne(this.#database, base));
+      const after = usedPageCount(this.pageCount, this.page(1));
+      this.refusal = refusalOfData(maxPages, before, after, onlyRemoves);
+      if (this.refusal !== undefined) return false;
+    }
+    return this.#storeBlankPages();
+  }
+
+  /**
+   * Stores the pages of zeros if they are few, and otherwise only those that are not free, such as the
+   * end of a `zeroblob`.
+   */
+  #storeBlankPages(): boolean {
     const blanked = this.#blanked;
     if (blanked === undefined) return true;
     if (blanked.size > maxOverwrittenPages) {
@@ -188,6 +206,7 @@ export class WriteTransaction {
     const { limits } = this.#database.store;
     return (
       refusalOfChange(limits, this.#capacity, this.#slots.size) ??
+      refusalOfFileSize(this.#capacity.maxPages, this.base.pageCount, newPage) ??
       refusalOfGrowth(limits, this.#capacity, this.base.pageCount, newPage)
     );
   }
