@@ -111,7 +111,7 @@ t.test(
   },
 );
 
-t.test('a restore of a large snapshot and a long log takes less than 300 MB', async (t) => {
+t.test('a restore of a large snapshot and a long log takes less than 250 MB', async (t) => {
   const directory = await temporaryDirectory(t);
   const [archive, copy] = [join(directory, 'archive'), join(directory, 'copy.db')];
   const { address } = await daemonFor(t, ['--backup-to', archive, '--backup-interval', '100']);
@@ -135,8 +135,7 @@ t.test('a restore of a large snapshot and a long log takes less than 300 MB', as
     () => 'the archive has the last write',
   );
   const { maxRSS } = JSON.parse(readFileSync(join(directory, 'usage'), 'utf8'));
-  // The peak is 220 to 255 MB, depending on when garbage is collected.
-  t.ok(maxRSS * 1024 < 300e6, `${Math.round((maxRSS * 1024) / 1e6)} MB`);
+  t.ok(maxRSS * 1024 < 250e6, `${Math.round((maxRSS * 1024) / 1e6)} MB`);
 });
 
 t.test('a transaction in parts changes the file only if it is complete', async (t) => {

@@ -3,7 +3,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { UsageError } from '../../base/errors.ts';
 import { textOfFile } from '../../base/text-file.ts';
 import { noKey } from '../../protocol/backup.ts';
-import { type ArchiveKey, isEncrypted, Undecryptable, unpack } from './packing.ts';
+import { type ArchiveKey, isEncrypted, Undecryptable, unpackBlocks } from './packing.ts';
 
 const fingerprintDigits = 16;
 
@@ -38,16 +38,22 @@ export class Keyring {
 
   /** Like `unpack`, but tries every key. Also returns the one that fits. */
   async open(name: string, bytes: Buffer): Promise<{ content: Buffer; key: ArchiveKey }> {
+    const { blocks, key } = await this.openBlocks(name, bytes);
+    return { content: Buffer.concat(blocks), key };
+  }
+
+  /** Like `open`, with the content as `unpackBlocks` returns it. */
+  async openBlocks(name: string, bytes: Buffer): Promise<{ blocks: Buffer[]; key: ArchiveKey }> {
     if (!isEncrypted(bytes)) {
-      const content = await unpack(name, bytes, undefined);
+      const blocks = await unpackBlocks(name, bytes, undefined);
       this.#onPlaintext?.();
       this.#onPlaintext = undefined;
-      return { content, key: undefined };
+      return { blocks, key: undefined };
     }
     for (let at = 0; ; at++) {
       const key = this.keys[at];
       try {
-        return { content: await unpack(name, bytes, key), key };
+        return { blocks: await unpackBlocks(name, bytes, key), key };
       } catch (error) {
         if (!(error instanceof Undecryptable) || at + 1 >= this.keys.length) throw error;
       }

@@ -1,4 +1,10 @@
-import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
+import {
+  type CipherGCM,
+  createCipheriv,
+  createDecipheriv,
+  type DecipherGCM,
+  randomBytes,
+} from 'node:crypto';
 import type { XXHashAPI } from 'xxhash-wasm';
 import { Failure } from '../../base/errors.ts';
 import { loadHashing } from '../../base/hashing.ts';
@@ -113,10 +119,7 @@ export class Packer {
     if (key === undefined) return frame;
     const nonce = randomBytes(nonceBytes);
     const encryption = createCipheriv(cipher, key, nonce);
-    // GCM is a stream mode, so each call returns exactly as many bytes as it is given.
-    for (let at = 0; at < frame.length; at += blockBytes) {
-      frame.set(encryption.update(frame.subarray(at, at + blockBytes)), at);
-    }
+    transform(encryption, frame, frame);
     encryption.final();
     this.#append(encryption.getAuthTag());
     this.#buffer.set(Buffer.concat([encryptedMark, nonce]));
@@ -126,6 +129,14 @@ export class Packer {
   #append(bytes: Buffer): void {
     this.#buffer.set(bytes, this.#end);
     this.#end += bytes.length;
+  }
+}
+
+/** Encrypts or decrypts one block at a time, because each call allocates twice its input. */
+function transform(gcm: CipherGCM | DecipherGCM, from: Buffer, to: Buffer): void {
+  // GCM is a stream mode, so each call returns exactly as many bytes as it is given.
+  for (let at = 0; at < from.length; at += blockBytes) {
+    to.set(gcm.update(from.subarray(at, at + blockBytes)), at);
   }
 }
 
@@ -171,6 +182,15 @@ function* blocksOf(parts: readonly Uint8Array[]): Generator<Buffer> {
  * @throws Failure if the object is corrupt, or the key is missing or wrong
  */
 export async function unpack(name: string, bytes: Buffer, key: ArchiveKey): Promise<Buffer> {
+  return Buffer.concat(await unpackBlocks(name, bytes, key));
+}
+
+/** Like `unpack`, but saves a copy of the content. The blocks may share memory with `bytes`. */
+export async function unpackBlocks(
+  name: string,
+  bytes: Buffer,
+  key: ArchiveKey,
+): Promise<Buffer[]> {
   if (isEncrypted(bytes) && key === undefined) {
     throw new Undecryptable(`the archive is encrypted: specify the key with --backup-key-file`);
   }
@@ -194,7 +214,8 @@ function decrypt(name: string, bytes: Buffer, key: Buffer): Buffer {
       { authTagLength: tagBytes },
     );
     decryption.setAuthTag(bytes.subarray(-tagBytes));
-    const frame = decryption.update(bytes.subarray(nonceEnd, -tagBytes));
+    const frame = Buffer.allocUnsafe(bytes.length - nonceEnd - tagBytes);
+    transform(decryption, bytes.subarray(nonceEnd, -tagBytes), frame);
     // GCM is a stream mode, so this only checks the tag.
     decryption.final();
     return frame;
@@ -203,7 +224,7 @@ function decrypt(name: string, bytes: Buffer, key: Buffer): Buffer {
   }
 }
 
-async function uncompress(frame: Buffer): Promise<Buffer> {
+async function uncompress(frame: Buffer): Promise<Buffer[]> {
   const hash = await loadHashing();
   const header = decodeFrameHeader(hash, frame.subarray(0, 15));
   if (typeof header === 'string') throw new Error(header);
@@ -221,5 +242,5 @@ async function uncompress(frame: Buffer): Promise<Buffer> {
   }
   const damage = decoder.damage(header.contentChecksum ? frame.readUInt32LE(at + 4) : undefined);
   if (damage !== undefined) throw new Error(damage);
-  return Buffer.concat(blocks);
+  return blocks;
 }

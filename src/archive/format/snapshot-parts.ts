@@ -40,6 +40,18 @@ export async function contentOfPart(
   throw new Damage(name, 'it is not the part that its snapshot lists');
 }
 
+/** Like `contentOfPart`, for a part in blocks. It copies them only if the part has been changed. */
+export async function blocksOfPart(
+  name: string,
+  blocks: readonly Buffer[],
+  digest: string | undefined,
+): Promise<readonly Buffer[]> {
+  const hash = (await loadHashing()).create64();
+  for (const block of blocks) hash.update(block);
+  if (hash.digest().toString(16) === digest) return blocks;
+  return [await contentOfPart(name, Buffer.concat(blocks), digest)];
+}
+
 /** Returns the numbers of the parts that hold a database. */
 export function partsOf([, offset, imageBytes, walBytes]: Place): number[] {
   const before = Math.floor(offset / partBytes);

@@ -21,7 +21,7 @@ import {
 } from './packing.ts';
 import type { ServerDigests } from './page-digests.ts';
 import { readAhead } from './read-ahead.ts';
-import { contentOfPart, packedParts, partBytes, partsOf } from './snapshot-parts.ts';
+import { blocksOfPart, packedParts, partBytes, partsOf } from './snapshot-parts.ts';
 import { headOfPlace, keptDatabases, notingPlaces, type Place } from './snapshot-places.ts';
 
 /**
@@ -41,7 +41,7 @@ export const listingsToConfirm = 3;
 const partsAtOnce = 2;
 
 /** Unpacks and checks a downloaded part. Putting that off halves the memory of the parts read ahead. */
-type PackedPart = () => Promise<Buffer>;
+type PackedPart = () => Promise<readonly Buffer[]>;
 
 const erasuresAtOnce = 16;
 
@@ -492,7 +492,7 @@ export class Timeline {
     const { digests, parts } = await this.describeSnapshot(snapshot);
     const numbers = Array.from({ length: parts }, (_, i) => i + 1);
     const read = (number: number) => this.#fetchPart(snapshot, number, digests);
-    for await (const [, unpack] of readAhead(numbers, partsAtOnce, read)) yield await unpack();
+    for await (const [, unpack] of readAhead(numbers, partsAtOnce, read)) yield* await unpack();
   }
 
   /** Yields a snapshot of only these databases, and reads only the parts that hold them. */
@@ -512,8 +512,12 @@ export class Timeline {
       const [, offset, imageBytes, walBytes] = place;
       yield headOfPlace(place);
       for await (const [number, unpack] of readAhead(partsOf(place), partsAtOnce, read)) {
-        const start = offset - (number - 1) * partBytes;
-        yield (await unpack()).subarray(Math.max(0, start), start + imageBytes + walBytes);
+        let start = offset - (number - 1) * partBytes;
+        for (const block of await unpack()) {
+          const end = start + imageBytes + walBytes;
+          if (start < block.length && end > 0) yield block.subarray(Math.max(0, start), end);
+          start -= block.length;
+        }
       }
     }
   }
@@ -523,7 +527,7 @@ export class Timeline {
     snapshot: names.SnapshotName,
     number: number,
     digests: SnapshotManifest['digests'],
-  ): Promise<Buffer> {
+  ): Promise<readonly Buffer[]> {
     return (await this.#fetchPart(snapshot, number, digests))();
   }
 
@@ -534,11 +538,11 @@ export class Timeline {
   ): Promise<PackedPart> {
     const name = names.partName(this.#directory, id, number);
     const packed = await this.#download(name);
-    let part: Promise<Buffer> | undefined;
+    let part: ReturnType<PackedPart> | undefined;
     return () =>
       (part ??= this.#keyring
-        .open(name, packed)
-        .then(({ content }) => contentOfPart(name, content, digests?.[number - 1])));
+        .openBlocks(name, packed)
+        .then(({ blocks }) => blocksOfPart(name, blocks, digests?.[number - 1])));
   }
 
   /** Returns false if a snapshot's manifest is damaged, or one of its parts is missing. */

@@ -25,7 +25,7 @@ import type { RestoreSpace } from './restore-space.ts';
 const chunkBytes = 256 * pageBytes;
 /** A restore may run beside a server, so its cache takes only a small share of the memory. */
 const cacheShare = 1 / 16;
-/** A restore should take no more than about 250 MB in all. */
+/** A restore must take less than 250 MB in all. */
 const maxCacheBytes = 16 * 1024 ** 2;
 /** Receives each page that a delta is based on. */
 const base = Buffer.alloc(pageBytes);

@@ -68,8 +68,7 @@ export class ReadBack {
     const timeline = this.#timeline;
     const manifest = await this.#read(snapshot, () => timeline.describeSnapshot(snapshot));
     for (let number = 1; number <= (manifest?.parts ?? 0); number++) {
-      const read = async (): Promise<number> =>
-        (await timeline.readPart(snapshot, number, manifest?.digests)).length;
+      const read = () => timeline.readPart(snapshot, number, manifest?.digests).then(() => true);
       if ((await this.#read(snapshot, read)) === undefined) break;
     }
     return manifest?.chain;

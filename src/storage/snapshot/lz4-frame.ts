@@ -175,7 +175,7 @@ export class FrameDecoder {
       throw new Error('the checksum of a block is wrong');
     }
     const content = isUncompressed(word) ? bytes : this.#uncompress(bytes);
-    this.#content.update(content);
+    if (this.#header.contentChecksum) this.#content.update(content);
     this.#contentSize += content.length;
     if (this.#header.linkedBlocks) this.#remember(content);
     return content;
