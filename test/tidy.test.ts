@@ -26,13 +26,14 @@ const imports = {
   'gateway/ports': 'protocol raft gateway/access',
   'gateway/statements': 'sql gateway/ports gateway/access',
   'gateway/waiting': 'sql gateway/ports gateway/access',
+  'gateway/pool': 'sql replica',
   'gateway/reads':
-    'vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting',
+    'vfs sql replica gateway/pool gateway/ports gateway/access gateway/statements gateway/waiting',
   'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/access gateway/waiting',
   'gateway/execution':
     'protocol vfs sql gateway/ports gateway/access gateway/waiting gateway/statements gateway/reads gateway/writes',
   'gateway/sessions':
-    'protocol vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/reads gateway/writes gateway/execution',
+    'protocol vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/pool gateway/reads gateway/writes gateway/execution',
   'gateway/requests':
     'protocol raft vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/reads gateway/execution gateway/sessions',
   gateway:

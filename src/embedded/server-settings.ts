@@ -397,6 +397,12 @@ export interface ServerSettings {
    */
   readonly maxLiveMemory?: number | string;
   /**
+   * Memory that keeps databases open between sessions, with their schemas parsed; 0 turns this off.
+   * The default holds about 2000 databases of 40 tables. When it is full, the least recently used one is closed.
+   * Default: `256MiB`
+   */
+  readonly connectionCache?: number | string;
+  /**
    * Memory for the statistics that `dqlited statements` shows; 0 turns them off.
    * The default holds about 4000 statements. When it is full, the statements with the highest total time are kept.
    * Default: `8MiB`

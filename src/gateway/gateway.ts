@@ -53,6 +53,7 @@ export class Gateway implements LeadershipListener {
       ...deps,
       engine: new EngineInUse(deps.engine, deps.replaceEngine, () => {
         for (const session of this.#sessions) session.engineLost();
+        this.shared.connectionPool.abandon();
       }),
       clientMemory: new ClientMemory(
         limits.maxClientMemoryBytes,

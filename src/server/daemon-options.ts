@@ -223,6 +223,7 @@ export function sessionLimits(config: Config): SessionLimits {
       defaultSessionLimits.statementCacheBytes,
       (clientPacingBytes(config) ?? Number.POSITIVE_INFINITY) / 4,
     ),
+    connectionCacheBytes: config.connectionCache,
     maxReplayBytes: Math.min(
       defaultSessionLimits.maxReplayBytes,
       memoryBudget(config)?.replayBytes ?? Number.POSITIVE_INFINITY,

@@ -20,6 +20,7 @@ export const minMemoryLimit = fixedBytes + minDividedBytes;
  * them, because SQLite also applies it to reading values that are already stored.
  */
 export type ClientLimits = Record<
+  | 'connectionCache'
   | 'maxClientMemory'
   | 'maxConnections'
   | 'maxDatabases'
@@ -100,6 +101,7 @@ export function divideMemory(limitBytes: number, memory: number | undefined): Me
     replayBytes: share(10),
     hasSmallHeaps: bytes < 768 * mib,
     clients: {
+      connectionCache: share(16),
       maxClientMemory: share(8),
       maxConnections: count(4, 80 * kib),
       maxDatabases: count(8, 20 * kib),

@@ -259,6 +259,14 @@ export const settings = {
     doc: 'Total memory for the results of live queries',
     note: 'When it runs out, the server evicts results that it has already sent. If that is not enough, a query fails with BUSY. A single result may use 7/16 of this limit. The default is raised to four times --max-message-size if that is larger.',
   }),
+  connectionCache: setting({
+    kind: size(0, gibibyte),
+    fallback: 256 * 1024 ** 2,
+    group: 'limits',
+    shares: 'nothing',
+    doc: 'Memory that keeps databases open between sessions, with their schemas parsed; 0 turns this off',
+    note: 'The default holds about 2000 databases of 40 tables. When it is full, the least recently used one is closed.',
+  }),
   maxStatisticsMemory: setting({
     kind: size(0, 32 * 1024 ** 2),
     fallback: 8 * 1024 ** 2,

@@ -21,6 +21,7 @@ import {
   limitError,
   outOfMemory,
 } from './connection-errors.ts';
+import { ConnectionRecycler } from './connection-recycler.ts';
 import type { Settings } from './connection-settings.ts';
 import { applySettings, mayUseTemporary, readState, writeState } from './connection-state.ts';
 import { ConnectionUses } from './connection-uses.ts';
@@ -40,6 +41,7 @@ import type {
   ReservableTable,
   SqliteTransactionState,
   Statement,
+  StatementKeeper,
   StopCheck,
   WriteWatcher,
 } from './engine.ts';
@@ -70,7 +72,8 @@ import { ServerStatement } from './server-statement.ts';
 import { needsThread, needsThreadError, unlessForeign } from './sqlite-failures.ts';
 import { SqliteStatement } from './sqlite-statement.ts';
 import { releaseLeftoverSnapshot } from './stale-state.ts';
-import { excessIn } from './statement-text.ts';
+import { isTraceless } from './statement-cache.ts';
+import { excessIn, isBlankFrom } from './statement-text.ts';
 import type { TableRowid } from './table-rowid.ts';
 import { tableRowid } from './table-rowid.ts';
 import { uncommittedPages } from './uncommitted-pages.ts';
@@ -103,6 +106,7 @@ export class SqliteConnection implements CoreConnection {
   hasExtensionState = false;
   refusalToDrop: (() => DqliteError | undefined) | undefined;
   hasReachedForeignCode = false;
+  readonly #recycler = new ConnectionRecycler(this);
   /** The first pragma that SQLite compiled for the current statement, if the server emulates it. */
   #emulated: EmulatedPragma | undefined;
   /** The value of `history.statisticsEpoch` when SQLite last loaded the schema. */
@@ -193,6 +197,7 @@ export class SqliteConnection implements CoreConnection {
   }
 
   applySettings(settings: Settings): void {
+    if (settings.length > 0) this.#recycler.spoil();
     applySettings(this, settings);
   }
 
@@ -307,6 +312,7 @@ export class SqliteConnection implements CoreConnection {
   }
 
   writeState(state: ConnectionState): InSteps<void> {
+    this.#recycler.spoil();
     return writeState(this, state);
   }
 
@@ -361,6 +367,9 @@ export class SqliteConnection implements CoreConnection {
     // check covers the whole SQL text, including the later statements in it.
     const excess = offset === 0 && !isRest ? excessIn(sql) : undefined;
     if (excess !== undefined) throw DqliteError.of('tooDeep', excess);
+    const mayBeReused = this.#recycler.isPristine && !this.uses.paused;
+    if (mayBeReused && !isTraceless(sql, offset) && !isBlankFrom(sql, offset))
+      this.#recycler.spoil();
     if (!this.autocommit && isLikePragma(sql, offset)) endHiddenStatements(this);
     // Compile against the newest version's schema, since most statements run on that version.
     if (file.idle) file.startsOnHead = true;
@@ -378,6 +387,7 @@ export class SqliteConnection implements CoreConnection {
         ? this.#prepareExtension(sql, offset)
         : this.#prepared(compiled, sql, offset);
     const { statement } = prepared;
+    if (mayBeReused && statement?.introspects === true) this.#recycler.spoil();
     if (statement?.readOnly === false && this.#readOnlyFor !== undefined) {
       statement.finalize();
       this.checkWrites();
@@ -453,6 +463,7 @@ export class SqliteConnection implements CoreConnection {
     const start = core.text.place(sql, offset);
     if (start === 0) throw outOfMemory(core);
     this.#emulated = undefined;
+    this.#recycler.schemaMayChange();
     this.file.hasInterrupted = false;
     this.uses.begin('compile');
     core.compileBudget.begin(this.shouldStop, this.#allocations, sql.length - offset);
@@ -675,6 +686,10 @@ export class SqliteConnection implements CoreConnection {
     return this.core.statusOf(this.pointer, 'schemaUsed');
   }
 
+  recycle(caches: readonly StatementKeeper[]): number | undefined {
+    return this.#recycler.recycle(caches);
+  }
+
   onProgress(shouldStop: StopCheck | undefined): void {
     const hadHandler = this.shouldStop !== undefined;
     this.shouldStop = shouldStop;
@@ -713,6 +728,7 @@ export class SqliteConnection implements CoreConnection {
   /** Makes SQLite reload the schema. */
   forgetSchema(): void {
     this.#hasPartialSchema = false;
+    this.#recycler.schemaMayChange();
     const writable = this.uses.settings.get('writable_schema');
     this.forServer(() => {
       this.core.forgetSchema(this);

@@ -335,8 +335,21 @@ export interface Connection {
   dropPageCache(): void;
   /** Frees the page cache of an idle connection, and returns the memory that its schema uses. */
   shrink(): number;
+  /**
+   * Makes the connection behave like a new one, but for its loaded schema and the statements in
+   * `caches`, and returns the memory that it uses. Returns undefined if a client may have left
+   * anything in it, such as a setting, a temporary table or an open transaction.
+   */
+  recycle(caches: readonly StatementKeeper[]): number | undefined;
   /** Rolls back any open transaction, and frees the connection and its statements. Never throws. */
   close(): void;
+}
+
+/** A cache of one connection's compiled statements. */
+export interface StatementKeeper {
+  has(statement: Statement): boolean;
+  /** Finalizes all statements. */
+  clear(): void;
 }
 
 /** A table in which an explicit, unused rowid has the same effect as one that SQLite chooses. */

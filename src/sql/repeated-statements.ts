@@ -28,6 +28,10 @@ export class RepeatedStatements implements KeptStatements {
     return this.#cache.lends(statement);
   }
 
+  has(statement: Statement): boolean {
+    return this.#cache.has(statement);
+  }
+
   /** Finalizes the cached statements. */
   clear(): void {
     this.#cache.clear();

@@ -23,6 +23,11 @@ export class Savepoint {
     return savepoint;
   }
 
+  /** Call this before the connection's statements are finalized, if it stays open. */
+  static forget(connection: Connection): void {
+    savepoints.delete(connection);
+  }
+
   /**
    * Runs `work`, keeping its changes if it returns and undoing them if it throws. The exception is
    * a constraint violation: any changes that SQLite has kept are left in place, because ON CONFLICT

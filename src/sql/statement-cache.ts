@@ -107,6 +107,7 @@ export class StatementCache {
   readonly #caches: StatementCaches;
   readonly #id: number;
   readonly #entries = new Map<string, Entry>();
+  readonly #statements = new Set<Statement>();
   #bytes = 0;
   /** The cached statement that is in use by the current request. */
   #lent: Statement | undefined;
@@ -142,6 +143,7 @@ export class StatementCache {
   /** Called by `StatementCaches`. A statement that is in use stays valid until it is given back. */
   evict({ bytes, statement, text }: Entry): void {
     this.#entries.delete(text);
+    this.#statements.delete(statement);
     this.#bytes -= bytes;
     if (statement === this.#lent) this.#lent = undefined;
     else statement.finalize();
@@ -150,6 +152,10 @@ export class StatementCache {
   /** Returns true if the statement was returned by `take`, and is still cached. */
   lends(statement: Statement): boolean {
     return statement === this.#lent;
+  }
+
+  has(statement: Statement): boolean {
+    return this.#statements.has(statement);
   }
 
   /** Finalizes all statements. */
@@ -165,6 +171,7 @@ export class StatementCache {
     this.#closed = true;
     for (const entry of this.#entries.values()) this.#caches.remove(entry);
     this.#entries.clear();
+    this.#statements.clear();
   }
 
   #keep(text: string, statement: Statement): boolean {
@@ -177,6 +184,7 @@ export class StatementCache {
     const entry = { cache: this, text, statement, bytes };
     if (!this.#caches.add(entry)) return false;
     this.#entries.set(text, entry);
+    this.#statements.add(statement);
     this.#bytes += bytes;
     return true;
   }

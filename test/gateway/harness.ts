@@ -160,7 +160,9 @@ export class Harness {
     // then decides when a statement moves to an SQL thread.
     const budget = { budgetMs: moving === 'none' ? 3000 : 0 };
     const checks = moving === 'all' ? { minBudgetChecks: 1, maxTextBytesHere: 100 } : {};
-    const limits = { ...defaultSessionLimits, ...budget, ...checks, ...options.limits };
+    // Few tests read often enough to get a read connection otherwise.
+    const reads = { readsBeforeReadConnection: 0 };
+    const limits = { ...defaultSessionLimits, ...budget, ...checks, ...reads, ...options.limits };
     if (moving === 'some') moveAtRandom(limits);
     this.pool = new ThreadPool({
       createThread: inlineSqlThreads(

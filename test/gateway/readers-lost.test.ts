@@ -100,15 +100,13 @@ t.test('a slow read on a read connection is reported with its text and rows', as
   t.match(seen.ran, [/reader 1/]);
 });
 
-t.test('when leadership is lost, read connections are closed, also during a read', async (t) => {
+t.test('when leadership is lost, read connections are released, also during a read', async (t) => {
   const seen = observed();
   const [one] = await reading(seen);
   const { consensus, gateway } = seen.harness;
   consensus.loseLeadership();
   await seen.harness.settle();
-  t.equal(seen.open.size, 0);
   t.equal(gateway.shared.readConnectionBudget.open, 0);
-  t.equal(gateway.shared.statementCaches.count, 0);
   t.equal(seen.harness.machine.replicas.get('test.db')?.database.pinCount, 0);
   one.drain();
   t.match(await one.rows(), /failure 9 interrupted$/);
@@ -116,7 +114,7 @@ t.test('when leadership is lost, read connections are closed, also during a read
   const three = await seen.harness.open();
   await three.exec('DELETE FROM t');
   t.equal(await three.query(count), '0');
-  t.match(seen.ran.at(-1), /^reader 2/);
+  t.match(seen.ran.at(-1), /^reader 1/);
 });
 
 t.test('after a loss of leadership, uncommitted writes are not read', async (t) => {

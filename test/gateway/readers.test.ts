@@ -191,9 +191,9 @@ t.test('when all read connections are busy, a session reads on its own connectio
   t.equal(seen.harness.gateway.shared.readConnectionBudget.open, 3);
 });
 
-t.test('read connections are closed with the last session of their database', async (t) => {
+t.test('read connections go to the pool with the last session of their database', async (t) => {
   const seen = observed();
-  const { readConnectionBudget, statementCaches } = seen.harness.gateway.shared;
+  const { readConnectionBudget } = seen.harness.gateway.shared;
   const [one, two] = await filled(seen, 5000);
   one.stalled = true;
   one.send(request.querySql(long));
@@ -202,13 +202,12 @@ t.test('read connections are closed with the last session of their database', as
   one.session.close();
   t.equal(seen.open.size, 2, 'the read connection can be used again');
   two.session.close();
-  t.equal(seen.open.size, 0);
   t.equal(readConnectionBudget.open, 0);
-  t.equal(statementCaches.count, 0);
   t.equal(seen.harness.machine.replicas.get('test.db')?.database.pinCount, 0);
   const three = await seen.harness.open();
   t.equal(await three.query(point, 1), '1');
-  t.equal(seen.open.size, 1);
+  t.equal(readConnectionBudget.open, 1);
+  t.equal(seen.open.size, 2, 'no further connection was opened');
 });
 
 t.test('a shared statement follows all changes of the schema', async (t) => {

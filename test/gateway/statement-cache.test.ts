@@ -138,7 +138,11 @@ t.test('statements that never repeat take little memory', async (t) => {
 });
 
 t.test('all sessions share one limit, and idle ones give way', async (t) => {
-  const limits = { statementCacheBytes: 40_000, maxReadConnectionsPerDatabase: 0 };
+  const limits = {
+    statementCacheBytes: 40_000,
+    maxReadConnectionsPerDatabase: 0,
+    connectionCacheBytes: 0,
+  };
   const { client: busy, harness, compiled } = await prepared(limits);
   const { statementCaches } = harness.gateway.shared;
   const clients: Client[] = [];

@@ -434,10 +434,8 @@ export class ClientSession {
 
   #giveBack(): void {
     const session = this.#session;
-    const reader = this.#reader;
     this.#session = undefined;
-    this.#reader = undefined;
-    if (reader !== undefined) this.#sessions.follower.giveBack(this.#opening, reader);
+    this.#closeReader();
     if (session !== undefined) this.#sessions.leader.giveBack(this.#opening, session);
   }
 

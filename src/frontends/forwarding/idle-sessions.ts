@@ -13,8 +13,8 @@ export interface SessionTarget {
 const idleMs = 10_000;
 const checkMs = 1000;
 /**
- * The maximum number of idle sessions per client and database. It is generous because opening a
- * session costs more than running a statement.
+ * The maximum number of idle sessions per client and database. It is generous because connecting
+ * costs more than running a statement.
  */
 const keptSessions = 256;
 
@@ -23,7 +23,11 @@ interface Idle {
   readonly since: number;
 }
 
-/** Pools idle sessions for the next request from the same client to the same database. */
+/**
+ * Keeps connections to the leader open for the next request from the same client to the same
+ * database. Sessions on this server are cheap to open, since `ConnectionPool` keeps their databases
+ * warm, and so are not kept.
+ */
 export class IdleSessions {
   /**
    * The idle sessions, keyed by client and database. In each list, the most recently used session
@@ -41,7 +45,7 @@ export class IdleSessions {
     }
   }
 
-  /** Returns a session to the pool, or closes it if its state could leak to the next client. */
+  /** Returns a session to the pool, or closes it if it is not `reusable`. */
   giveBack(opening: SessionTarget, session: WireSession): void {
     if (!session.reusable) {
       session.close();

@@ -3,6 +3,8 @@
  * end therefore get the same sessions, queueing, limits and checks as native dqlite clients.
  */
 export interface Link {
+  /** True for a network connection to another server. */
+  readonly isRemote?: true;
   /**
    * Waits until this server has enough memory for a large response, reserves it, and returns a
    * function that releases it. Undefined if the server has no memory limit.

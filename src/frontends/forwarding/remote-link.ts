@@ -38,6 +38,7 @@ const checksOfDeposed = 3;
 
 /** A connection to another server. */
 export class RemoteLink implements Link {
+  readonly isRemote = true;
   readonly reserve: Link['reserve'];
   readonly admit: Link['admit'];
   readonly #socket: Socket;

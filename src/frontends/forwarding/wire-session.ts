@@ -135,10 +135,10 @@ export class WireSession implements LinkUser {
     return this.#stepsLeft > 0;
   }
 
-  /** Whether `adopt` can prepare this session for another client. */
+  /** Whether the session is on another server, and `adopt` can prepare it for another client. */
   get reusable(): boolean {
     const { inTransaction, state } = this;
-    if (this.#hasJustFailed) return false;
+    if (this.#link?.isRemote !== true || this.#hasJustFailed) return false;
     return !(
       this.#ended ||
       inTransaction ||

@@ -279,11 +279,9 @@ export class MainThread {
       onRan?.(statement);
       if (reader?.gone === true) return;
       observer?.attempted(statement);
-      if (reader !== undefined) {
-        if (statement.plannedTables?.length)
-          addPlanned(connection.history, statement.plannedTables);
-        return;
-      }
+      // Another session may have compiled the statement.
+      if (statement.plannedTables?.length) addPlanned(connection.history, statement.plannedTables);
+      if (reader !== undefined) return;
       statement.reset();
       if (statement.parameterCount > 0) statement.clearBindings();
     } finally {

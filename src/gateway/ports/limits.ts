@@ -80,6 +80,8 @@ export interface SessionLimits {
    * connections. 0 disables the caches.
    */
   readonly statementCacheBytes: number;
+  /** The memory for SQL connections that no session is using. 0 disables their reuse. */
+  readonly connectionCacheBytes: number;
   /** The memory in which all open transactions record their statements for a replay. */
   readonly maxReplayBytes: number;
   /**
@@ -89,6 +91,11 @@ export interface SessionLimits {
   readonly maxReadConnectionsPerDatabase: number;
   /** The maximum number of read connections across all databases. */
   readonly maxReadConnections: number;
+  /**
+   * A read connection needs a second copy of the schema, so a database gets one only once it has had
+   * more than this many of the server's last thousand or so reads.
+   */
+  readonly readsBeforeReadConnection: number;
   /**
    * The maximum size of the RETURNING rows of a write, which are buffered in memory until it
    * commits.
@@ -127,9 +134,11 @@ export const defaultSessionLimits: SessionLimits = {
   maxStalledQueryMs: 60_000,
   maxStatementsPerSession: 10_000,
   statementCacheBytes: 32 * 1024 * 1024,
+  connectionCacheBytes: 256 * 1024 * 1024,
   maxReplayBytes: 1024 ** 3,
   maxReadConnectionsPerDatabase: 4,
   maxReadConnections: 64,
+  readsBeforeReadConnection: 16,
   maxReturningBytes: 16 * 1024 * 1024,
   maxQueuedRequestBytes: 64 * 1024,
   outputHighWaterBytes: 256 * 1024,

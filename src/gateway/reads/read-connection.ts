@@ -3,6 +3,7 @@ import { atFirstToken } from '../../base/sql-statements.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
 import type { Run } from '../../sql/run.ts';
 import type { StatementCache } from '../../sql/statement-cache.ts';
+import type { PooledConnection } from '../pool/connection-pool.ts';
 
 /** The session that has borrowed a read connection. */
 export interface ReadUser {
@@ -23,6 +24,7 @@ export interface ReadUser {
  * one at a time.
  */
 export class ReadConnection {
+  readonly pooled: PooledConnection;
   readonly connection: Connection;
   readonly texts: StatementCache;
   /**
@@ -39,10 +41,13 @@ export class ReadConnection {
     | { readonly user: ReadUser; readonly text: string; readonly statement: Statement }
     | undefined;
 
-  constructor(connection: Connection, texts: StatementCache, generation: number) {
+  constructor(pooled: PooledConnection, generation: number) {
+    const { connection, texts } = pooled;
+    this.pooled = pooled;
     this.connection = connection;
     this.texts = texts;
     this.generation = generation;
+    connection.history.statisticsEpoch = generation;
     connection.onProgress((beforeLongStep) => this.#lent?.user.mustStop(beforeLongStep) === true);
   }
 

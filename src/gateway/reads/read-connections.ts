@@ -1,33 +1,30 @@
 import { DqliteError } from '../../base/errors.ts';
 import { type TextCache, textCache } from '../../base/text-cache.ts';
-import type { Connection, Statement } from '../../sql/engine.ts';
-import { StatementCache, type StatementCaches } from '../../sql/statement-cache.ts';
+import type { Replica } from '../../replica/replica.ts';
+import type { Statement } from '../../sql/engine.ts';
 import { isBlankFrom } from '../../sql/statement-text.ts';
-import type { Database } from '../../vfs/versions/database.ts';
+import type { ConnectionPool, PooledConnection } from '../pool/connection-pool.ts';
+import type { SessionLimits } from '../ports/limits.ts';
 import { isPlainRead, mayBePlainRead, ReadConnection, type ReadUser } from './read-connection.ts';
 
-/** Limits on the number of read connections. */
-export interface ReadConnectionLimits {
-  /** The maximum number of read connections per database. 0 disables read connections. */
-  readonly perDatabase: number;
-  /** The maximum number of read connections across all databases. */
-  readonly total: number;
-}
+/** The number of reads, on all databases, over which the share of one database is measured. */
+const readsPerPeriod = 1024;
 
-/** Counts the read connections of all databases. */
+/** Counts the reads and the read connections of all databases. */
 export class ReadConnectionBudget {
-  readonly limits: ReadConnectionLimits;
-  readonly caches: StatementCaches;
-  /** The number of open read connections. */
+  readonly limits: SessionLimits;
+  readonly pool: ConnectionPool;
+  /** The number of read connections, apart from those in `pool`. */
   open = 0;
+  reads = 0;
 
-  constructor(limits: ReadConnectionLimits, caches: StatementCaches) {
+  constructor(limits: SessionLimits, pool: ConnectionPool) {
     this.limits = limits;
-    this.caches = caches;
+    this.pool = pool;
   }
 
   get hasCapacity(): boolean {
-    return this.open < this.limits.total;
+    return this.open < this.limits.maxReadConnections;
   }
 }
 
@@ -48,7 +45,7 @@ const ownTextsBytes = 256 * 1024;
  * reads fall back to the sessions' own connections.
  */
 export class ReadConnections {
-  readonly #database: Database;
+  readonly #replica: Replica;
   readonly #budget: ReadConnectionBudget;
   /** The idle connections, as a stack, so that the one with the warmest cache is reused first. */
   #idle: ReadConnection[] = [];
@@ -66,9 +63,12 @@ export class ReadConnections {
    * this version is committed.
    */
   #renewAt = Number.POSITIVE_INFINITY;
+  /** The latest period in which reads found no connection, and how many did. */
+  #period = 0;
+  #misses = 0;
 
-  constructor(database: Database, budget: ReadConnectionBudget) {
-    this.#database = database;
+  constructor(replica: Replica, budget: ReadConnectionBudget) {
+    this.#replica = replica;
     this.#budget = budget;
   }
 
@@ -76,15 +76,24 @@ export class ReadConnections {
   abandon(): void {
     for (const reader of this.#open) {
       reader.gone = true;
-      reader.texts.close();
+      reader.pooled.abandon();
     }
     this.#budget.open -= this.#open.size;
     this.#open.clear();
     this.#idle = [];
   }
 
+  /** Returns the idle connections to the server's pool, when the last session has left. */
+  release(): void {
+    this.#ownTexts = undefined;
+    for (const reader of this.#idle.splice(0)) {
+      this.#forget(reader);
+      this.#budget.pool.giveBack(this.#replica, reader.pooled);
+    }
+  }
+
   /** Closes the idle connections. Those in use are closed when they are returned. */
-  renew(): void {
+  #renew(): void {
     this.#renewAt = Number.POSITIVE_INFINITY;
     this.#generation++;
     this.#ownTexts = undefined;
@@ -100,7 +109,7 @@ export class ReadConnections {
   }
 
   #renewIfDue(): void {
-    if (this.#database.committedVersion >= this.#renewAt) this.renew();
+    if (this.#replica.database.committedVersion >= this.#renewAt) this.#renew();
   }
 
   /** Replaces all read connections as soon as `version` is committed. */
@@ -116,6 +125,7 @@ export class ReadConnections {
    */
   take(user: ReadUser, text: string): ReadConnection | undefined {
     this.#renewIfDue();
+    this.#budget.reads++;
     if (this.#needsOwnConnection(text)) return undefined;
     const idle = this.#takeIdle(user);
     const cached = idle?.texts.take(text);
@@ -128,7 +138,11 @@ export class ReadConnections {
       return undefined;
     }
     const reader = idle ?? this.#openConnection(user);
-    return reader && this.#compiled(reader, user, text);
+    if (reader === undefined) return undefined;
+    const inherited = reader.texts.take(text);
+    if (inherited === undefined) return this.#compiled(reader, user, text);
+    reader.lend(user, text, inherited);
+    return reader;
   }
 
   /**
@@ -148,7 +162,8 @@ export class ReadConnections {
   }
 
   #mayOpen(): boolean {
-    return this.#budget.hasCapacity && this.#open.size < this.#budget.limits.perDatabase;
+    const { hasCapacity, limits } = this.#budget;
+    return hasCapacity && this.#open.size < limits.maxReadConnectionsPerDatabase;
   }
 
   /** Returns a connection to the pool after its statement has finished or failed. */
@@ -219,30 +234,41 @@ export class ReadConnections {
   }
 
   /**
-   * Opens a read connection. Returns undefined if the limit has been reached, or if the engine has
-   * no memory for another connection.
+   * Adds a read connection. Returns undefined if the limit has been reached, if the database has too
+   * few reads to need one, or if the engine has no memory for another connection.
    */
   #openConnection(user: ReadUser): ReadConnection | undefined {
     if (!this.#mayOpen()) return undefined;
-    let connection: Connection;
-    try {
-      connection = user.engine.connect(this.#database, 'reader');
-    } catch (error) {
-      if (error instanceof DqliteError) return undefined;
-      throw error;
-    }
-    connection.allowsQuotedStrings = user.connection.allowsQuotedStrings;
-    const texts = new StatementCache(this.#budget.caches);
-    const reader = new ReadConnection(connection, texts, this.#generation);
+    const pooled = this.#budget.pool.take(this.#replica, 'reader') ?? this.#connect(user);
+    if (pooled === undefined) return undefined;
+    pooled.connection.allowsQuotedStrings = user.connection.allowsQuotedStrings;
+    const reader = new ReadConnection(pooled, this.#generation);
     this.#open.add(reader);
     this.#budget.open++;
     return reader;
   }
 
+  #connect({ engine }: ReadUser): PooledConnection | undefined {
+    const { limits, pool, reads } = this.#budget;
+    const period = Math.floor(reads / readsPerPeriod);
+    this.#misses = period === this.#period ? this.#misses + 1 : 1;
+    this.#period = period;
+    if (this.#misses <= limits.readsBeforeReadConnection) return undefined;
+    try {
+      return pool.open(engine, this.#replica, 'reader');
+    } catch (error) {
+      if (error instanceof DqliteError) return undefined;
+      throw error;
+    }
+  }
+
   #close(reader: ReadConnection): void {
+    this.#forget(reader);
+    reader.pooled.close();
+  }
+
+  #forget(reader: ReadConnection): void {
     this.#open.delete(reader);
     this.#budget.open--;
-    reader.texts.close();
-    reader.connection.close();
   }
 }

@@ -65,7 +65,7 @@ export function connect(session: Session, request: RequestOf<'connect'>): undefi
 
 export function* open(session: Session, { filename, flags }: RequestOf<'open'>): Steps {
   const { machine } = session.shared;
-  if ((flags & openFlag.replaces) !== 0n) session.closeDatabase();
+  if ((flags & openFlag.replaces) !== 0n) session.leaveDatabase();
   // If this server does not have the database, it cannot serve follower reads, because only the
   // leader knows whether the database exists.
   const mayFollow = machine.follows && machine.replicas.has(filename);

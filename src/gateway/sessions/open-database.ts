@@ -8,7 +8,6 @@ import type { Fork } from '../../replica/fork.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, Engine } from '../../sql/engine.ts';
-import { RepeatedStatements } from '../../sql/repeated-statements.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import { ReservedIds } from '../execution/concurrent/reserved-ids.ts';
@@ -17,6 +16,7 @@ import { Executor } from '../execution/executor.ts';
 import { LiveSessionFacts } from '../execution/session-facts.ts';
 import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
+import type { PooledConnection } from '../pool/connection-pool.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import { ResponseConditions } from '../reads/response-conditions.ts';
 import { RunningTime } from '../statements/running-time.ts';
@@ -79,7 +79,7 @@ export class OpenDatabase {
   readonly #term: Term | undefined;
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
-  readonly #repeated: RepeatedStatements;
+  readonly #pooled: PooledConnection;
   readonly #sqlThreads: SqlThreads;
   #lifetime: Lifetime;
   #counters: DatabaseCounters;
@@ -113,7 +113,10 @@ export class OpenDatabase {
     const common = shared.databaseOf(replica);
     const isLost = (): boolean => this.lost || this.#isClosed || engine.broken;
     const running = new RunningTime(clock, limits, shared.budget, options.cancelled);
-    const connection = engine.connect(database);
+    const { connectionPool } = shared;
+    const pooled =
+      connectionPool.take(replica, 'session') ?? connectionPool.open(engine, replica, 'session');
+    const { connection, repeated } = pooled;
     connection.readOnlyFor = follows ? 'a follower' : undefined;
     connection.refusalToDrop = options.refusalToDrop;
     connection.foreignKeyMode = machine.settings.of(database.name).foreignKeys;
@@ -155,7 +158,6 @@ export class OpenDatabase {
         if (fork === undefined) shared.onDropped?.(textOfName(database.name), report);
       },
     });
-    const repeated = new RepeatedStatements(shared.statementCaches);
     const ids = new ReservedIds({
       connection,
       reservations: common.reservations,
@@ -203,12 +205,7 @@ export class OpenDatabase {
       onRan: trace && ((statement) => trace.ran(statement, this)),
     };
     this.executor = new Executor(context, common.readers, engine);
-    this.statements = new SessionStatements(
-      this.executor,
-      connection,
-      limits,
-      shared.statementCaches,
-    );
+    this.statements = new SessionStatements(this.executor, pooled, limits);
     this.transaction = transaction;
     this.connection = connection;
     this.engine = engine;
@@ -230,7 +227,7 @@ export class OpenDatabase {
     this.#counters = this.#currentCounters();
     this.#common = common;
     this.#writeAccess = writeAccess;
-    this.#repeated = repeated;
+    this.#pooled = pooled;
     this.#sqlThreads = sqlThreads;
     this.createWriteAccess = createWriteAccess;
     common.join();
@@ -381,13 +378,22 @@ export class OpenDatabase {
 
   /** Rolls back any open transaction and frees all resources. */
   close(): void {
-    this.connection.close();
+    this.#pooled.close();
+    this.#release();
+  }
+
+  /** Like `close`, but leaves the SQL connection to the next session if possible. No request may be in flight. */
+  leave(): void {
+    const isAtRest = this.transaction.state.kind === 'none' && this.external === undefined;
+    if (isAtRest) this.#shared.connectionPool.giveBack(this.replica, this.#pooled);
+    else this.#pooled.close();
     this.#release();
   }
 
   /** Closes the database after the engine has failed, without calling into the engine. */
   abandon(): void {
     this.#common.readers.abandon();
+    this.#pooled.abandon();
     this.#release();
   }
 
@@ -400,8 +406,6 @@ export class OpenDatabase {
   #release(): void {
     this.#isClosed = true;
     this.#common.leave();
-    this.statements.close();
-    this.#repeated.close();
     this.external?.close();
     this.transaction.close();
     this.#sqlThreads.endSession(this.connection);

@@ -2,9 +2,9 @@ import { DqliteError } from '../../base/errors.ts';
 import { isBlankFrom } from '../../base/sql-statements.ts';
 import type { Connection, Prepared, Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
-import type { StatementCaches } from '../../sql/statement-cache.ts';
-import { StatementCache } from '../../sql/statement-cache.ts';
+import type { StatementCache } from '../../sql/statement-cache.ts';
 import type { Executor, Purpose } from '../execution/executor.ts';
+import type { PooledConnection } from '../pool/connection-pool.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import { PreparedStatements } from '../statements/prepared-statements.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -24,16 +24,11 @@ export class SessionStatements {
   readonly #executor: Executor;
   readonly #connection: Connection;
 
-  constructor(
-    executor: Executor,
-    connection: Connection,
-    limits: SessionLimits,
-    caches: StatementCaches,
-  ) {
+  constructor(executor: Executor, { connection, texts }: PooledConnection, limits: SessionLimits) {
     this.#executor = executor;
     this.#connection = connection;
     this.prepared = new PreparedStatements(limits.maxStatementsPerSession);
-    this.texts = new StatementCache(caches);
+    this.texts = texts;
   }
 
   /**
@@ -71,11 +66,6 @@ export class SessionStatements {
     if (!this.#hasStatement(sql, compiled.tail)) return compiled;
     compiled.statement.finalize();
     throw DqliteError.of('statementTail');
-  }
-
-  /** Drops the cached statements. They are freed when the SQL connection closes. */
-  close(): void {
-    this.texts.close();
   }
 
   /**

@@ -284,6 +284,11 @@ export class Session implements MemoryHolder, Requester {
     this.#dropDatabase()?.close();
   }
 
+  /** Like `closeDatabase`, for a client that moves on to another database between two requests. */
+  leaveDatabase(): void {
+    this.#dropDatabase()?.leave();
+  }
+
   /**
    * True if this server can execute SQL for the session now, either as the leader or as a follower
    * with fresh enough data.
@@ -500,9 +505,11 @@ export class Session implements MemoryHolder, Requester {
     if (this.#ended) return;
     this.#ended = true;
     this.#transactionMonitor.stop();
+    const { busy } = this.task;
     this.task.cancel();
     this.arriving?.release();
-    this.#database?.close();
+    if (busy) this.#database?.close();
+    else this.#database?.leave();
     this.#database = undefined;
     this.input.close();
     this.memory.setUnsent(0);

@@ -9,7 +9,7 @@ import { WriteLock } from '../writes/write-lock.ts';
 /** The locks and read connections of all sessions that have one name open. They outlast a drop. */
 export class SharedDatabase {
   readonly locks: WriteLocks;
-  /** The read connections stay open as long as any session has the database open. */
+  /** The read connections go back to the server's pool when the last session leaves. */
   readonly readers: ReadConnections;
   readonly reservations: IdReservations;
   #sessions = 0;
@@ -19,7 +19,7 @@ export class SharedDatabase {
     const longWrites = new WriteLock({ hasCapacity: true, onCapacity: undefined }, clock);
     replica.waitingWriters = () => lock.waiting;
     this.locks = { lock, longWrites };
-    this.readers = new ReadConnections(replica.database, budget);
+    this.readers = new ReadConnections(replica, budget);
     this.reservations = new IdReservations(replica.database);
   }
 
@@ -30,6 +30,6 @@ export class SharedDatabase {
 
   /** Called when a session closes the database. */
   leave(): void {
-    if (--this.#sessions === 0) this.readers.renew();
+    if (--this.#sessions === 0) this.readers.release();
   }
 }

@@ -10,6 +10,7 @@ import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import type { AuditEvent, Identity, Login } from '../access/access.ts';
 import type { Grant } from '../access/grant.ts';
 import type { ReplayMemory } from '../execution/replay-buffer.ts';
+import { ConnectionPool } from '../pool/connection-pool.ts';
 import type { CloneState, ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
 import type { SessionLimits } from '../ports/limits.ts';
@@ -133,6 +134,7 @@ export class Shared {
   readonly memoryQueue: MemoryQueue;
   readonly budget: MainThreadBudget;
   readonly statementCaches: StatementCaches;
+  readonly connectionPool: ConnectionPool;
   readonly replayMemory: ReplayMemory;
   readonly readConnectionBudget: ReadConnectionBudget;
   readonly times = new RequestTimes();
@@ -180,10 +182,12 @@ export class Shared {
     this.budget = new MainThreadBudget(limits.budgetMs);
     this.replayMemory = { limitBytes: limits.maxReplayBytes, heldBytes: 0 };
     this.statementCaches = new StatementCaches(limits.statementCacheBytes);
-    this.readConnectionBudget = new ReadConnectionBudget(
-      { perDatabase: limits.maxReadConnectionsPerDatabase, total: limits.maxReadConnections },
-      this.statementCaches,
-    );
+    this.connectionPool = new ConnectionPool({
+      caches: this.statementCaches,
+      clock,
+      maxBytes: limits.connectionCacheBytes,
+    });
+    this.readConnectionBudget = new ReadConnectionBudget(limits, this.connectionPool);
   }
 
   /**

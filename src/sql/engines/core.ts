@@ -40,7 +40,7 @@ import { ioMethodsBytes, registerVfs } from './vfs-structs.ts';
 import { WorkMeter } from './work-meter.ts';
 
 /** https://www.sqlite.org/c3ref/c_dbstatus_options.html */
-const connectionStatus = { schemaUsed: 2, deferredForeignKeys: 10 } as const;
+const connectionStatus = { cacheUsed: 1, schemaUsed: 2, deferredForeignKeys: 10 } as const;
 
 /**
  * Loading a valid schema takes less than one VM step per byte of the database. These further steps

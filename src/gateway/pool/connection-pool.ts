@@ -1,0 +1,140 @@
+import { LRUCache } from 'lru-cache';
+import type { Clock } from '../../base/clock.ts';
+import type { Lifetime } from '../../base/lifetime.ts';
+import { Fork } from '../../replica/fork.ts';
+import type { Replica } from '../../replica/replica.ts';
+import type { Connection, ConnectionUse, Engine } from '../../sql/engine.ts';
+import { RepeatedStatements } from '../../sql/repeated-statements.ts';
+import { StatementCache, type StatementCaches } from '../../sql/statement-cache.ts';
+
+/**
+ * An ANALYZE on another server does not change the schema, so no connection here notices it. A
+ * reused connection therefore reloads the planner's statistics if they may be older than this.
+ */
+const maxStatisticsAgeMs = 300_000;
+
+/** An SQL connection with its compiled statements. Both can outlast the session that opened them. */
+export class PooledConnection {
+  readonly connection: Connection;
+  readonly use: ConnectionUse;
+  /** The database for which the connection was opened. A later one of the same name cannot use it. */
+  readonly lifetime: Lifetime;
+  /** The statements that clients sent as SQL text. */
+  readonly texts: StatementCache;
+  readonly repeated: RepeatedStatements;
+  #statistics: { readonly loadedAt: number; readonly version: number };
+
+  constructor(
+    engine: Engine,
+    { database, lifetime }: Replica,
+    use: ConnectionUse,
+    { caches, clock }: PoolDependencies,
+  ) {
+    this.connection = engine.connect(database, use);
+    this.use = use;
+    this.lifetime = lifetime;
+    this.texts = new StatementCache(caches);
+    this.repeated = new RepeatedStatements(caches);
+    this.#statistics = { loadedAt: clock.now(), version: database.committed.number };
+  }
+
+  /** See `Connection.recycle`. */
+  recycle(): number | undefined {
+    const { repeated, texts } = this;
+    return this.connection.recycle([texts, repeated]);
+  }
+
+  expireOldStatistics(now: number): void {
+    const version = this.connection.database.committed.number;
+    const { loadedAt, version: loadedFrom } = this.#statistics;
+    if (version === loadedFrom || now - loadedAt < maxStatisticsAgeMs) return;
+    this.#statistics = { loadedAt: now, version };
+    this.connection.expireStatistics();
+  }
+
+  /** Never throws. */
+  close(): void {
+    this.abandon();
+    this.connection.close();
+  }
+
+  /** Forgets the compiled statements without calling into the engine, which may have failed. */
+  abandon(): void {
+    this.texts.close();
+    this.repeated.close();
+  }
+}
+
+export interface PoolDependencies {
+  readonly caches: StatementCaches;
+  readonly clock: Clock;
+  /** See `SessionLimits.connectionCacheBytes`. */
+  readonly maxBytes: number;
+}
+
+/**
+ * Keeps the SQL connections of all databases warm between sessions, because opening one and parsing
+ * its schema costs ten times as much as a read by key. The least recently used connection is closed
+ * when the pool is full.
+ */
+export class ConnectionPool {
+  readonly #deps: PoolDependencies;
+  /** The idle connections of each database, with the most recently used one last. */
+  readonly #idle = new WeakMap<Replica, PooledConnection[]>();
+  /** Maps each idle connection to the list in `#idle` that holds it. */
+  readonly #byAge: LRUCache<PooledConnection, PooledConnection[]>;
+
+  constructor(deps: PoolDependencies) {
+    this.#deps = deps;
+    this.#byAge = new LRUCache({
+      maxSize: Math.max(1, deps.maxBytes),
+      dispose: (idle, pooled, reason) => {
+        idle.splice(idle.lastIndexOf(pooled), 1);
+        if (reason === 'evict') pooled.close();
+      },
+    });
+  }
+
+  /** The number of idle connections. */
+  get size(): number {
+    return this.#byAge.size;
+  }
+
+  /** Removes an idle connection to a database from the pool, if there is one. */
+  take(replica: Replica, use: ConnectionUse): PooledConnection | undefined {
+    const pooled = this.#idle.get(replica)?.findLast((one) => one.use === use);
+    if (pooled === undefined) return undefined;
+    this.#byAge.delete(pooled);
+    if (pooled.lifetime !== replica.lifetime) {
+      pooled.close();
+      return this.take(replica, use);
+    }
+    pooled.expireOldStatistics(this.#deps.clock.now());
+    return pooled;
+  }
+
+  /** @throws DqliteError if the engine has no memory for a connection */
+  open(engine: Engine, replica: Replica, use: ConnectionUse): PooledConnection {
+    return new PooledConnection(engine, replica, use, this.#deps);
+  }
+
+  /** Keeps a connection for the next session, or closes it if that session could tell it was used. */
+  giveBack(replica: Replica, pooled: PooledConnection): void {
+    const exists = replica.replicated && pooled.lifetime === replica.lifetime;
+    const size = exists && !(replica instanceof Fork) ? pooled.recycle() : undefined;
+    if (size === undefined || size > this.#deps.maxBytes) {
+      pooled.close();
+      return;
+    }
+    const idle = this.#idle.get(replica) ?? [];
+    this.#idle.set(replica, idle);
+    idle.push(pooled);
+    this.#byAge.set(pooled, idle, { size });
+  }
+
+  /** Forgets all connections without closing them, after the engine has failed. */
+  abandon(): void {
+    for (const pooled of this.#byAge.keys()) pooled.abandon();
+    this.#byAge.clear();
+  }
+}

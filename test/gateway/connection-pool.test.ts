@@ -1,0 +1,228 @@
+import t from 'tap';
+import { type Random, seededRandom } from '../../src/base/random.ts';
+import { type Identity, noRights } from '../../src/gateway/access/access.ts';
+import type { SessionLimits } from '../../src/gateway/ports/limits.ts';
+import { openFlag } from '../../src/protocol/open-flags.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
+import { frame, request, text, uint64 } from '../support/wire.ts';
+import { breakable } from './disturbances.ts';
+import { type Client, Harness, type HarnessOptions, show } from './harness.ts';
+import { observed } from './readers-harness.ts';
+
+const programs = numberSetting('POOL_PROGRAMS', { short: 3, full: 10, nightly: 300 });
+const sessionsPerProgram = 150;
+
+const tables = [
+  'CREATE TABLE parent (id INTEGER PRIMARY KEY, name);',
+  'CREATE TABLE child (id INTEGER PRIMARY KEY, parent REFERENCES parent ON DELETE CASCADE);',
+];
+const insert = "INSERT INTO parent (name) VALUES ('Ann')";
+const count = 'SELECT count(*) FROM parent';
+
+/** Statements that change a connection, or whose results would show such a change. */
+const traceless = [
+  insert,
+  count,
+  'SELECT * FROM child',
+  'INSERT INTO child (parent) VALUES (1)',
+  'INSERT INTO child (parent) VALUES (1000)',
+  'DELETE FROM parent WHERE id = 1',
+  'SELECT last_insert_rowid(), changes(), total_changes()',
+  "SELECT count(*) FROM parent WHERE name LIKE 'ann'",
+  'SELECT id FROM parent',
+  'SELECT "no such column"',
+  'SELECT * FROM scratch',
+  'SELECT * FROM other.t',
+  'SELECT quote(?)',
+  'SELECT * FROM pragma_foreign_keys, pragma_query_only, pragma_cache_size',
+  'SELECT name FROM pragma_database_list',
+  'BEGIN',
+  'BEGIN CONCURRENT',
+  'SAVEPOINT s',
+  'RELEASE s',
+  'COMMIT',
+  'ROLLBACK',
+];
+const others = [
+  'PRAGMA foreign_keys = OFF',
+  'PRAGMA foreign_keys = ON',
+  'PRAGMA defer_foreign_keys = ON',
+  'PRAGMA case_sensitive_like = ON',
+  'PRAGMA reverse_unordered_selects = ON',
+  'PRAGMA query_only = ON',
+  'PRAGMA cache_size = 7',
+  'PRAGMA data_version',
+  'EXPLAIN PRAGMA query_only = ON',
+  'SELECT 1; PRAGMA query_only = ON',
+  'CREATE TEMP TABLE scratch AS SELECT 42',
+  'CREATE TEMP VIEW parent AS SELECT 0 AS id',
+  "CREATE TEMP TRIGGER stop BEFORE INSERT ON main.parent BEGIN SELECT raise(ABORT, 'stop'); END",
+  "ATTACH ':memory:' AS other",
+  'ALTER TABLE child ADD note',
+  'ALTER TABLE child DROP note',
+  'ANALYZE',
+];
+
+const reader: Identity = {
+  name: 'reader',
+  proof: 'server',
+  rights: { ...noRights, known: true, rightTo: () => 'read' },
+};
+
+const pick = <T>(random: Random, from: readonly T[]): T => from[random.int(0, from.length - 1)];
+
+async function inSession(harness: Harness, name: string, sql: string): Promise<string> {
+  const client = await harness.open(name);
+  const response = await (sql.startsWith('SELECT') ? client.query(sql) : client.exec(sql));
+  client.session.close();
+  return response;
+}
+
+/** Runs a statement in one of the ways that clients do, and may leave it prepared. */
+async function run(client: Client, random: Random, sql: string): Promise<string> {
+  const values = sql.includes('?') && random.int(0, 1) === 0 ? ['secret'] : [];
+  const hasRows = /^SELECT|^PRAGMA \w+$/.test(sql);
+  if (random.int(0, 4) > 0)
+    return hasRows ? client.query(sql, ...values) : client.exec(sql, ...values);
+  client.send(request.prepare(sql));
+  const prepared = await client.next();
+  if (prepared?.kind !== 'statement') return show(prepared);
+  client.send((hasRows ? request.query : request.exec)(prepared.statement, values));
+  return `${show(prepared)} ${await client.rows()}`;
+}
+
+/** What may happen to a database between two sessions. */
+const events: ((harness: Harness, random: Random) => Promise<unknown>)[] = [
+  async (harness, random) => {
+    await inSession(harness, 'a', 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT');
+    // In the other order, the tables exchange their root pages under the same schema cookie.
+    await inSession(harness, 'a', (random.int(0, 1) ? tables : tables.toReversed()).join(''));
+  },
+  async (harness, random) => {
+    const { consensus } = harness;
+    const lost = await harness.open('a');
+    consensus.committing = false;
+    lost.send(request.execSql('CREATE TABLE scratch AS SELECT 1'));
+    await harness.settle();
+    // This session compiles its statement against a schema that is never committed.
+    const early = await harness.open('a');
+    early.send(request.prepare('SELECT * FROM scratch'));
+    await harness.settle();
+    early.session.close();
+    consensus.loseLeadership();
+    consensus.committing = true;
+    consensus.lead();
+    lost.session.close();
+    await inSession(harness, 'a', `CREATE TABLE t${random.int(0, 1e9)} AS SELECT 2`);
+  },
+  async (harness, random) => {
+    const client = await harness.open('a');
+    const setting = ['a', pick(random, ['foreign-keys', 'double-quoted-strings'])];
+    const texts = [...setting, pick(random, ['on', 'off'])].map((one) => text(one));
+    client.send(frame(18, Buffer.concat([uint64(0), ...texts]), 131));
+    await client.expect('settings');
+    client.session.close();
+  },
+];
+
+/** Runs short sessions one after another, and returns every response. */
+async function transcript(seed: number, options: HarnessOptions): Promise<string[]> {
+  const random = seededRandom(seed);
+  const harness = new Harness(options);
+  const lines: string[] = [];
+  for (const name of ['a', 'b']) await inSession(harness, name, tables.join(''));
+  for (let session = 0; session < sessionsPerProgram; session++) {
+    if (random.int(0, 14) === 0) await pick(random, events)(harness, random);
+    const client = harness.connect(random.int(0, 7) === 0 ? reader : undefined);
+    const flags = openFlag.replaces | pick(random, [0n, openFlag.plainValues]);
+    do {
+      client.send(request.open(random.int(0, 5) === 0 ? 'b' : 'a', flags));
+      await client.expect('database');
+      for (let left = random.int(1, 4); left > 0; left--) {
+        const sql = pick(random, random.int(0, 7) === 0 ? others : traceless);
+        lines.push(`${session} ${sql}: ${await run(client, random, sql)}`);
+      }
+    } while (random.int(0, 2) === 0);
+    client.session.close();
+  }
+  lines.push(`engine failures: ${harness.engineFailures.length}`);
+  return lines;
+}
+
+for (const moving of ['none', 'all'] as const) {
+  t.test(`no session can tell that its connection was used (moving: ${moving})`, async (t) => {
+    for (let seed = testSeed; seed < testSeed + programs; seed++) {
+      const withLimits = (limits: Partial<SessionLimits>) =>
+        transcript(seed, { moving, limits: { ...limits, readsBeforeReadConnection: seed % 3 } });
+      const fresh = await withLimits({ connectionCacheBytes: 0 });
+      t.strictSame(await withLimits({}), fresh, `seed ${seed}`);
+    }
+  });
+}
+
+t.test('sqlite_stmt does not show the statements of earlier sessions', async (t) => {
+  const harness = new Harness();
+  await inSession(harness, 'a', tables.join(''));
+  await inSession(harness, 'a', insert);
+  t.equal(harness.gateway.shared.statementCaches.count, 1, 'the statement is still compiled');
+  const others = 'SELECT count(*) FROM sqlite_stmt WHERE NOT busy';
+  const fresh = new Harness({ limits: { connectionCacheBytes: 0 } });
+  await inSession(fresh, 'a', tables.join(''));
+  await inSession(fresh, 'a', insert);
+  t.equal(await inSession(harness, 'a', others), await inSession(fresh, 'a', others));
+});
+
+for (const readsBeforeReadConnection of [0, 1000]) {
+  t.test(`a returning tenant needs no new connection (${readsBeforeReadConnection})`, async (t) => {
+    const seen = observed({ limits: { readsBeforeReadConnection } });
+    const names = ['a', 'b', 'c'];
+    const visitAll = async () => {
+      for (const name of names) {
+        await inSession(seen.harness, name, insert);
+        await inSession(seen.harness, name, count);
+      }
+      return [seen.ran.splice(0), seen.compiled.splice(0)];
+    };
+    for (const name of names) await inSession(seen.harness, name, tables.join(''));
+    seen.ran.length = 0;
+    const [first] = await visitAll();
+    t.strictSame(await visitAll(), [first, []], 'the same connections run the same statements');
+    t.equal(seen.harness.gateway.shared.statementCaches.count, 2 * names.length);
+  });
+}
+
+t.test('a full pool closes the connection that was used least recently', async (t) => {
+  const seen = observed({ limits: { connectionCacheBytes: 1024 ** 2 } });
+  const { harness } = seen;
+  const connectionOf = async (name: string) => {
+    await inSession(harness, name, insert);
+    return seen.ran.at(-1);
+  };
+  const names = Array.from({ length: 40 }, (_, i) => `tenant-${i}`);
+  for (const name of ['busy', 'idle', ...names]) await inSession(harness, name, tables.join(''));
+  const [busy, idle] = [await connectionOf('busy'), await connectionOf('idle')];
+  for (const name of names) {
+    await connectionOf(name);
+    t.equal(await connectionOf('busy'), busy);
+  }
+  const { connectionPool, statementCaches } = harness.gateway.shared;
+  t.ok(connectionPool.size < names.length, `${connectionPool.size} connections are kept`);
+  t.equal(statementCaches.count, connectionPool.size);
+  t.not(await connectionOf('idle'), idle);
+});
+
+t.test('after an engine has failed, its idle connections are not used', async (t) => {
+  let breaks = false;
+  const harness = new Harness({ wrapEngine: (engine) => breakable(engine, () => breaks) });
+  for (const name of ['a', 'b']) {
+    await inSession(harness, name, tables.join(''));
+    await inSession(harness, name, insert);
+  }
+  breaks = true;
+  t.match(await inSession(harness, 'a', count), /the SQL engine was restarted/);
+  breaks = false;
+  await harness.settle();
+  t.equal(harness.gateway.shared.connectionPool.size, 0);
+  t.equal(await inSession(harness, 'b', count), '1');
+  t.equal(harness.engineFailures.length, 1);
+});
