@@ -34,6 +34,26 @@ t.test('a statement leaves the main thread soon, also when each of its steps tak
   t.end();
 });
 
+t.test(
+  "a database's timeout can only lower the server's, and the error names the lower one",
+  (t) => {
+    const outcomeOf = (statementTimeoutMs: number, databaseTimeoutMs: number | undefined) => {
+      const limits = { ...defaultSessionLimits, statementTimeoutMs };
+      const running = new RunningTime(clock, limits, new MainThreadBudget(3), () => false);
+      running.databaseTimeoutMs = databaseTimeoutMs;
+      running.start();
+      const beganAt = now;
+      while (!running.mustStop() && now < beganAt + 1000) now++;
+      return [now - beganAt, running.timeoutError().code];
+    };
+    t.strictSame(outcomeOf(100, 20), [20, 'databaseTimeout']);
+    t.strictSame(outcomeOf(0, 20), [20, 'databaseTimeout']);
+    t.strictSame(outcomeOf(100, 500), [100, 'statementTimeout']);
+    t.strictSame(outcomeOf(100, undefined), [100, 'statementTimeout']);
+    t.end();
+  },
+);
+
 t.test('a short statement that had to wait for a processor stays', (t) => {
   t.equal(stoppedAfter([0.125, 20, 0.125, 0.125, 8, 0.125]), undefined);
   t.end();

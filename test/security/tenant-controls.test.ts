@@ -1,10 +1,14 @@
 // Plan: long
 
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
+import { seededRandom } from '../../src/base/random.ts';
 import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { execute } from '../support/libsql.ts';
 import { Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -268,6 +272,106 @@ t.test(
       t.match(await admin.http(`v1/namespaces?${query}`), /^400/);
   },
 );
+
+/** Writes a folder with one migration, and returns its path. */
+function migration(name: string, sql: string): string {
+  const folder = join(directory, name);
+  mkdirSync(folder);
+  writeFileSync(join(folder, '1.sql'), sql);
+  return folder;
+}
+
+t.test('a full tenant can delete rows that have a full-text index', async (t) => {
+  const name = 'tenant-search';
+  await admin.http(
+    name,
+    `CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT);
+    CREATE VIRTUAL TABLE search USING fts5(text, content=notes, content_rowid=id);
+    CREATE TRIGGER i AFTER INSERT ON notes BEGIN INSERT INTO search (rowid, text) VALUES (new.id, new.text); END;
+    CREATE TRIGGER d AFTER DELETE ON notes BEGIN INSERT INTO search (search, rowid, text) VALUES ('delete', old.id, old.text); END`,
+  );
+  await set(name, 'max-size', '512kB');
+  const db = await connect(`dqlite://${cluster.addresses[0]}/${name}`, {
+    authToken: tokenFor([name]),
+  });
+  t.teardown(() => db.close());
+  const random = seededRandom(1);
+  const note = () => Array.from({ length: 30 }, () => `w${random.int(1, 20_000)}`).join(' ');
+  const insert = (length: number) =>
+    db
+      .exec('INSERT INTO notes (text) SELECT value FROM json_each(?)', [
+        JSON.stringify(Array.from({ length }, note)),
+      ])
+      .then(() => undefined, String);
+  for (const length of [100, 10, 1]) {
+    let refusal: string | undefined;
+    while (refusal === undefined) refusal = await insert(length);
+    t.match(refusal, 'max-size');
+  }
+  let mostUsed = 0;
+  for (const where of ['id = 5', 'id % 100 = 0', 'id % 10 = 0', 'id % 2 = 0', 'id < 600']) {
+    await db.exec(`DELETE FROM notes WHERE ${where}`);
+    mostUsed = Math.max(mostUsed, (await json(admin, `v1/namespaces/${name}/stats`)).usedBytes);
+  }
+  t.ok(mostUsed > 512 * 1024, 'a delete needed more than the limit');
+  await db.exec("INSERT INTO search (search) VALUES ('optimize')");
+  t.equal(await insert(10), undefined);
+});
+
+t.test('a migration can rebuild a table that fills most of the quota', async (t) => {
+  const name = 'tenant-rebuilt';
+  await admin.http(
+    name,
+    `CREATE TABLE notes (id INTEGER PRIMARY KEY, text);
+    WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) INSERT INTO notes SELECT i, zeroblob(990) FROM n`,
+  );
+  await set(name, 'max-size', '4MB');
+  const rebuild = migration(
+    'rebuild',
+    `CREATE TABLE __new_notes (id INTEGER PRIMARY KEY, text NOT NULL); INSERT INTO __new_notes SELECT * FROM notes;
+    DROP TABLE notes; ALTER TABLE __new_notes RENAME TO notes`,
+  );
+  t.match(await manager.command('migrate', name, rebuild), /^0/);
+  const { sizeBytes, usedBytes } = await json(manager, `v1/namespaces/${name}/stats`);
+  t.ok(usedBytes < 3 * 2 ** 20 && sizeBytes > 5 * 2 ** 20, `${usedBytes} of ${sizeBytes} bytes`);
+  const listed = JSON.parse((await manager.command('database', 'list', '--json')).slice(2));
+  t.match(
+    listed.find((one) => one.name === name),
+    { sizeBytes, usedBytes },
+  );
+  t.match(await admin.http(name, 'SELECT count(*) FROM notes'), '3000');
+  t.match(
+    await admin.http('metrics'),
+    `dqlited_database_used_bytes{database="${name}"} ${usedBytes}\n`,
+  );
+  t.match(await manager.command('database', 'rename', name, 'tenant-renamed'), /^0/);
+});
+
+t.test('statement-timeout stops a tenant on every server and in every protocol', async (t) => {
+  const name = 'tenant-slow';
+  await admin.http(name, 'CREATE TABLE t (v); INSERT INTO t VALUES (1)');
+  const token = tokenFor([name]);
+  const wire = await as(token, 1).open(t, name);
+  await set(name, 'statement-timeout', '20ms');
+  const stopped = /the database's statement-timeout setting: 20 ms/;
+  const write = `INSERT INTO t ${forever}`;
+  t.match(await wire.exec(write, [], undefined).catch(String), stopped, 'an open session');
+  for (const [server, address] of cluster.addresses.entries()) {
+    const tenant = as(token, server);
+    for (const sql of [forever, write]) t.match(await tenant.http(name, sql), stopped);
+    t.match(await tenant.http(`${name}/v3/pipeline`, { requests: [execute(forever)] }), stopped);
+    t.match(await tenant.http(`${name}/live?sql=${encodeURIComponent(forever)}`), stopped);
+    const socket = await HranaSocket.withStream(`ws://${address}/${name}`, token);
+    t.teardown(() => socket.socket.terminate());
+    t.match(await socket.request({ ...execute(forever), stream_id: 1 }), { message: stopped });
+  }
+  t.match(await as(token).command('database', 'set', name, 'statement-timeout', '1h'), /^1/);
+  t.match(await as(token).command('migrate', name, migration('endless', write)), stopped);
+  t.match(await manager.command('sql', name, forever), stopped);
+  await set(name, 'statement-timeout', '1ms');
+  const long = migration('long', write.replace('FROM c)', 'FROM c LIMIT 500000)'));
+  t.match(await manager.command('migrate', name, long), /^0/, "a manager's migration is exempt");
+});
 
 t.test('revocations and limits hold after a restart, and a restore to before them', async (t) => {
   await create('tenant-late');

@@ -268,6 +268,16 @@ t.test('max-size and access bind a page client, also inside its transaction', as
   a.pageOne.writeUInt32BE(3, 28);
   const grown = { numbers: [1, 3], pages: Buffer.concat([a.pageOne, Buffer.alloc(4096)]) };
   t.match(await a.commit(1, grown), /failure 13 .*max-size/);
+  const growByFreePages = async (pageCount: number) => {
+    await a.begin();
+    await a.lock();
+    a.pageOne.writeUInt32BE(pageCount, 28);
+    a.pageOne.writeUInt32BE(3, 32);
+    a.pageOne.writeUInt32BE(pageCount - 2, 36);
+    return a.commit(1, { ...grown, pages: Buffer.concat([a.pageOne, Buffer.alloc(4096)]) });
+  };
+  t.match(await growByFreePages(261), /failure 13 .*its file would grow past 1040 kB/);
+  t.match(await growByFreePages(3), /^pinned/);
   t.match(await a.write(2), /^pinned/);
   await a.begin();
   await a.lock();

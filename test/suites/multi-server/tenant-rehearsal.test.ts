@@ -86,8 +86,10 @@ t.test('under load, a rehearsal names what the real run meets, and changes nothi
   const posts = await onAll((name) => client.database(name).query('SELECT id FROM posts'));
   t.equal(posts.flat().length, writes);
 
+  // The sizes in the error of max-size depend on how far the load had come.
+  const withoutSizes = (output: string) => output.replace(/ from \d+ .B to \d+ .B/g, '');
   const findingsOf = (json: string) =>
-    JSON.parse(json).map(({ database, error, lost }) => ({ database, error, lost }));
+    JSON.parse(withoutSizes(json)).map(({ database, error, lost }) => ({ database, error, lost }));
   const found = findingsOf(rehearsal.out);
   const failures = found.filter(({ error }) => error !== undefined);
   t.strictSame(
@@ -123,7 +125,9 @@ t.test('under load, a rehearsal names what the real run meets, and changes nothi
 
   const real = await builtDqlited(migrate);
   t.strictSame(
-    real.err.match(/^tenant-\d+: .*/gm)?.sort(),
+    withoutSizes(real.err)
+      .match(/^tenant-\d+: .*/gm)
+      ?.sort(),
     // Only a rehearsal takes the time to find the statement that exceeds max-size.
     failures.map(({ database, error }) => `${database}: ${error.replace(', line 5', '')}`).sort(),
   );
