@@ -16,17 +16,18 @@ import { blobs, limitPages, placements } from './quota-support.ts';
  * decide which of them the server must refuse. Most limits are within one page of that decision.
  */
 
-const minSteps = numberSetting('QUOTA_STEPS', { short: 60, full: 60, nightly: 2000 });
+const minSteps = numberSetting('QUOTA_STEPS', { short: 40, full: 40, nightly: 1000 });
 const random = seededRandom(testSeed);
 const pick = <Item>(items: readonly Item[]): Item => items[random.int(0, items.length - 1)];
 
 const schema = `CREATE TABLE a (id INTEGER PRIMARY KEY, v); CREATE TABLE b (id INTEGER PRIMARY KEY, v);
   CREATE TABLE log (v); CREATE TABLE flag (n); INSERT INTO flag VALUES (2);
+  INSERT INTO a (v) ${blobs(60, 20_000)}; INSERT INTO b (v) ${blobs(60, 3000)};
   CREATE TRIGGER logged AFTER DELETE ON b BEGIN INSERT INTO log VALUES (old.v), (old.v); END`;
 const measure =
   'SELECT page_count, page_count - freelist_count FROM pragma_page_count, pragma_freelist_count';
 
-const some = (): string => `id % ${random.int(1, 3)} = 0`;
+const some = (): string => `id % ${random.int(2, 5)} = ${random.int(0, 1)}`;
 const fill = (table: string): string =>
   `INSERT INTO ${table} (v) ${blobs(random.int(1, 40), pick([100, 3000, 20_000]))}`;
 const additions: (() => string[])[] = [
@@ -46,7 +47,7 @@ const removals: (() => string[])[] = [
   () => [`DELETE FROM a WHERE ${some()}`],
   () => [`DELETE FROM b WHERE ${some()}`],
   () => [`WITH old AS (SELECT id FROM b WHERE ${some()}) DELETE FROM b WHERE id IN old`],
-  () => ['SELECT count(*) FROM log', 'DELETE FROM log'],
+  () => ['SELECT 1 FROM log WHERE v IS NULL', 'DELETE FROM log'],
   () => ['DROP INDEX IF EXISTS by_value'],
 ];
 const frames = [
@@ -76,7 +77,7 @@ interface Step extends Transaction {
 }
 
 function randomTransaction({ file }: Size): Transaction {
-  if (random.int(1, file > 600 ? 3 : 12) === 1)
+  if (random.int(1, file > 600 ? 4 : 12) === 1)
     return { statements: ['VACUUM'], onlyRemoves: true };
   const parts = Array.from({ length: random.int(1, 3) }, () => pick(pick([additions, removals])));
   const body = parts.flatMap((part) => part());
@@ -106,14 +107,19 @@ function generate(directory: string): Step[] {
   };
   let size = run(kept, schema);
   const steps: Step[] = [];
-  const isRare = (one: Verdict) => steps.filter(({ verdict }) => verdict === one).length < 2;
-  while (steps.length < minSteps || verdicts.some(isRare)) {
+  const countOf = (one: Verdict): number => steps.filter(({ verdict }) => verdict === one).length;
+  while (steps.length < minSteps || verdicts.some((one) => countOf(one) < 2)) {
     const transaction = randomTransaction(size);
     copyFileSync(kept, trial);
     const after = run(trial, transaction.statements.join(';'));
-    const edge = pick([after.used, after.used, Math.ceil((after.file - 256) / 2)]);
-    const limit = Math.max(1, edge - random.int(0, 1));
-    const verdict = verdictOf(limit, size, after, transaction.onlyRemoves);
+    // Of the limits on both sides of each rule, take one with the verdict that is rarest so far.
+    const fitsFile = Math.ceil((after.file - 256) / 2);
+    const [{ limit, verdict }] = [after.used, after.used - 1, fitsFile, fitsFile - 1]
+      .slice(pick([0, 0, 2]))
+      .concat(after.used)
+      .filter((limit) => limit > 0)
+      .map((limit) => ({ limit, verdict: verdictOf(limit, size, after, transaction.onlyRemoves) }))
+      .sort((a, b) => countOf(a.verdict) - countOf(b.verdict));
     if (!verdict.startsWith('too')) {
       renameSync(trial, kept);
       size = after;
@@ -124,6 +130,7 @@ function generate(directory: string): Step[] {
 }
 
 const steps = generate(await temporaryDirectory(t));
+t.comment(`${steps.length} transactions`);
 
 for (const [name, options] of Object.entries(placements)) {
   t.test(`max-size refuses what the model refuses, ${name}`, async (t) => {

@@ -273,12 +273,12 @@ t.test(
   },
 );
 
-/** Writes a folder with one migration, and returns its path. */
-function migration(name: string, sql: string): string {
+/** Applies `sql` as the migration with this number. */
+function migrate(caller: Caller, name: string, number: number, sql: string): Promise<string> {
   const folder = join(directory, name);
-  mkdirSync(folder);
-  writeFileSync(join(folder, '1.sql'), sql);
-  return folder;
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, `${number}.sql`), sql);
+  return caller.command('migrate', name, folder);
 }
 
 t.test('a full tenant can delete rows that have a full-text index', async (t) => {
@@ -320,18 +320,17 @@ t.test('a full tenant can delete rows that have a full-text index', async (t) =>
 
 t.test('a migration can rebuild a table that fills most of the quota', async (t) => {
   const name = 'tenant-rebuilt';
-  await admin.http(
+  await migrate(
+    manager,
     name,
+    1,
     `CREATE TABLE notes (id INTEGER PRIMARY KEY, text);
     WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000) INSERT INTO notes SELECT i, zeroblob(990) FROM n`,
   );
   await set(name, 'max-size', '4MB');
-  const rebuild = migration(
-    'rebuild',
-    `CREATE TABLE __new_notes (id INTEGER PRIMARY KEY, text NOT NULL); INSERT INTO __new_notes SELECT * FROM notes;
-    DROP TABLE notes; ALTER TABLE __new_notes RENAME TO notes`,
-  );
-  t.match(await manager.command('migrate', name, rebuild), /^0/);
+  const rebuild = `CREATE TABLE __new_notes (id INTEGER PRIMARY KEY, text NOT NULL); INSERT INTO __new_notes SELECT * FROM notes;
+    DROP TABLE notes; ALTER TABLE __new_notes RENAME TO notes`;
+  t.match(await migrate(manager, name, 2, rebuild), /^0/);
   const { sizeBytes, usedBytes } = await json(manager, `v1/namespaces/${name}/stats`);
   t.ok(usedBytes < 3 * 2 ** 20 && sizeBytes > 5 * 2 ** 20, `${usedBytes} of ${sizeBytes} bytes`);
   const listed = JSON.parse((await manager.command('database', 'list', '--json')).slice(2));
@@ -344,12 +343,19 @@ t.test('a migration can rebuild a table that fills most of the quota', async (t)
     await admin.http('metrics'),
     `dqlited_database_used_bytes{database="${name}"} ${usedBytes}\n`,
   );
+
+  await set(name, 'max-size', 'default');
+  await admin.command('database', 'set', '--default', 'max-size', '1MB');
+  const owner = as(tokenFor([name, 'tenant-copied']));
+  t.match(await owner.command('database', 'copy', name, 'tenant-copied'), /^1 .*max-size/s);
   t.match(await manager.command('database', 'rename', name, 'tenant-renamed'), /^0/);
+  t.match(await admin.http('tenant-renamed', 'CREATE TABLE more (v)'), 'max-size');
+  await admin.command('database', 'set', '--default', 'max-size', 'default');
 });
 
 t.test('statement-timeout stops a tenant on every server and in every protocol', async (t) => {
   const name = 'tenant-slow';
-  await admin.http(name, 'CREATE TABLE t (v); INSERT INTO t VALUES (1)');
+  await migrate(manager, name, 1, 'CREATE TABLE t (v); INSERT INTO t VALUES (1)');
   const token = tokenFor([name]);
   const wire = await as(token, 1).open(t, name);
   await set(name, 'statement-timeout', '20ms');
@@ -366,11 +372,11 @@ t.test('statement-timeout stops a tenant on every server and in every protocol',
     t.match(await socket.request({ ...execute(forever), stream_id: 1 }), { message: stopped });
   }
   t.match(await as(token).command('database', 'set', name, 'statement-timeout', '1h'), /^1/);
-  t.match(await as(token).command('migrate', name, migration('endless', write)), stopped);
+  t.match(await migrate(as(token), name, 2, write), stopped);
   t.match(await manager.command('sql', name, forever), stopped);
   await set(name, 'statement-timeout', '1ms');
-  const long = migration('long', write.replace('FROM c)', 'FROM c LIMIT 500000)'));
-  t.match(await manager.command('migrate', name, long), /^0/, "a manager's migration is exempt");
+  const long = write.replace('FROM c)', 'FROM c LIMIT 500000)');
+  t.match(await migrate(manager, name, 2, long), /^0/, "a manager's migration is exempt");
 });
 
 t.test('revocations and limits hold after a restart, and a restore to before them', async (t) => {

@@ -33,7 +33,9 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
     const maxSize = inherited(session, open, check?.template).get('max-size');
     if (maxSize !== undefined && isLimit('max-size', maxSize)) yield* checkLimitsHold(session);
     session.arriving?.release();
-    session.arriving = begin(session, open, request, digest, maxSize !== undefined);
+    const isCopy = check?.template !== undefined && check.template.settings === undefined;
+    const bringsLimit = maxSize !== undefined || (isCopy && manages(session.identity, open.name));
+    session.arriving = begin(session, open, request, digest, bringsLimit);
   }
   const { arriving } = session;
   if (arriving === undefined || first !== arriving.arrivedPages + 1) {
@@ -62,7 +64,10 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
   session.reply(response);
 }
 
-/** @param bringsLimit whether a new database gets a `max-size` in place of the cluster's default */
+/**
+ * @param bringsLimit whether a new database keeps the `max-size` of its original. Deletes may have
+ * taken the original past that limit, which must not prevent a rename
+ */
 function begin(
   session: Session,
   open: OpenDatabase,
