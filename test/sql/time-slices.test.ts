@@ -74,6 +74,24 @@ t.test('where a processor is free, a statement never waits', (t) => {
   t.end();
 });
 
+t.test('a series of brief statements yields for a while after a small request', (t) => {
+  const bench = new Bench(2);
+  bench.hasRequests = false;
+  const nextState = (): number => {
+    bench.slices.end(statement.taker);
+    statement = bench.begin();
+    return statement.taker.state;
+  };
+  let statement = bench.begin();
+  t.equal(nextState(), sliceState.run);
+  bench.slices.noteSmallRequest();
+  bench.run([statement], 10);
+  t.equal(nextState(), sliceState.runAndYield);
+  bench.run([statement], 100);
+  t.equal(nextState(), sliceState.run);
+  t.end();
+});
+
 t.test('the work of beginning and ending statements is reported once', (t) => {
   const handovers: number[] = [];
   const clock = new VirtualClock();

@@ -339,6 +339,7 @@ export class OpenDatabase {
 
   /** Called after each response, when the session begins to wait for its client. */
   responded(): void {
+    this.#sqlThreads.endRequest(this.connection);
     if (!this.holdsLock) return;
     const remedy = this.#writeAccess.holdsLock ? this.executor.lockRemedy : 'none';
     this.#common.locks.lock.waits.holderPaused(remedy);

@@ -43,6 +43,8 @@ export interface SqlThreads {
    */
   wasLong(statement: Text, minMs?: number): boolean;
   readonly foreignCode: ForeignCodeKind;
+  /** Reports that a session's request has ended, so that long statements make room for short ones. */
+  endRequest(session: object): void;
   /** Closes the connection that a thread keeps for a session, if there is one. */
   endSession(session: object): void;
 }

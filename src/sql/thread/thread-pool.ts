@@ -137,6 +137,8 @@ export class ThreadPool implements SqlThreads {
   /** Closes spill files whose pages were never published because the client went away. */
   readonly #unused = new FinalizationRegistry<Spill>((spill) => spill.close());
   readonly #slices: TimeSlices;
+  /** The sessions whose current request has used a thread. */
+  readonly #servedSessions = new WeakSet<object>();
   /** The timer for retrying to start a thread after there was not enough memory. */
   #retry: Timer | undefined;
   #briefRetry: Timer | undefined;
@@ -187,6 +189,10 @@ export class ThreadPool implements SqlThreads {
 
   wasLong(statement: Text, minMs?: number): boolean {
     return this.#texts.wasLong(statement, minMs);
+  }
+
+  endRequest(session: object): void {
+    if (!this.#servedSessions.delete(session)) this.#slices.noteSmallRequest();
   }
 
   endSession(session: object): void {
@@ -360,6 +366,7 @@ export class ThreadPool implements SqlThreads {
     if (mayWrite) lane.spill ??= thread.spareSpills.pop() ?? this.#deps.store.memory.openSpill();
     if (mayWrite && lane.spill) assignment.changes.spill = lane.spill.file.descriptor;
     Atomics.store(thread.stop, 0, 0);
+    this.#servedSessions.add(statement.session);
     this.#slices.begin(thread.slice, { client, locks: mayWrite || holdsLock, wasShort: isShort });
     thread.handle.post(assignment);
   }

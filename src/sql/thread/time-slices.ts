@@ -98,6 +98,7 @@ export class TimeSlices {
   #timer: Timer | undefined;
   #timerAt = 0;
   #handovers = 0;
+  #yieldsUntil = 0;
 
   /**
    * @param hasRequests returns whether other requests have arrived since the last call. It is told
@@ -128,6 +129,14 @@ export class TimeSlices {
     this.#handovers++;
     this.#count();
     this.#choose();
+  }
+
+  /**
+   * Reports a request that needed no thread. A bulk load hands over a statement every few
+   * milliseconds, and `hasRequests` cannot discern small requests among that work.
+   */
+  noteSmallRequest(): void {
+    if (this.#running.size > 0) this.#yieldsUntil = this.#clock.now() + longSliceMs;
   }
 
   /** Lets an interrupted statement run freely until it has stopped. */
@@ -170,7 +179,7 @@ export class TimeSlices {
     // Make statements yield unless at least two CPUs remain free. Small requests need one for the
     // main thread, and one for their client or the Raft thread.
     const isFull = waiting.size + 1 >= this.#processors;
-    const hasRequests = this.#hasRequests(this.#handovers);
+    const hasRequests = this.#hasRequests(this.#handovers) || this.#countedAt < this.#yieldsUntil;
     this.#handovers = 0;
     const next = isFull && hasRequests ? sliceState.runAndYield : sliceState.run;
     for (let free = this.#processors; free > 0 && waiting.size > 0; free--) {
