@@ -310,6 +310,20 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
   });
 });
 
+t.test('a load that has moved to an SQL thread counts its rows and names a bad line', async (t) => {
+  const file = `id,v\n${numbered(8000, (i) => `${i === 7777 ? 5 : i},${'x'.repeat(200)}`)}`;
+  const schema = (conflict: string) =>
+    `CREATE TABLE t(id INTEGER UNIQUE ON CONFLICT ${conflict}, v)`;
+  const importWith = async (conflict: string) => {
+    await dqlited(['sql', conflict, schema(conflict), ...servers]);
+    const { err } = await dqlited(['import', conflict, fileWith(file), '--table', 't', ...servers]);
+    return { err, count: await judged(conflict, 'SELECT count(*) FROM t') };
+  };
+  t.match(await importWith('IGNORE'), { err: /loaded 7999 rows.* another 1 row/, count: /^7999$/ });
+  for (const conflict of ['ABORT', 'ROLLBACK'])
+    t.match(await importWith(conflict), { err: /line 7778: UNIQUE .*\("id" is 5\)/, count: /^0$/ });
+});
+
 t.test('a lost connection loads no row twice', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   const args = [

@@ -223,15 +223,20 @@ export class DatabaseConnection {
    * Runs the steps of a batch until one fails. The server must support BATCH.
    * @param queryCount the number of steps that are not silent
    * @param take receives their rows, with the position of the step among them
+   * @param following the number of steps that are expected later in the same transaction
+   * @returns the number of rows that the steps changed, not counting silent ones
    */
   async batch(
     batch: Batch,
     queryCount: number,
     limit: Limit,
     take: (query: number, rows: RowBatch) => void,
-  ): Promise<void> {
+    following = 0,
+  ): Promise<bigint> {
     let query = 0;
+    let rowsAffected = 0n;
     const consumes = (response: Response): boolean => {
+      if (response.kind === 'stepRan') rowsAffected += response.rowsAffected;
       if (!('batch' in response)) return response.kind === 'stepRan';
       const rows = this.#rowsOf(response);
       take(query, rows);
@@ -239,10 +244,11 @@ export class DatabaseConnection {
       return true;
     };
     const maxBytes = Number.MAX_SAFE_INTEGER;
-    const request = { kind: 'batch', database: 0n, maxBytes, following: 0, ...batch } as const;
-    await this.#single(request, 'ran', limit, undefined, consumes);
+    const request = { kind: 'batch', database: 0n, maxBytes, following, ...batch } as const;
+    const last = await this.#single(request, 'ran', limit, undefined, consumes);
     // A last step that is interrupted ends without an error.
     if (query < queryCount) throw timeoutError();
+    return rowsAffected + last.rowsAffected;
   }
 
   /**

@@ -7,6 +7,7 @@ import { settingsOf } from '../each-database.ts';
 import type { Progress, SqlRunner } from '../sql-runner.ts';
 import { JoinedRows, mayJoin } from './joined-rows.ts';
 import type { LiteralRow, RowForm } from './literal-rows.ts';
+import { RowBatches } from './row-batches.ts';
 import type { Statement } from './script-reader.ts';
 
 /** The maximum size of a request with several statements. A larger statement is sent on its own. */
@@ -32,6 +33,7 @@ export class StatementSender {
   readonly #runner: SqlRunner;
   /** Holds undefined for a form whose rows must not be joined. */
   readonly #forms = new WeakMap<RowForm, JoinedRows | undefined>();
+  #batches = new RowBatches();
   /** The database's `max-size` in bytes, once it has been read. */
   #maxSizeBytes: number | undefined;
 
@@ -48,6 +50,7 @@ export class StatementSender {
     start: number,
     signal: AbortSignal | undefined,
   ): Promise<Progress | undefined> {
+    if (!this.#runner.hasUncommittedWrites) this.#batches = new RowBatches();
     // Before a transaction's first write, `mayJoin` would take its snapshot without the write lock.
     if (this.#runner.hasUncommittedWrites && this.#beginsRows(statements, start))
       return this.#sendRows(statements, start, signal);
@@ -101,8 +104,7 @@ export class StatementSender {
       let step = 0;
       suspects = sizes[0];
       await runner.use(form.effects, signal, (connection) =>
-        connection.batch(batch.finish(), sizes.length, signal, (_, { done }) => {
-          if (!done) return;
+        this.#batches.send(connection, batch, signal, () => {
           count += sizes[step] as number;
           suspects = sizes[++step];
         }),

@@ -211,9 +211,11 @@ function valuesOf(
   columns: readonly DescribedColumn[],
   file: CsvRows,
 ): Chunk<Row> {
+  const width = columns.filter(({ isUnused }) => !isUnused).length;
   const valuesIn = ({ cells, line, quoted }: CsvRecord): Row => {
-    const values: Value[] = [];
+    const values = new Array<Value>(width);
     let i = 0;
+    let at = 0;
     for (const { declared, isUnused, name, read } of columns) {
       const cell = cells[i] ?? '';
       const value = read(cell, cell === '' && quoted.includes(i), line);
@@ -223,7 +225,7 @@ function valuesOf(
         throw badLine(file.source.name, line, cause);
       }
       if (value.type === 'textWithNul') file.checkNul(line);
-      if (!isUnused) values.push(declared === undefined ? value : declared.fit(value, line));
+      if (!isUnused) values[at++] = declared === undefined ? value : declared.fit(value, line);
     }
     return values;
   };

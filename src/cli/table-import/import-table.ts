@@ -338,7 +338,7 @@ async function insertAll(
     }
     await inserter.end();
   } finally {
-    await inserter.idle;
+    await inserter.settle();
   }
   if (suspects !== undefined) throw suspects;
 }

@@ -70,6 +70,9 @@ export function notationOf(mark: DecimalMark, thousands: ThousandsMark | undefin
   return { mark, thousands, spelling };
 }
 
+/** Small integers are common, and sharing their values saves two allocations per cell. */
+const smallIntegers = new Array<NumberValue | undefined>(16_384);
+
 /**
  * A fast path for the common case of a plain integer. Where it returns a value, `numberIn` would
  * return the same one.
@@ -85,7 +88,10 @@ export function plainIntegerIn(cell: string): NumberValue | undefined {
     if (digit < 0 || digit > 9) return undefined;
     value = value * 10 + digit;
   }
-  return { type: 'integer', value: BigInt(start === 0 ? value : -value) };
+  if (start > 0 || value >= smallIntegers.length)
+    return { type: 'integer', value: BigInt(start === 0 ? value : -value) };
+  smallIntegers[value] ??= { type: 'integer', value: BigInt(value) };
+  return smallIntegers[value];
 }
 
 /**

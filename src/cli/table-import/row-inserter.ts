@@ -1,14 +1,19 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { quotedName } from '../../base/sql-names.ts';
-import { decodeParameters, writeParameter } from '../../protocol/parameters.ts';
+import { BatchWriter } from '../../protocol/batch.ts';
+import { decodeParameters, type Parameters, writeParameter } from '../../protocol/parameters.ts';
 import type { Value } from '../../protocol/values.ts';
 import { Writer } from '../../protocol/words.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { maxInsertValues } from '../sql/joined-rows.ts';
+import { RowBatches } from '../sql/row-batches.ts';
 import { type Chunk, type Row, shown, shownValue } from './table.ts';
 
 /** The approximate maximum size of the values of one INSERT. */
-const batchBytes = 1024 ** 2;
+const maxInsertBytes = 1024 ** 2;
+/** The maximum size of a request with several INSERTs. A larger INSERT is sent on its own. */
+const maxBatchBytes = 256 * 1024;
 
 /** An error message shows at most this many values of a row. */
 const maxShownValues = 12;
@@ -43,8 +48,18 @@ export interface InsertTarget {
   readonly suspects: RefusedRows | undefined;
 }
 
+/** An INSERT of `count` rows, starting at the zero-based index `first`. */
+interface Insert {
+  readonly sql: string;
+  readonly parameters: Parameters;
+  readonly columns: readonly number[];
+  readonly first: number;
+  readonly count: number;
+  readonly firstLine: () => number;
+}
+
 /**
- * Inserts rows while the caller parses the next ones. A statement is sent only after the previous
+ * Inserts rows while the caller parses the next ones. A request is sent only after the previous
  * one has succeeded, because a failure may end the transaction, and a later statement would then
  * autocommit.
  */
@@ -53,19 +68,26 @@ export class RowInserter {
   readonly counts = { read: 0, inserted: 0 };
   readonly #target: InsertTarget;
   readonly #hasDefaults: boolean;
-  /** The columns that the current batch sets. */
+  readonly #maxBatchBytes: number;
+  readonly #batches = new RowBatches();
+  /** The columns that the current INSERT sets. */
   #columns: readonly number[];
   /** Values are encoded at once, so that their objects die young. */
   readonly #types = new Writer(16 * maxInsertValues);
-  readonly #values = new Writer(2 * batchBytes);
+  readonly #values = new Writer(2 * maxInsertBytes);
   #rowCount = 0;
-  /** The last statement, which most batches share. */
+  /** The last SQL text, which most INSERTs share. */
   #last: { columns: readonly number[]; rowCount: number; sql: string } | undefined;
   #firstLine: () => number = () => 0;
+  /** The complete INSERTs for the next request. */
+  #waiting: Insert[] = [];
+  #waitingBytes = 0;
   #running: Promise<void> = Promise.resolve();
 
   constructor(target: InsertTarget) {
+    const { supportsBatches, takesLargeMessages } = target.connection;
     this.#target = target;
+    this.#maxBatchBytes = supportsBatches && takesLargeMessages ? maxBatchBytes : 0;
     this.#hasDefaults = target.columns.some(({ hasDefault }) => hasDefault);
     this.#columns = [...target.columns.keys()];
   }
@@ -75,12 +97,14 @@ export class RowInserter {
     for (let i = 0; i < rows.length; i++) {
       const row = rows[i] as Row;
       const columns = this.#hasDefaults ? this.#columnsOf(row) : this.#columns;
-      if (columns !== this.#columns) await this.#send();
+      if (columns !== this.#columns) await this.#endInsert();
       this.#columns = columns;
       if (this.#rowCount === 0) this.#firstLine = lineOf.bind(undefined, i);
       this.#encode(row);
-      if (this.#isFull()) await this.#send();
+      if (this.#isFull()) await this.#endInsert();
     }
+    // The turn lets a request leave, and its response arrive.
+    await nextTurn();
   }
 
   #encode(row: Row): void {
@@ -93,23 +117,24 @@ export class RowInserter {
     this.counts.read++;
   }
 
-  /** Flushes the remaining rows. */
+  /** Inserts the remaining rows. */
   async end(): Promise<void> {
+    await this.#endInsert();
+    await this.settle();
+  }
+
+  /**
+   * Runs the INSERTs that are complete, and resolves when no request is in flight.
+   * @throws RefusedRows
+   */
+  async settle(): Promise<void> {
     await this.#send();
     await this.#running;
   }
 
   /**
-   * Resolves when no statement is in flight. Rejects with `RefusedRows` if the table rejected the
-   * last statement's rows.
-   */
-  get idle(): Promise<void> {
-    return this.#running;
-  }
-
-  /**
    * Returns the columns that the INSERT must set for a row. A column is omitted if it has a default
-   * and the row has no value for it. If these are the current batch's columns, returns `#columns`
+   * and the row has no value for it. If these are the current INSERT's columns, returns `#columns`
    * itself, so that the caller can compare by identity.
    */
   #columnsOf(row: Row): readonly number[] {
@@ -133,35 +158,58 @@ export class RowInserter {
       isSuspect ||
       length === 0 ||
       this.#types.length + length > maxInsertValues ||
-      this.#values.length > batchBytes
+      this.#values.length > maxInsertBytes
     );
   }
 
-  async #send(): Promise<void> {
-    if (this.#rowCount === 0) return;
-    const [count, firstLine] = [this.#rowCount, this.#firstLine];
-    const values = { types: this.#types.takeBytes(), values: this.#values.takeBytes() };
-    const first = this.counts.read - count;
-    const names = this.#columns.map((i) => this.#target.columns[i]?.name ?? '');
+  async #endInsert(): Promise<void> {
+    const [columns, count, firstLine] = [this.#columns, this.#rowCount, this.#firstLine];
+    if (count === 0) return;
     this.#rowCount = 0;
-    const columns = this.#columns;
     if (this.#last?.columns !== columns || this.#last.rowCount !== count)
       this.#last = { columns, rowCount: count, sql: this.#statement(count) };
+    const { sql } = this.#last;
+    const parameters = { types: this.#types.takeBytes(), values: this.#values.takeBytes() };
+    const bytes = sql.length + parameters.types.length + parameters.values.length;
+    if (this.#waitingBytes + bytes > this.#maxBatchBytes) await this.#send();
+    const first = this.counts.read - count;
+    this.#waiting.push({ sql, parameters, columns, first, count, firstLine });
+    this.#waitingBytes += bytes;
+  }
+
+  async #send(): Promise<void> {
     await this.#running;
-    const { connection, signal } = this.#target;
-    this.#running = connection.execPrepared(this.#last.sql, values, signal).then(
-      ({ rowsAffected }) => {
-        this.counts.inserted += Number(rowsAffected);
-      },
-      (error: unknown) => {
-        if (!isAboutRows(error)) throw error;
-        const detail =
-          count === 1 ? valuesAtFault(error.message, names, decodeParameters(values)) : '';
-        throw new RefusedRows(error, detail, first, count, firstLine());
-      },
-    );
+    if (this.#waiting.length === 0) return;
+    this.#running = this.#run(this.#waiting, this.#waitingBytes <= this.#maxBatchBytes);
+    this.#waiting = [];
+    this.#waitingBytes = 0;
     // Avoid an unhandled rejection. The next call reports the failure.
     this.#running.catch(() => {});
+  }
+
+  async #run(inserts: readonly Insert[], fitsBatch: boolean): Promise<void> {
+    const { connection, signal } = this.#target;
+    let step = 0;
+    try {
+      if (fitsBatch) {
+        const batch = new BatchWriter();
+        for (const { parameters, sql } of inserts) batch.add(sql, parameters);
+        const inserted = await this.#batches.send(connection, batch, signal, () => step++);
+        this.counts.inserted += Number(inserted);
+      } else {
+        const { parameters, sql } = inserts[0] as Insert;
+        const { rowsAffected } = await connection.execPrepared(sql, parameters, signal);
+        this.counts.inserted += Number(rowsAffected);
+      }
+    } catch (error) {
+      const refused = inserts[step];
+      if (!isAboutRows(error) || refused === undefined) throw error;
+      const { columns, count, first, firstLine, parameters } = refused;
+      const names = columns.map((i) => this.#target.columns[i]?.name ?? '');
+      const detail =
+        count === 1 ? valuesAtFault(error.message, names, decodeParameters(parameters)) : '';
+      throw new RefusedRows(error, detail, first, count, firstLine());
+    }
   }
 
   #statement(rowCount: number): string {
