@@ -5,7 +5,7 @@
  */
 
 export interface JobView {
-  readonly statement: { readonly client: string };
+  readonly statement: { readonly client: string; readonly database: object };
   readonly isPlain: boolean;
   readonly isShort: boolean;
 }
@@ -22,7 +22,11 @@ export interface PoolView {
   readonly hasMemory: () => boolean;
 }
 
-/** The fraction of threads reserved for clients that do not have a thread yet. */
+/**
+ * The fraction of the threads that is reserved for jobs whose client or database has no thread yet.
+ * One client may serve many tenants, and one tenant may have many clients, so the last half of the
+ * reserve is for jobs of which neither has one.
+ */
 const reservedShare = 1 / 4;
 
 /** Returns true if the pool may exceed `maxThreads` for a job that has no lane yet. */
@@ -41,7 +45,7 @@ export function mayOpenLane(pool: PoolView, thread: ThreadView, job: JobView): b
 }
 
 /**
- * Picks a job of the client that has the fewest threads, or none if no client may have another.
+ * Picks a job whose client and database have the fewest threads, or none if none may have another.
  *
  * Once the pool is at its maximum size, the oldest job goes first. While it grows, jobs that were
  * short last time go first, so that they do not wait behind a burst of long ones. Among the rest, the
@@ -54,21 +58,29 @@ export function chooseJob<Job extends JobView>(
   fits: (job: Job) => boolean,
   prefersNewest: boolean,
 ): Job | undefined {
-  const clients: string[] = [];
-  for (const { job } of threads) if (job !== undefined) clients.push(job.statement.client);
+  const running: JobView['statement'][] = [];
+  for (const { job } of threads) if (job !== undefined) running.push(job.statement);
+  const free = maxThreads - running.length;
+  const reserved = Math.floor(maxThreads * reservedShare);
   let next: Job | undefined;
   let fewest = Number.POSITIVE_INFINITY;
   for (const job of queue) {
-    let count = 0;
-    for (const client of clients) if (client === job.statement.client) count++;
+    let ofClient = 0;
+    let ofDatabase = 0;
+    for (const { client, database } of running) {
+      if (client === job.statement.client) ofClient++;
+      if (database === job.statement.database) ofDatabase++;
+    }
+    const count = ofClient + ofDatabase;
+    if (ofClient > 0 && ofDatabase > 0 && free <= reserved) continue;
+    if (count > 0 && free <= Math.ceil(reserved / 2)) continue;
     if (count > fewest || !fits(job)) continue;
     const isBefore = job.isShort === next?.isShort ? prefersNewest : job.isShort;
     if (count === fewest && !(threads.size < maxThreads && isBefore)) continue;
     next = job;
     fewest = count;
   }
-  const isReserved = maxThreads - clients.length <= Math.floor(maxThreads * reservedShare);
-  return fewest > 0 && isReserved ? undefined : next;
+  return next;
 }
 
 /** Counts the threads that are in use for the job's group. */
