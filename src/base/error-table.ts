@@ -408,6 +408,16 @@ const ownErrors = {
     message: 'too many connections: see --max-connections',
     doc: 'The OPEN request was rejected. Close other connections, or raise the limit.',
   },
+  connectionsReserved: {
+    wire: 14,
+    message: 'too many connections: the rest of --max-connections is reserved for other databases',
+    doc: 'The OPEN request was rejected. Close connections to this database, or raise the limit.',
+  },
+  tooManyToDatabase: {
+    wire: 14,
+    message: 'too many connections: see the database setting max-connections',
+    doc: 'The OPEN request was rejected. Close connections to this database, or raise the setting.',
+  },
   tooManyDatabases: {
     wire: 14,
     message: 'too many databases: see --max-databases',

@@ -370,7 +370,7 @@ export interface ServerSettings {
   readonly explainTimeout?: number | string;
   /**
    * Maximum number of client connections that have a database open.
-   * A full server refuses new clients, keeps its sessions, and stays ready. A session on a follower is a new client of the leader when it first writes, and after a failover. A server accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.
+   * A full server refuses new clients, keeps its sessions, and stays ready. If there are several databases, the last tenth is [reserved](security.md#fairness) for those that hold few. A session on a follower is a new client of the leader when it first writes, and after a failover. A server accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.
    * Default: `20000`
    */
   readonly maxConnections?: number;
@@ -526,7 +526,7 @@ export interface ServerSettings {
   readonly stopTimeout?: number | string;
   /**
    * Maximum number of threads for long statements; 0 uses them only as a last resort.
-   * Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients that are not using any; all connections of one user, or from one host, count as one client. With 0, a statement stays on the main thread for up to 3 s, unless it could not be interrupted there.
+   * Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients or databases that are not using any; all connections of one user, or from one host, count as one client. With 0, a statement stays on the main thread for up to 3 s, unless it could not be interrupted there.
    * Default: `32`
    */
   readonly sqlThreads?: number;

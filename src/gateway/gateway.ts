@@ -8,12 +8,20 @@ import type { Interruption, RunningStatement, SessionStatus } from './ports/sess
 import { RequestLoop } from './request-loop.ts';
 import { coreHandlers, type FeatureHandlers, type Handlers } from './requests/handlers.ts';
 import { ClientMemory } from './sessions/client-memory.ts';
+import {
+  ConnectionLimits,
+  type ConnectionUse,
+  type Place,
+  type Resource,
+} from './sessions/connection-limits.ts';
 import { EngineInUse } from './sessions/engine-in-use.ts';
 import { RequestTrace } from './sessions/request-trace.ts';
 import type { Session } from './sessions/session.ts';
 import { Shared, type SharedDependencies } from './sessions/shared.ts';
 
 export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' | 'clientMemory'> {
+  /** Returns the number of clients for which the process has file descriptors. */
+  readonly maxSockets?: () => number;
   readonly engine: Engine;
   /**
    * Creates a new SQLite engine after the current one has failed with `cause`. The promise must not
@@ -38,11 +46,12 @@ export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' |
 /** Manages all client sessions on this server. */
 export class Gateway implements LeadershipListener {
   readonly shared: Shared;
+  readonly connections: ConnectionLimits;
   readonly #sessions = new Set<Session>();
   /** The request loop of each connected client, keyed by connection id. */
   readonly #loops = new Map<number, RequestLoop>();
-  /** Sessions that have opened a database. */
-  readonly #admitted = new Set<Session>();
+  /** The places of the sessions that have opened a database or are relayed. */
+  readonly #places = new Map<Session, Place>();
   readonly #handlers: Partial<Handlers>;
   readonly #trace: Trace;
   #lastConnection = 0;
@@ -63,14 +72,10 @@ export class Gateway implements LeadershipListener {
         deps.clientPacingBytes,
       ),
     });
+    this.connections = new ConnectionLimits(deps.machine, limits.maxSessions, deps.maxSockets);
     this.#handlers = { ...coreHandlers, ...deps.handlers };
     this.#trace = deps.trace ?? noTrace;
     deps.machine.listen(this);
-  }
-
-  /** Whether --max-connections has been reached. */
-  get isFull(): boolean {
-    return this.#admitted.size >= this.shared.limits.maxSessions;
   }
 
   get sessionCount(): number {
@@ -122,7 +127,8 @@ export class Gateway implements LeadershipListener {
   accept(output: Output, identity: Identity): RequestLoop {
     const connection = this.nextConnectionId();
     const events = {
-      admit: (session: Session) => this.#admit(session, output),
+      admit: (session: Session, use: ConnectionUse) => this.#admit(session, use),
+      setParked: (session: Session, isParked: boolean) => this.#setParked(session, isParked),
       ended: (session: Session) => this.#forget(session, connection),
     };
     const client = { output, identity };
@@ -157,18 +163,30 @@ export class Gateway implements LeadershipListener {
     this.shared.readyQueue.changed();
   }
 
-  /** @throws DqliteError `tooManyConnections`, `noDescriptors` */
-  #admit(session: Session, output: Output): void {
-    if (this.#admitted.has(session)) return;
-    if (output.refusal !== undefined) throw DqliteError.of(output.refusal);
-    if (this.isFull) throw DqliteError.of('tooManyConnections');
-    this.#admitted.add(session);
+  #admit(session: Session, use: ConnectionUse): void {
+    const { isInProcess, refusal } = session.output;
+    if (refusal !== undefined) throw DqliteError.of(refusal);
+    const resources: Resource[] = isInProcess ? [] : ['socket'];
+    // A relayed client has its session on the leader.
+    if (use.database !== undefined) resources.push('session');
+    const place = this.#places.get(session);
+    this.#places.set(session, this.connections.take(use, resources, place));
+  }
+
+  #setParked(session: Session, isParked: boolean): void {
+    const place = this.#places.get(session);
+    if (place === undefined) return;
+    // A request may already be on its way, and this error tells its sender that it was not executed.
+    if (isParked) this.connections.park(place, () => session.end(DqliteError.of('notLeader')));
+    else this.connections.unpark(place);
   }
 
   #forget(session: Session, connection: number): void {
     this.#sessions.delete(session);
     this.#loops.delete(connection);
-    this.#admitted.delete(session);
+    const place = this.#places.get(session);
+    if (place !== undefined) this.connections.release(place);
+    this.#places.delete(session);
   }
 
   #traceOf(connection: number): RequestTrace | undefined {

@@ -2,6 +2,7 @@ import { SessionBug } from '../base/assert.ts';
 import { DqliteError, WireError } from '../base/errors.ts';
 import type { Frame } from '../protocol/framer.ts';
 import { textOfName } from '../protocol/kinds.ts';
+import { openFlag } from '../protocol/open-flags.ts';
 import { decodeRequest } from '../protocol/requests.ts';
 import { accessErrors, hasNoAccess } from './access/access.ts';
 import type { Output } from './ports/output.ts';
@@ -52,16 +53,16 @@ export class RequestLoop {
     shared: Shared,
     handlers: Partial<Handlers>,
     client: Client,
-    events: Pick<SessionEvents, 'admit' | 'ended'>,
+    events: Omit<SessionEvents, 'requestEnded'>,
     trace: RequestTrace | undefined,
   ) {
     const requestEnded = (): void => this.#work();
-    const admit = (session: Session): void => events.admit(session);
+    const { admit, setParked } = events;
     const ended = (session: Session): void => {
       this.#watch.abandon();
       events.ended(session);
     };
-    this.session = new Session(shared, client, { requestEnded, admit, ended }, trace);
+    this.session = new Session(shared, client, { requestEnded, admit, setParked, ended }, trace);
     this.#handlers = handlers;
     this.#output = client.output;
     this.#watch = new RequestMonitor(shared, this.session.phases, trace);
@@ -188,6 +189,7 @@ export class RequestLoop {
 
   #serve(frame: Frame): void {
     const { session } = this;
+    session.setParked(false);
     this.#open = session.open;
     this.#requestNumber++;
     if (this.#open?.inTransaction !== true) this.#transactionNumber = this.#requestNumber;
@@ -200,6 +202,9 @@ export class RequestLoop {
       if (request?.kind === 'load' && request.first === 1)
         this.#importSince = session.shared.clock.now();
       if (request.kind === 'unrecognized') throw DqliteError.of(request.error);
+      // Close first, so that a request behind a refused OPEN cannot reach the previous database.
+      if (request.kind === 'open' && (request.flags & openFlag.replaces) !== 0n)
+        session.leaveDatabase();
       if (session.identity.rights !== undefined || this.#open?.isRestricted === true)
         session.authorize(request);
       this.#watch.begin(request, session.open);

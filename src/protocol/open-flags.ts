@@ -68,6 +68,8 @@ export const supportedFlag = {
   toldState: 2,
   batches: 4,
   largeMessages: 8,
+  /** The server supports PARK, and honors `replaces` even if it refuses the OPEN. */
+  pooling: 16,
 } as const;
 
 /** Every server accepts a message of this size. */

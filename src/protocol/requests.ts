@@ -183,6 +183,12 @@ export const requestTable = {
     doc: 'Sets the values that `changes()`, `total_changes()` and `last_insert_rowid()` return. A server sends it when it reuses a session for another client.',
     fields: { changes: int64, totalChanges: int64, lastInsertRowid: int64 },
   },
+  park: {
+    type: 3,
+    schemas: [extensionSchema + 3],
+    doc: 'Says that the session is idle in a pool until its next request, and has no response. If a client needs its place meanwhile, the server sends error 10250 and closes the connection.',
+    fields: { unused: uint64 },
+  },
   fork: {
     type: 3,
     schemas: [extensionSchema + 2],

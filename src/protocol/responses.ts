@@ -82,7 +82,7 @@ export const responseTable = {
   database: {
     type: 4,
     schemas: [0],
-    doc: 'Answers OPEN. The id is always 0. `described` reports which of the requested flags the server supports: 1 for `describedRows`, plus 2 for `toldState`, plus 4 for `batches`. With `batches`, 8 is added if the server accepts messages of 2 MiB.',
+    doc: 'Answers OPEN. The id is always 0. `described` reports which of the requested flags the server supports: 1 for `describedRows`, plus 2 for `toldState`, plus 4 for `batches`. With `batches`, 8 is added if the server accepts messages of 2 MiB, and 16 if it supports `park` and honors `replaces` even in an OPEN that it refuses.',
     fields: { database: uint32, described: uint32 },
   },
   statement: {

@@ -53,6 +53,7 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     consensus: replication.raft.consensus,
     clock: nodeClock,
     limits,
+    maxSockets: () => resources.descriptors.maxClients,
     clientPacingBytes: clientPacingBytes(config),
     engine: sql.engine,
     // Replacing the engine loses no data, because the database pages live in the `PageStore`, not

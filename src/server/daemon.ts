@@ -203,6 +203,7 @@ export class Daemon {
     this.#deltas = new PageDeltas(deps, resources, replication);
     const subscriptions = new Subscriptions({
       limit: config.maxSubscriptions,
+      connections: gateway.connections,
       following: new PromptFollowing({
         consensus: raft.consensus,
         dial: memberDial,

@@ -168,7 +168,7 @@ export class ServerOperations implements Operations {
     const { descriptors } = this.#modules.resources;
     if (!descriptors.admitsClient())
       return `its limit of ${descriptors.limit} open files (LimitNOFILE)`;
-    return this.#modules.gateway.isFull ? 'its --max-connections' : undefined;
+    return this.#modules.gateway.connections.isFull ? 'its --max-connections' : undefined;
   }
 
   #certificateEnds(): CertificateEnds {

@@ -227,7 +227,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Maximum number of client connections that have a database open',
-    note: 'A full server refuses new clients, keeps its sessions, and stays ready. A session on a follower is a new client of the leader when it first writes, and after a failover. A server accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.',
+    note: 'A full server refuses new clients, keeps its sessions, and stays ready. If there are several databases, the last tenth is [reserved](security.md#fairness) for those that hold few. A session on a follower is a new client of the leader when it first writes, and after a failover. A server accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.',
   }),
   maxSubscriptions: setting({
     kind: integer('N', 0, 1_000_000),
@@ -445,7 +445,7 @@ export const settings = {
     group: 'operation',
     shares: 'nothing',
     doc: 'Maximum number of threads for long statements; 0 uses them only as a last resort',
-    note: 'Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients that are not using any; all connections of one user, or from one host, count as one client. With 0, a statement stays on the main thread for up to 3 s, unless it could not be interrupted there.',
+    note: 'Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients or databases that are not using any; all connections of one user, or from one host, count as one client. With 0, a statement stays on the main thread for up to 3 s, unless it could not be interrupted there.',
   }),
   commitDelay: setting({
     kind: time('MS', 0, 1000),

@@ -183,6 +183,7 @@ export const rows: Readonly<Record<string, Row>> = {
   relay: { send: frame(18, uint64(0), 176), allowed: accepted, first: true },
   relayFor: { send: frame(18, Buffer.alloc(80), 177), allowed: ['server'], first: true },
   endRelay: { send: frame(18, uint64(0), 178), allowed: [...accepted, 'stranger'], first: true },
+  park: { send: frame(3, uint64(0), 131), allowed: [...accepted, 'stranger'], first: true },
   describeMember: { send: frame(18, Buffer.alloc(16), 179), allowed: accepted },
   inquireMember: { send: frame(18, Buffer.alloc(16), 181), allowed: ['server'] },
   weighMember: { send: frame(18, Buffer.alloc(24), 180), allowed: operators },

@@ -1,3 +1,5 @@
+import { FairLimit } from '../../base/fair-limit.ts';
+import type { ConnectionLimits } from '../../gateway/sessions/connection-limits.ts';
 import type { Shared } from '../../gateway/sessions/shared.ts';
 import type { ClientStatus, SubscriptionCounts } from '../../observe/operations.ts';
 
@@ -5,9 +7,9 @@ import type { ClientStatus, SubscriptionCounts } from '../../observe/operations.
 export type SubscriptionKind = keyof SubscriptionCounts;
 
 /** A streaming response that stays open until the client or the server closes it. */
-export interface Subscription
-  extends Pick<ClientStatus, 'client' | 'database' | 'isOutdated' | 'sql' | 'user'> {
+export interface Subscription extends Pick<ClientStatus, 'client' | 'isOutdated' | 'sql' | 'user'> {
   readonly kind: SubscriptionKind;
+  readonly database: string;
   /** Whether the subscription is waiting for the client to read data that was already sent. */
   readonly waitsForClient: boolean;
   /** Sends the reason to the client and ends the response. */
@@ -17,6 +19,7 @@ export interface Subscription
 export interface SubscriptionsDependencies {
   /** The value of --max-subscriptions. */
   readonly limit: number;
+  readonly connections: Pick<ConnectionLimits, 'isReserved'>;
   /**
    * Allocates an id from the same sequence as connection ids, because `dqlited kill` accepts the id
    * of either a connection or a subscription.
@@ -43,10 +46,14 @@ export class Subscriptions {
   readonly #nextId: () => number;
   readonly #following: SubscriptionsDependencies['following'];
   readonly #open = new Map<Subscription, { readonly id: number; readonly since: number }>();
+  readonly #connections: SubscriptionsDependencies['connections'];
+  readonly #held: FairLimit;
   #isStopping = false;
 
   constructor(deps: SubscriptionsDependencies) {
     this.limit = deps.limit;
+    this.#connections = deps.connections;
+    this.#held = new FairLimit(() => deps.limit);
     this.shared = deps.shared;
     this.#nextId = deps.nextId;
     this.#following = deps.following;
@@ -56,9 +63,11 @@ export class Subscriptions {
    * Registers a subscription until `remove` is called. Returns the reason if it is rejected, and
    * undefined otherwise.
    */
-  add(subscription: Subscription): 'stopping' | 'full' | undefined {
+  add(subscription: Subscription): 'stopping' | 'full' | 'reserved' | undefined {
     if (this.#isStopping) return 'stopping';
-    if (this.#open.size >= this.limit) return 'full';
+    if (this.#held.isFull) return 'full';
+    if (this.#connections.isReserved(this.#held, subscription.database)) return 'reserved';
+    this.#held.add(subscription.database);
     this.#open.set(subscription, { id: this.#nextId(), since: this.shared.clock.now() });
     this.counts[subscription.kind].open++;
     this.#following.want(true);
@@ -66,7 +75,10 @@ export class Subscriptions {
   }
 
   remove(subscription: Subscription): void {
-    if (this.#open.delete(subscription)) this.counts[subscription.kind].open--;
+    if (this.#open.delete(subscription)) {
+      this.#held.remove(subscription.database);
+      this.counts[subscription.kind].open--;
+    }
     this.#following.want(this.#open.size > 0);
   }
 

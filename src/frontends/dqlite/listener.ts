@@ -171,7 +171,7 @@ export class Listener {
     const beyond = this.#sockets.size - this.#surplus.size - maxConnections;
     if (beyond >= 0) this.#warn('too many connections: see --max-connections', {});
     if (beyond >= extraConnections && !this.#evict(sparedPerStage)) return 'tooManyConnections';
-    if (descriptors.admitsClient() || this.#closeOldest('silent', sparedPerStage)) return undefined;
+    if (descriptors.admitsClient() || this.#evict(sparedPerStage)) return undefined;
     const { limit } = descriptors;
     this.#warn('too many open files, so new clients are refused: raise LimitNOFILE', { limit });
     return 'noDescriptors';

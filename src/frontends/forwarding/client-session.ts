@@ -25,6 +25,7 @@ import {
   isRefusal,
   isRollbackByServer,
   isSessionFailure,
+  lacksRoom,
   OutcomeUnknown,
   TransactionLost,
 } from './outcomes.ts';
@@ -184,6 +185,12 @@ export class ClientSession {
    */
   get lost(): boolean {
     return hasLostTables(this.#phase) && this.#failed()?.kind !== 'aborted';
+  }
+
+  /** The error of a server that had no room for this request, unless the client has committed. */
+  get refusal(): unknown {
+    const obstacle = obstacleOf(this.#phase);
+    return this.commits === 0 && lacksRoom(obstacle) ? obstacle : undefined;
   }
 
   /**
@@ -474,19 +481,17 @@ export class ClientSession {
     if (obstacle !== undefined) throw obstacle;
     const isNew = this.#session === undefined && this.#state === newState;
     const mayFollow = (): boolean => isNew && this.#sessions.follower.available && onlyReads(sql);
-    if (mayFollow()) {
-      const response = await this.#askFollower(request);
-      if (response !== undefined) return response;
-    }
     try {
-      return await this.#askLeader(request, mayFollow);
+      const response = mayFollow() ? await this.#askFollower(request) : undefined;
+      return response ?? (await this.#askLeader(request, mayFollow));
     } catch (error) {
       // If the error comes from the cluster rather than from SQLite, fail the rest of the request
       // too, because later statements may depend on a PRAGMA or BEGIN that didn't run. The
       // exception is an aborted transaction that the client has yet to end: the leader rejects
       // those statements itself, and a ROLLBACK must still get through.
       const isRolledBack = isRollbackByServer(error) && !this.inTransaction;
-      const halts = error instanceof OutcomeUnknown || isRefusal(error) || isRolledBack;
+      const halts =
+        error instanceof OutcomeUnknown || isRefusal(error) || lacksRoom(error) || isRolledBack;
       if (halts) this.#phase = halted(this.#phase, error as Error);
       throw error;
     }

@@ -54,6 +54,7 @@ export class IdleSessions {
     const key = keyOf(opening);
     const idle = this.#idle.get(key) ?? [];
     this.#idle.set(key, idle);
+    session.park();
     idle.push({ session, since: performance.now() });
     if (idle.length > keptSessions) idle.shift()?.session.close();
     this.#timer ??= setInterval(() => this.#closeUnused(), checkMs).unref();

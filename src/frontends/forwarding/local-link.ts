@@ -12,6 +12,7 @@ const nothing = Buffer.alloc(0);
 /** An in-process link to a session on this server. */
 export class LocalLink implements Link, Output {
   readonly client: string;
+  readonly isInProcess = true;
   readonly reserve: Link['reserve'];
   readonly #user: LinkUser;
   readonly #requests: RequestLoop;

@@ -47,6 +47,18 @@ export function isRefusal(error: unknown): boolean {
   return error.wire === errorTable.notLeader.wire || hasNoDatabase;
 }
 
+/** The errors with which a server refuses a connection. One from another server has only its text. */
+const noRoomMessages: ReadonlySet<string> = new Set(
+  (
+    ['noDescriptors', 'tooManyConnections', 'connectionsReserved', 'tooManyToDatabase'] as const
+  ).map((name) => errorTable[name].message),
+);
+
+/** Returns true if a server had no room for another connection, so that nothing was executed. */
+export function lacksRoom(error: unknown): boolean {
+  return error instanceof DqliteError && noRoomMessages.has(error.message);
+}
+
 /** Returns true if the connection or the leader was lost while the request was in flight. */
 export function isInDoubt(error: unknown): boolean {
   if (error instanceof SessionEnded) return true;

@@ -1,4 +1,4 @@
-import { DqliteError } from '../../base/errors.ts';
+import { DqliteError, errorTable } from '../../base/errors.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { takesLock } from '../../base/sql-kinds.ts';
 import { type Freshness, newest } from '../../gateway/ports/freshness.ts';
@@ -75,6 +75,7 @@ export class WireSession implements LinkUser {
   #link: Link | undefined;
   #ended = false;
   #hasLocked = false;
+  #canPark = false;
   /**
    * Whether the last statement failed and thereby ended a transaction. If so, the server would
    * reject a following COMMIT with that statement's error.
@@ -112,6 +113,7 @@ export class WireSession implements LinkUser {
       const all = openFlag.describedRows | openFlag.toldState | openFlag.batches | flags;
       session.#send({ kind: 'open', filename, flags: all, vfs: '' });
       const { described } = await session.#receive('database');
+      session.#canPark = (described & supportedFlag.pooling) !== 0;
       if ((described & supportedFlag.toldState) !== 0) return session;
       throw DqliteError.of('unrecognizedSchema', 'the leader runs C dqlite');
     } catch (error) {
@@ -281,6 +283,11 @@ export class WireSession implements LinkUser {
     return this.#receive('statementDetails');
   }
 
+  /** Lets the server end this session before its next request, if a client needs the place. */
+  park(): void {
+    if (this.#canPark && !this.#ended) this.#send({ kind: 'park', unused: 0n });
+  }
+
   /** Closes the session. An open transaction is rolled back. */
   close(): void {
     this.#ended = true;
@@ -340,6 +347,8 @@ export class WireSession implements LinkUser {
     if (response === undefined) throw this.#outOfStep(`an unknown response (type ${type})`);
     if (this.#setsCounts) {
       this.#setsCounts = false;
+      // The server has ended the parked session, and has read neither request.
+      if ('code' in response && response.code === errorTable.notLeader.wire) return response;
       if (response.kind !== 'empty') throw this.#outOfStep(`${response.kind} instead of empty`);
     } else if (response.kind === 'sessionState') this.state = response;
     else return response;

@@ -23,6 +23,7 @@ export function createHttpServer({ server, address, requiresTls }: HttpOptions):
     ...routeTable(server, address),
     maxBodyBytes: config.maxMessageSize,
     memory: server.gateway.shared.clientMemory,
+    connections: server.gateway.connections,
     spool: server.spool,
     site: { hosts, origins: config.httpOrigin ?? [] },
     login: new HttpLogin(server.access, new TrustedProxies(config.trustedProxy), requiresTls),

@@ -2,16 +2,17 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Timer } from '../../base/clock.ts';
-import { DqliteError, errorTable } from '../../base/errors.ts';
+import { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { checkManages, type Identity, unauthenticated } from '../../gateway/access/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
-import type { ClientRefusal } from '../../gateway/ports/output.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
+import type { ConnectionLimits, Place } from '../../gateway/sessions/connection-limits.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
 import { checkEvery } from '../../runtime/process/node-clock.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';
+import { lacksRoom } from '../forwarding/outcomes.ts';
 import { watchDroppedInput } from './dropped-input.ts';
 import { Exchange } from './exchange.ts';
 import { HeldMemory } from './held-memory.ts';
@@ -19,6 +20,7 @@ import { aborted, HttpError, timedOut, withErrorField } from './http-error.ts';
 import type { HttpLogin } from './login.ts';
 import { checkTarget, parseErrorOf, protocolErrorOf, toOriginForm } from './malformed-request.ts';
 import { admitListedPage, isEncrypted, refuseForeignPages, type Site } from './origin.ts';
+import { failureOf } from './plain/failure.ts';
 import type { RequestHead } from './request-head.ts';
 import { RequestMonitor } from './request-monitor.ts';
 import { announceClose, RequestQueue } from './request-queue.ts';
@@ -38,6 +40,8 @@ export interface HttpServerDependencies {
   readonly upgrades: readonly UpgradeRoute[];
   readonly maxBodyBytes: number;
   readonly memory: ClientMemory;
+  /** If omitted, only the listener limits the number of requests in flight. */
+  readonly connections?: ConnectionLimits;
   readonly spool: Spool;
   readonly site: Site;
   readonly login: HttpLogin;
@@ -194,15 +198,17 @@ export class HttpServer {
     const { response } = monitor;
     const request = response.req;
     const memory = new HeldMemory(this.#deps.memory, uncountedBytes, this.#deps.spool);
+    let place: Place | undefined;
     try {
-      const { login, maxBodyBytes, site, spool } = this.#deps;
+      const { connections, login, maxBodyBytes, site, spool } = this.#deps;
       checkTarget(request);
       refuseForeignPages(request, site);
       if (admitListedPage(response, site)) return;
       const { route, names } = find(this.#router, request);
+      const needsRoom = route.needs !== 'nothing' && !route.isDiagnostic;
       if (origin.refusal !== undefined) {
         announceClose(response);
-        if (route.needs !== 'nothing' && !route.isDiagnostic) throw refused(origin.refusal);
+        if (needsRoom) throw DqliteError.of(origin.refusal);
       }
       const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
       // Routes that need no login run under an identity that cannot open databases.
@@ -215,6 +221,8 @@ export class HttpServer {
       if ((request.headers['if-match'] ?? '*') !== '*') {
         throw new HttpError(412, 'PRECONDITION_FAILED', 'If-Match fails: this server has no ETags');
       }
+      const database = names.database && nameOfText(names.database);
+      if (needsRoom) place = connections?.take({ identity, database }, ['socket']);
       if (sender !== undefined) monitor.identity = identity;
       await route.handle(
         new Exchange(
@@ -226,6 +234,7 @@ export class HttpServer {
     } catch (error) {
       this.#fail(response, error);
     } finally {
+      if (place !== undefined) this.#deps.connections?.release(place);
       memory.close();
     }
   }
@@ -244,7 +253,7 @@ export class HttpServer {
     const { login, site } = this.#deps;
     try {
       if (this.#stopping) throw new HttpError(503, 'BUSY', 'the server is stopping: try another');
-      if (connection.origin.refusal !== undefined) throw refused(connection.origin.refusal);
+      if (connection.origin.refusal !== undefined) throw DqliteError.of(connection.origin.refusal);
       toOriginForm(request);
       const error = protocolErrorOf(request);
       if (error !== undefined) throw error;
@@ -262,6 +271,7 @@ export class HttpServer {
   /** Converts an error to the one that the client receives. Unexpected errors are logged. */
   #toHttpError(request: RequestHead, error: unknown): HttpError {
     if (error instanceof HttpError) return error;
+    if (lacksRoom(error)) return failureOf(error);
     // Don't log the query string, which may contain parameter values.
     const url = request.url?.split('?', 1)[0];
     this.#deps.logger.error({ err: error, url }, 'an HTTP request failed');
@@ -334,10 +344,6 @@ function endLingering(response: ServerResponse, body: Buffer): void {
 function parseFromStream(socket: Socket): void {
   const listener = (): void => {};
   socket.on('data', listener).off('data', listener);
-}
-
-function refused(refusal: ClientRefusal): HttpError {
-  return new HttpError(503, 'BUSY', errorTable[refusal].message);
 }
 
 /** @throws HttpError */

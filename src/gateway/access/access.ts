@@ -258,8 +258,9 @@ const needs: {
   logIn: 'nothing',
   // A client asks this to decide whether the server may see its credentials.
   clusterName: 'nothing',
-  // This request has no response, so the client would take a refusal for that of its own request.
+  // These requests have no response, so the client would take a refusal for that of its next request.
   endRelay: 'nothing',
+  park: 'nothing',
 };
 
 /** Returns true if the request requires access to the client's open database. */

@@ -11,6 +11,8 @@ export type ClientRefusal = 'noDescriptors' | 'tooManyConnections';
 export interface Output extends Partial<RelayableOutput> {
   /** The client's address. */
   readonly client: string;
+  /** Set if the client is a part of this server, and so needs no socket. */
+  readonly isInProcess?: boolean;
   /** Set if the server has no room to let this connection open a database. */
   readonly refusal?: ClientRefusal | undefined;
   /**

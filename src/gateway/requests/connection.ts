@@ -65,7 +65,6 @@ export function connect(session: Session, request: RequestOf<'connect'>): undefi
 
 export function* open(session: Session, { filename, flags }: RequestOf<'open'>): Steps {
   const { machine } = session.shared;
-  if ((flags & openFlag.replaces) !== 0n) session.leaveDatabase();
   // If this server does not have the database, it cannot serve follower reads, because only the
   // leader knows whether the database exists.
   const mayFollow = machine.follows && machine.replicas.has(filename);
@@ -83,9 +82,13 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   const described =
     (isDescribed ? supportedFlag.describedRows : 0) |
     (reportsState ? supportedFlag.toldState : 0) |
-    (takesBatches ? supportedFlag.batches : 0) |
+    (takesBatches ? supportedFlag.batches | supportedFlag.pooling : 0) |
     (takesLargeBatches ? supportedFlag.largeMessages : 0);
   session.reply({ kind: 'database', database: 0, described });
+}
+
+export function park(session: Session, _request: RequestOf<'park'>): undefined {
+  session.setParked(true);
 }
 
 export function accept(session: Session, request: RequestOf<'accept'>): undefined {

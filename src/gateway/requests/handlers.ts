@@ -32,6 +32,7 @@ import {
   interrupt,
   logIn,
   open,
+  park,
 } from './connection.ts';
 import { checkedDump, dump } from './dump.ts';
 import { exec, execSql } from './execute.ts';
@@ -90,6 +91,7 @@ export const coreHandlers = {
   batch,
   inspect,
   setCounts,
+  park,
   connect,
   add,
   join,

@@ -120,10 +120,8 @@ function* reachLeader(session: Session): Steps<{ leader: Leader; start?: StartRe
   // A session is relayed at most once, so relays cannot form a loop.
   if (leader === undefined || session.routing === 'relayed' || output.relayTo === undefined)
     throw DqliteError.of('notLeader');
-  if (output.refusal !== undefined) throw DqliteError.of(output.refusal);
-  // A relayed session counts toward the leader's --max-connections, and only if it opens a database
-  // there. This server must not evict it, because it cannot see whether that has happened.
-  session.input.admit();
+  // This server must not evict the client, because it cannot see whether that has opened a database.
+  session.admit();
   return { leader, start: yield* resultOf(task, output.relayTo(leader)) };
 }
 

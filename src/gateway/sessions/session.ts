@@ -29,6 +29,7 @@ import { firstValidSecond, untilIssuedFrom } from '../waiting/revocation-time.ts
 import { type Steps, Task } from '../waiting/task.ts';
 import { waitFor, waitForTurn } from '../waiting/waits.ts';
 import { type MemoryHolder, MemoryShare, unsentPollMs } from './client-memory.ts';
+import type { ConnectionUse } from './connection-limits.ts';
 import { Input } from './input.ts';
 import type { NewContent } from './new-content.ts';
 import { onlyEndsTransaction } from './only-ends-transaction.ts';
@@ -47,11 +48,10 @@ import type { Upload } from './upload-queue.ts';
 export interface SessionEvents {
   /** Called when a request that had to wait has completed, so that the next one can start. */
   requestEnded(): void;
-  /**
-   * Called when the client wants to open its first database.
-   * @throws DqliteError `tooManyConnections`
-   */
-  admit(session: Session): void;
+  /** See `Session.admit`. */
+  admit(session: Session, use: ConnectionUse): void;
+  /** See `Session.setParked`. */
+  setParked(session: Session, isParked: boolean): void;
   ended(session: Session): void;
 }
 
@@ -88,6 +88,7 @@ export class Session implements MemoryHolder, Requester {
   readonly #transactionMonitor: TransactionMonitor;
   #database: OpenDatabase | undefined;
   #administers = false;
+  #isParked = false;
   /** See `openFlag.adHoc`. */
   isAdHoc = false;
   /** True if the previous `enforceAccess` found a request that the client may no longer make. */
@@ -249,8 +250,7 @@ export class Session implements MemoryHolder, Requester {
     if (readOnlyFor !== undefined && !this.shared.machine.replicas.has(name)) {
       throw DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(name));
     }
-    this.#events.admit(this);
-    this.input.admit();
+    this.admit(name, administers);
     this.replies.describes = format === 'described';
     this.#database = OpenDatabase.open(this.shared, {
       name,
@@ -270,6 +270,23 @@ export class Session implements MemoryHolder, Requester {
     });
     this.#administers = administers;
     this.#database.restrict(readOnlyFor);
+  }
+
+  /**
+   * Counts the client toward the limits on connections, and protects it from eviction.
+   * @param database undefined if the client is being relayed
+   * @throws DqliteError `noDescriptors`, or the errors of `ConnectionLimits.check`
+   */
+  admit(database?: string, administers = false): void {
+    this.#events.admit(this, { identity: this.identity, database, administers });
+    this.input.admit();
+  }
+
+  /** A parked session is in a pool without a client, and ends if a client needs its place. */
+  setParked(isParked: boolean): void {
+    if (isParked === this.#isParked) return;
+    this.#isParked = isParked;
+    this.#events.setParked(this, isParked);
   }
 
   /** Starts afresh on a fork of the open database. If this throws, the session has no database. */

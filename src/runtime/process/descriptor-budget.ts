@@ -33,6 +33,11 @@ export class DescriptorBudget {
     return this.#reserve() / 8;
   }
 
+  /** Estimates how many clients can be served, leaving as much as the reserve for the server itself. */
+  get maxClients(): number {
+    return this.limit - 2 * this.#reserve();
+  }
+
   /** Returns whether a new client may be served. */
   admitsClient(): boolean {
     return this.#hasFree(this.#reserve());

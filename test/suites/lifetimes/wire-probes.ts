@@ -115,6 +115,7 @@ const requests: Partial<Record<Kind, Entry | string>> = {
   ...each(['transfer', 'weight', 'weighMember', 'archiveHeartbeat'], reasons.changesCluster),
   connect: 'it starts Raft, which replicates everything',
   endRelay: 'it has no response',
+  park: 'it has no response',
 };
 
 function each(kinds: readonly Kind[], reason: string): Record<string, string> {

@@ -84,7 +84,7 @@ t.test('a full cluster behind HAProxy refuses only new clients', needsHaproxy, a
     const count = 'SELECT count(*) FROM t';
     const refused = streams.pop();
     for (const one of streams) t.ok((await one.execute(count)).rows);
-    t.match(await refused.execute(count), { message: isFull.message });
+    await t.rejects(refused.execute(count), /^503 .*see --max-connections/);
     const transfer = ['cluster', 'transfer', follower.address, '-s', leader.address];
     t.match(await dqlited(transfer), { code: 0 });
     for (const one of streams)

@@ -177,6 +177,7 @@ async function servePipeline(
       hidesClose: hidesClose(exchange.request.headers[driverHeader], requests),
     }),
   ).catch(closing(streams, stream));
+  refuseIfFull(streams, stream);
   const baton = JSON.stringify(streams.keep(stream));
   addSeenHeader(exchange, stream.session);
   const head = `{"baton":${baton},"base_url":null,"results":[`;
@@ -233,6 +234,7 @@ async function serveCursor(
     ended: running.catch(() => {}),
   });
   await running;
+  if (sentBaton === undefined) refuseIfFull(streams, stream);
   addSeenHeader(exchange, session);
   lines.end();
 }
@@ -248,6 +250,18 @@ function takeStream(
   stream.disconnect = () =>
     exchange.abort(aborted("another request has used this request's baton"));
   return stream;
+}
+
+/**
+ * Fails a stream's first request as a whole if the server has had no room for it, so that clients
+ * and proxies know to retry. A later request cannot be repeated, since it has used up its baton.
+ * @throws DqliteError
+ */
+function refuseIfFull(streams: Streams, stream: Stream): void {
+  const { refusal } = stream.session;
+  if (refusal === undefined || stream.usedBaton !== undefined) return;
+  streams.close(stream);
+  throw refusal;
 }
 
 /**

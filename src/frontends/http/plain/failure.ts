@@ -8,6 +8,7 @@ import type { Statements } from './statements.ts';
 
 /** The codes of transient errors, for which a retry may succeed. */
 const transientCodes: ReadonlySet<string> = new Set([
+  'BUSY',
   'NO_LEADER',
   'SQLITE_BUSY',
   'TRANSACTION_LOST',

@@ -1,6 +1,11 @@
 import { DqliteError, type ErrorName, errorTable } from '../../../base/errors.ts';
 import { baseCode, extendedCode } from '../../../base/sqlite-code-names.ts';
-import { MissingValue, OutcomeUnknown, TransactionLost } from '../../forwarding/outcomes.ts';
+import {
+  lacksRoom,
+  MissingValue,
+  OutcomeUnknown,
+  TransactionLost,
+} from '../../forwarding/outcomes.ts';
 import { HttpError } from '../http-error.ts';
 
 /** An error in the form that clients receive. */
@@ -52,6 +57,7 @@ export function toClientError(error: unknown, isExtended: boolean): ClientErrorB
     return { message: error.message, code: error.code };
   }
   if (!(error instanceof DqliteError)) throw error;
+  if (lacksRoom(error)) return { message: error.message, code: 'BUSY' };
   const { wire } = error;
   const message = shortened(error.message);
   const own = codes.get(message) ?? codes.get(message.replace(/: .*/, ''));

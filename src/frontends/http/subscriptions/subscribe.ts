@@ -159,7 +159,12 @@ class HttpSubscription implements Stream, Subscription {
     const refusal = this.#subscriptions.add(this);
     if (refusal === 'stopping') throw stopping();
     if (refusal === undefined) return;
-    const message = `this server has ${this.#subscriptions.limit} subscriptions: use another one, or see --max-subscriptions`;
+    const { limit } = this.#subscriptions;
+    const cause =
+      refusal === 'full'
+        ? `this server has ${limit} subscriptions`
+        : `the rest of this server's ${limit} subscriptions is reserved for other databases`;
+    const message = `${cause}: use another one, or see --max-subscriptions`;
     throw new HttpError(503, 'TOO_MANY_SUBSCRIPTIONS', message);
   }
 

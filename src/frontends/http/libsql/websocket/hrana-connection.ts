@@ -7,9 +7,12 @@ import {
 } from '../../../../gateway/access/access.ts';
 import { renewable } from '../../../../gateway/access/grant.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
+import type { Place } from '../../../../gateway/sessions/connection-limits.ts';
+import { nameOfText } from '../../../../protocol/kinds.ts';
 import { inSlices } from '../../../../runtime/slices/time-slice.ts';
 import type { Bound } from '../../../forwarding/bound-statement.ts';
 import { ClientSession } from '../../../forwarding/client-session.ts';
+import { lacksRoom } from '../../../forwarding/outcomes.ts';
 import { parseJson } from '../../body/json.ts';
 import { shown, sqlText } from '../../body/values.ts';
 import type { HeldMemory } from '../../held-memory.ts';
@@ -79,6 +82,8 @@ export class HranaConnection implements MessageUser {
   #identity: Identity | undefined;
   /** Known once the client has logged in. */
   #database = '';
+  /** Taken when the client logs in. */
+  #place: Place | undefined;
   #isClosed = false;
 
   constructor(socket: MessageSocket, target: HranaTarget, deps: LibsqlDependencies) {
@@ -136,6 +141,8 @@ export class HranaConnection implements MessageUser {
 
   closed(): void {
     this.#isClosed = true;
+    if (this.#place !== undefined) this.#deps.gateway.connections.release(this.#place);
+    this.#place = undefined;
     for (const stream of [...this.#streams.values(), ...this.#closing]) stream.abort();
     this.#streams.clear();
     this.#texts.clear();
@@ -150,14 +157,17 @@ export class HranaConnection implements MessageUser {
         database === ''
           ? await this.#deps.defaultOpening(identity)
           : openingFor(identity, database);
+      if (this.#isClosed) return '';
+      const use = { identity, database: nameOfText(opening.database) };
+      this.#place ??= this.#deps.gateway.connections.take(use, ['socket']);
       this.#database = opening.database;
       this.#login = identity;
       this.#identity = renewable(identity);
       return '{"type":"hello_ok"}';
     } catch (error) {
-      if (!(error instanceof HttpError)) throw error;
+      if (!(error instanceof HttpError || lacksRoom(error))) throw error;
       await this.#socket.send(`{"type":"hello_error","error":${this.#errorJson(error)}}`);
-      this.#socket.close(closeCode.policy, error.message);
+      this.#socket.close(closeCode.policy, (error as Error).message);
       return '';
     }
   }

@@ -1,5 +1,7 @@
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
+import { anybody } from '../../../../gateway/access/access.ts';
+import { nameOfText } from '../../../../protocol/kinds.ts';
 import { malformed } from '../../http-error.ts';
 import { freshnessOf } from '../../sql/freshness.ts';
 import type { Upgrade, Upgraded, UpgradeRoute } from '../../upgrade.ts';
@@ -28,6 +30,9 @@ export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): reado
       throw malformed(`this server speaks the protocols ${protocols.join(', ')}`);
     }
     const database = deps.databaseOf(upgrade);
+    // The client takes its place when it logs in, which is too late for an HTTP status.
+    const use = { identity: anybody, database: database && nameOfText(database) };
+    deps.gateway.connections.check(use, ['socket', 'session']);
     const accepted = freshnessOf({
       request,
       query: new URLSearchParams(request.url?.split('?')[1]),
