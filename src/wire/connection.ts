@@ -198,13 +198,17 @@ export class Connection {
     this.#isShared = true;
   }
 
-  send(request: Request): void {
+  /** @param preceding a request to send first, in the same packet */
+  send(request: Request, preceding?: Request): void {
     if (this.#failure !== undefined) throw this.#failure;
     if ('sql' in request) refuseNul(request.sql);
     if ('filename' in request) refuseNul(request.filename);
+    if (preceding !== undefined && 'filename' in preceding) refuseNul(preceding.filename);
     const isFirst = this.#writer.length === 0;
+    if (preceding !== undefined) requests.write(this.#writer, preceding);
     requests.write(this.#writer, request);
-    this.#outstanding = Math.max(0, this.#outstanding) + 1;
+    const responses = request.kind === 'park' ? 0 : preceding === undefined ? 1 : 2;
+    this.#outstanding = Math.max(0, this.#outstanding) + responses;
     if (!this.#isShared) this.#flush();
     else if (isFirst) process.nextTick(() => this.#flush());
   }

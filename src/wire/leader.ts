@@ -92,6 +92,7 @@ interface Round {
  * necessary. Retries with exponential backoff until `signal` aborts. Adds the members that the
  * leader reports to `servers`.
  * @param refusedForMs how long to keep retrying while every server refuses connections
+ * @param onRound receives a function that returns the error for giving up during that round
  * @throws ClientError `noLeader`, listing each server's response, or `misuse` if no address is
  * usable
  */
@@ -100,12 +101,14 @@ export async function connectToLeader(
   signal: AbortSignal | undefined,
   refusedForMs = Number.POSITIVE_INFINITY,
   suspect?: Suspect,
+  onRound?: (explain: (cause: unknown) => Error) => void,
 ): Promise<Connection> {
   const startedAt = performance.now();
   const relayProblems = new Map<string, string>();
   for (let retries = 0; ; retries++) {
     const responses: LeaderReplies = new Map();
     const round = { servers, suspect, responses, relayProblems };
+    onRound?.((cause) => noLeader(round, cause));
     const leader = await askAll(round, signal);
     if (leader !== undefined) {
       try {
@@ -127,6 +130,28 @@ export async function connectToLeader(
     } catch (error) {
       throw noLeader(round, error);
     }
+  }
+}
+
+/**
+ * Like `connectToLeader`, but dials only the server at `address`, once. Returns undefined if that is
+ * not the leader.
+ */
+export async function connectIfLeader(
+  servers: ServerList,
+  address: string,
+  signal: AbortSignal | undefined,
+): Promise<Connection | undefined> {
+  const { dial, guard } = servers;
+  const { connection, route } = await guard.admit(address, dial, signal, undefined, 'waiting');
+  if (!isFromLeader(route, address)) return void connection.close();
+  connection.route = route;
+  try {
+    servers.learn(connection, await askMembers(connection, signal));
+    return connection;
+  } catch (error) {
+    connection.close();
+    throw error;
   }
 }
 

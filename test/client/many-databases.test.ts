@@ -8,6 +8,8 @@ import { FaultyProxy } from '../support/faulty-proxy.ts';
 
 t.setTimeout(300_000);
 
+const shared = await daemonFor(t, ['--busy-timeout', '200000']);
+
 t.test('1000 databases are served by 32 connections, and none sees another', async (t) => {
   const daemon = await daemonFor(t);
   const proxy = await FaultyProxy.before(t, [daemon.address]);
@@ -34,8 +36,7 @@ t.test('1000 databases are served by 32 connections, and none sees another', asy
 });
 
 t.test('a database that waits for its lock leaves connections to the others', async (t) => {
-  const daemon = await daemonFor(t, ['--busy-timeout', '200000']);
-  const cluster = await connectCluster({ servers: [daemon.address], connections: 8 });
+  const cluster = await connectCluster({ servers: [shared.address], connections: 8 });
   t.teardown(() => cluster.close());
   const locked = cluster.database('locked');
   await locked.exec('CREATE TABLE t (x)');
@@ -53,6 +54,27 @@ t.test('a database that waits for its lock leaves connections to the others', as
   cluster.close();
   t.match(await live.next(), { done: true });
   await t.rejects(locked.query('SELECT 1'), { code: 'misuse' });
+});
+
+t.test('a call to another database takes one round trip', async (t) => {
+  const proxy = await FaultyProxy.before(t, [shared.address]);
+  const cluster = await connectCluster({ servers: proxy.addresses, connections: 1 });
+  t.teardown(() => cluster.close());
+  const databases = ['one', 'two'].map((name) => cluster.database(name));
+  for (const [i, database] of databases.entries())
+    await database.exec(`CREATE TABLE t AS SELECT ${i} AS i`);
+  proxy.counts.requests = 0;
+  for (let call = 0; call < 20; call++) {
+    const i = call % 2;
+    t.strictSame(await databases[i].prepare('SELECT i FROM t').query(), [{ i }]);
+  }
+  // A connection that has been idle for a second is tested first.
+  t.ok(proxy.counts.requests < 25, `${proxy.counts.requests} packets for 20 calls`);
+
+  const endless =
+    'WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n FROM c) SELECT max(n) FROM c';
+  await t.rejects(databases[0].query(endless, [], { timeoutMs: 1 }).all(), { code: 'timeout' });
+  t.strictSame(await databases[1].query('SELECT i FROM t'), [{ i: 1 }]);
 });
 
 t.test('databases are created, copied, configured, listed and dropped', async (t) => {

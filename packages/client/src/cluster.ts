@@ -9,12 +9,10 @@ import type { DatabaseConnection } from './database-connection.ts';
 import { Links } from './links.ts';
 import { fetchSettings, fetchUsage, manage, revokeTokens } from './management.ts';
 import type { CallOptions, ClusterOptions } from './options.ts';
-import { PoolShare } from './pool-share.ts';
+import { noDatabase, PoolShare, PoolShares } from './pool-share.ts';
 import { isLeaderGone, notExecuted, pauseAfter, shouldRetry } from './retry.ts';
 
 const defaultConnections = 32;
-/** One database may use this share of the connections, or the minimum if that is more. */
-const perDatabase = { share: 1 / 4, min: 4 } as const;
 /** The memory for the `Database` objects that are kept for reuse. An evicted one keeps working. */
 const keptDatabases = { totalBytes: 16 * 1024 ** 2, bytesEach: 1500 } as const;
 const databasesPerPage = 1000;
@@ -42,7 +40,7 @@ export async function connectCluster(
 export class Cluster {
   readonly #options: ClusterOptions;
   readonly #links: Links;
-  readonly #connectionsEach: number;
+  readonly #shares: PoolShares;
   readonly #databases = textCache<Database>(
     keptDatabases.totalBytes,
     () => keptDatabases.bytesEach,
@@ -52,7 +50,9 @@ export class Cluster {
     const { connections = defaultConnections } = options;
     this.#options = options;
     this.#links = new Links(options, connections);
-    this.#connectionsEach = Math.max(perDatabase.min, Math.floor(connections * perDatabase.share));
+    // Otherwise the pool's idle connections could use up a database's `max-connections`.
+    this.#links.pool.parksIdle = true;
+    this.#shares = new PoolShares(this.#links.pool, connections);
   }
 
   /**
@@ -62,7 +62,7 @@ export class Cluster {
   database(name: string): Database {
     let database = this.#databases.get(name);
     if (database === undefined) {
-      const pool = new PoolShare(this.#links.pool, this.#connectionsEach);
+      const pool = new PoolShare(this.#shares, name);
       database = new Database({ ...this.#options, database: name }, { links: this.#links, pool });
       this.#databases.set(name, database);
     }
@@ -161,7 +161,7 @@ export class Cluster {
     send: (connection: DatabaseConnection, deadline: Deadline | undefined) => Promise<T>,
   ): Promise<T> {
     const deadline = Deadline.of({ signal, timeoutMs });
-    const { pool } = this.#links;
+    const pool = new PoolShare(this.#shares, noDatabase);
     for (let attempt = 1; ; attempt++) {
       const connection = await pool.acquire(deadline, undefined);
       let failure: unknown;

@@ -23,6 +23,11 @@ const slowPingMs = 300;
 export class ConnectionPool {
   /** Called whenever a connection is acquired. */
   onUse: () => void = () => {};
+  /**
+   * Whether a full server may close the connections that have been idle for `trustedMs`. Set this only
+   * if they hold no state.
+   */
+  parksIdle = false;
   readonly openConnection: OpenConnection;
   readonly #limit: number;
   readonly #idle: DatabaseConnection[] = [];
@@ -32,6 +37,7 @@ export class ConnectionPool {
   /** When a connection last came back closed. Whatever broke it may have broken the idle ones too. */
   #lostAt = 0;
   #closed = false;
+  #parking: NodeJS.Timeout | undefined;
 
   /** @param limit the maximum number of open connections */
   constructor(openConnection: OpenConnection, limit: number) {
@@ -97,7 +103,9 @@ export class ConnectionPool {
         this.#use(idle);
         const works = !this.#isSuspect(idle) || (await this.#passesTest(idle, deadline));
         if (works && idle.database === database && session === undefined) return idle;
-        const moved = works ? await idle.reopen(database, deadline) : undefined;
+        const mayDefer = session === undefined;
+        const reopening = works ? idle.reopen(database, deadline, mayDefer) : undefined;
+        const moved = reopening instanceof Promise ? await reopening : reopening;
         this.#inUse.delete(idle);
         if (moved !== undefined) return this.#use(moved);
       } else if (this.#hasRoom) return this.#use(await this.#open(deadline, database));
@@ -153,6 +161,7 @@ export class ConnectionPool {
     if (this.#closed) connection.close();
     if (connection.usable) this.#idle.push(connection);
     else this.#lostAt = performance.now();
+    if (this.parksIdle) this.#parkLater();
     this.#waiters.wakeOne();
   }
 
@@ -175,6 +184,17 @@ export class ConnectionPool {
       const [connection] = this.#idle.splice(Math.max(at, 0), 1);
       if (connection === undefined || connection.usable) return connection;
     }
+  }
+
+  #parkLater(): void {
+    this.#parking ??= setTimeout(() => {
+      this.#parking = undefined;
+      for (const idle of this.#idle) {
+        // A suspect connection is tested before its next use, which shows if the server has closed it.
+        if (this.#isSuspect(idle)) idle.park();
+        else this.#parkLater();
+      }
+    }, trustedMs).unref();
   }
 
   #isSuspect({ usedAt }: DatabaseConnection): boolean {

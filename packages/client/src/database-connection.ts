@@ -17,9 +17,10 @@ import type { Connection } from '../../../src/wire/connection.ts';
 import { checkLimit, Deadline, type Limit, timeoutError } from '../../../src/wire/deadline.ts';
 import { withDeclaredTypes } from './declared-types.ts';
 import { observe } from './diagnostics.ts';
+import { effectsOfText } from './effects.ts';
 import { batchesOf, type FirstRows, type RowBatch, whenEnded } from './first-rows.ts';
 import type { BoundSql } from './parameters.ts';
-import { notExecuted } from './retry.ts';
+import { neverStarted, notExecuted } from './retry.ts';
 
 /** The connection is closed if the server does not acknowledge an interrupt within this time. */
 const interruptGraceMs = 5000;
@@ -64,11 +65,18 @@ export class DatabaseConnection {
   readonly database: string | undefined;
   readonly #connection: Connection;
   readonly #options: OpenOptions;
+  /** See `supportedFlag`. */
+  readonly #supported: number;
+  /** The OPEN that `reopen` has deferred until the first request. */
+  #unsentOpen: Request | undefined;
+  /** Whether the next response is the one to that OPEN. */
+  #awaitsOpen = false;
   /** An LRU cache of prepared statement ids, keyed by SQL text. The most recently used is last. */
   readonly #statements = new Map<string, number>();
   #statementBytes = 0;
   #busy = false;
   #isShared = false;
+  #isParked = false;
   /** Whether `reopen` has passed the connection on to another session. */
   #isReplaced = false;
   #usedAt = performance.now();
@@ -85,18 +93,10 @@ export class DatabaseConnection {
     moreFlags = 0n,
   ): Promise<DatabaseConnection> {
     if (database === undefined) return new DatabaseConnection(connection, database, options, 0);
-    const { declaredTypes, reads, textsWithNul } = options;
-    const filename = nameOfText(database);
-    const plain = openFlag.plainValues | (textsWithNul === true ? openFlag.describedRows : 0n);
-    const values = declaredTypes === true ? openFlag.describedRows : plain;
-    const adHoc = connection.administers === 'adHoc' ? openFlag.adHoc : 0n;
-    const role = connection.administers ? openFlag.administers | adHoc : 0n;
-    const flags =
-      values | role | openFlag.batches | (reads === undefined ? 0n : openFlag.readsAnywhere);
     try {
-      const request = { kind: 'open', filename, flags: flags | moreFlags, vfs: '' } as const;
+      const request = openRequest(connection, database, options, moreFlags);
       const { described } = await connection.ask(request, 'database', signal);
-      const { maxStalenessMs = 0 } = reads ?? {};
+      const { maxStalenessMs = 0 } = options.reads ?? {};
       if (maxStalenessMs > 0) {
         await connection.ask({ kind: 'accept', maxStalenessMs, atLeast: 0 }, 'empty', signal);
       }
@@ -118,27 +118,40 @@ export class DatabaseConnection {
     this.#connection = connection;
     this.database = database;
     this.#options = options;
+    this.#supported = supported;
   }
 
   /**
    * Ends this session and starts a new one on the same connection, which saves leader discovery, the
    * TLS handshake and the login. If that is impossible, as with a server older than 0.8.0, this closes
    * the connection and returns undefined.
+   * @param mayDefer whether the OPEN may travel with the next request, which then reports its error
    */
-  async reopen(
+  reopen(
     database: string | undefined,
     limit: Limit,
-  ): Promise<DatabaseConnection | undefined> {
+    mayDefer: boolean,
+  ): DatabaseConnection | undefined | Promise<DatabaseConnection | undefined> {
     this.#isReplaced = true;
     if (database === undefined) return void this.close();
-    const { replaces } = openFlag;
-    return DatabaseConnection.open(
-      this.#connection,
-      database,
-      limit,
-      this.#options,
-      replaces,
-    ).catch(() => undefined);
+    const connection = this.#connection;
+    const options = this.#options;
+    // Any other server might refuse the OPEN, and then run the request on the previous database.
+    const isSafe = (this.#supported & supportedFlag.pooling) !== 0;
+    if (mayDefer && isSafe && options.reads === undefined) {
+      const next = new DatabaseConnection(connection, database, options, this.#supported);
+      next.#unsentOpen = openRequest(connection, database, options, openFlag.replaces);
+      return next;
+    }
+    return DatabaseConnection.open(connection, database, limit, options, openFlag.replaces).catch(
+      () => undefined,
+    );
+  }
+
+  /** Resolves once the server has opened the database, even if `reopen` has deferred that. */
+  async untilOpen(limit: Limit): Promise<void> {
+    if (this.#unsentOpen !== undefined)
+      await this.#single({ kind: 'cluster', format: 1n }, 'servers', limit);
   }
 
   /** Sends a request that is not SQL, and returns its single response. */
@@ -187,8 +200,20 @@ export class DatabaseConnection {
 
   /** Resolves once the server has responded to a request without effects, or the connection closes. */
   async ping(): Promise<void> {
-    await this.#connection.ask({ kind: 'cluster', format: 1n }, 'servers').catch(() => {});
+    await this.#connection.ask({ kind: 'cluster', format: 1n }, 'servers').catch(() => {
+      if (this.#isParked) this.close();
+    });
+    this.#isParked = false;
     this.#usedAt = performance.now();
+  }
+
+  /** Lets the server close the connection if a client needs its place. Call `ping` before using it. */
+  park(): void {
+    if (this.#isParked || !this.usable || (this.#supported & supportedFlag.pooling) === 0) return;
+    // A relay that is shutting down would wait for a response.
+    if (this.#connection.isRelayed) return;
+    this.#isParked = true;
+    this.#connection.send({ kind: 'park', unused: 0n });
   }
 
   /** Closes the connection, failing its calls as a network error would. */
@@ -281,13 +306,27 @@ export class DatabaseConnection {
   }
 
   /** Dispatches to `exec` or `execPrepared`. */
-  execCall({ isPrepared, sql, values }: SentSql, limit: Limit): Promise<ResponseOf<'result'>> {
-    return isPrepared ? this.execPrepared(sql, values, limit) : this.exec(sql, values, limit);
+  execCall(call: SentSql, limit: Limit): Promise<ResponseOf<'result'>> {
+    const { sql, values } = call;
+    return this.#prepares(call)
+      ? this.execPrepared(sql, values, limit)
+      : this.exec(sql, values, limit);
   }
 
   /** Dispatches to `read` or `readPrepared`. */
-  readCall({ isPrepared, sql, values }: SentSql, limit: Limit): Promise<FirstRows> {
-    return isPrepared ? this.readPrepared(sql, values, limit) : this.read(sql, values, limit);
+  readCall(call: SentSql, limit: Limit): Promise<FirstRows> {
+    const { sql, values } = call;
+    return this.#prepares(call)
+      ? this.readPrepared(sql, values, limit)
+      : this.read(sql, values, limit);
+  }
+
+  /**
+   * A connection that has just moved to a database will probably move on, so preparing its first
+   * statement would cost a round trip for nothing. Only PREPARE ignores further statements.
+   */
+  #prepares({ isPrepared, sql }: SentSql): boolean {
+    return isPrepared && (this.#unsentOpen === undefined || effectsOfText(sql).length !== 1);
   }
 
   /**
@@ -397,11 +436,13 @@ export class DatabaseConnection {
       throw new ClientError('misuse', `the previous statement is still running: ${advice}`);
     }
     try {
-      this.#connection.send(request);
+      this.#connection.send(request, this.#unsentOpen);
     } catch (error) {
       // The connection was already closed, so the request was not sent.
       throw notExecuted(error);
     }
+    this.#awaitsOpen ||= this.#unsentOpen !== undefined;
+    this.#unsentOpen = undefined;
     this.#busy = true;
     this.#usedAt = performance.now();
   }
@@ -413,6 +454,7 @@ export class DatabaseConnection {
    */
   async #receive(limit: Limit, each?: (response: Response) => unknown): Promise<Response> {
     try {
+      if (this.#awaitsOpen) this.#opened(await this.#connection.receive(limit));
       return await this.#connection.receive(limit);
     } catch (error) {
       if (!hasReachedLimit(error) || !this.usable) throw error;
@@ -420,6 +462,17 @@ export class DatabaseConnection {
       if (last?.kind === 'result' || last?.kind === 'ran' || last?.kind === 'scriptRan')
         return last;
       throw error;
+    }
+  }
+
+  /** Takes the response to a deferred OPEN. Closes the connection and throws if that has failed. */
+  #opened(response: Response): void {
+    this.#awaitsOpen = false;
+    try {
+      this.#connection.expect(response, 'database');
+    } catch (error) {
+      this.close();
+      throw neverStarted(error);
     }
   }
 
@@ -432,6 +485,7 @@ export class DatabaseConnection {
     let last: Response | undefined;
     try {
       this.#connection.send({ kind: 'interrupt', database: 0n });
+      if (this.#awaitsOpen) this.#opened(await this.#connection.receive(grace));
       for (;;) {
         const response = await this.#connection.receive(grace);
         if (response.kind === 'empty') return last;
@@ -447,6 +501,21 @@ export class DatabaseConnection {
 
 function hasReachedLimit(error: unknown): boolean {
   return error instanceof ClientError && (error.code === 'timeout' || error.code === 'aborted');
+}
+
+function openRequest(
+  { administers }: Connection,
+  database: string,
+  { declaredTypes, reads, textsWithNul }: OpenOptions,
+  moreFlags: bigint,
+): Request {
+  const plain = openFlag.plainValues | (textsWithNul === true ? openFlag.describedRows : 0n);
+  const values = declaredTypes === true ? openFlag.describedRows : plain;
+  const adHoc = administers === 'adHoc' ? openFlag.adHoc : 0n;
+  const role = administers ? openFlag.administers | adHoc : 0n;
+  const flags =
+    values | role | openFlag.batches | (reads === undefined ? 0n : openFlag.readsAnywhere);
+  return { kind: 'open', filename: nameOfText(database), flags: flags | moreFlags, vfs: '' };
 }
 
 function sqlRequest(kind: 'execSql' | 'querySql', sql: SqlText, values: readonly Value[]): Request {

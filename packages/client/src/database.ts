@@ -138,8 +138,15 @@ export class Database extends Queries {
 
   /** Resolves once the database has been opened on the leader. */
   async check(options: CallOptions = {}): Promise<void> {
-    const connection = await this.#pool.acquire(this.#deadline(options), this.#name);
-    this.#pool.release(connection);
+    const deadline = this.#deadline(options);
+    for (let attempt = 1; ; attempt++) {
+      const connection = await this.#pool.acquire(deadline, this.#name);
+      const failure = await connection.untilOpen(deadline).catch(notExecuted);
+      this.#pool.release(connection, isLeaderGone(failure));
+      if (failure === undefined) return;
+      if (!shouldRetry(failure)) throw failure;
+      await pauseAfter(attempt, failure, deadline);
+    }
   }
 
   override prepare<T extends object = Row>(sql: string): Statement<T> {

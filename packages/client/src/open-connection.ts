@@ -2,9 +2,10 @@ import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Connection } from '../../../src/wire/connection.ts';
 import { eitherOf, pause } from '../../../src/wire/deadline.ts';
 import { attemptDelayMs } from '../../../src/wire/dialing/connect-to-host.ts';
-import { connectToLeader, type ServerList } from '../../../src/wire/leader.ts';
+import type { ServerList } from '../../../src/wire/leader.ts';
 import type { OpenConnection } from './connection-pool.ts';
 import { DatabaseConnection, type OpenOptions } from './database-connection.ts';
+import { LeaderDialer } from './leader-dialer.ts';
 import { notExecuted, pauseAfter } from './retry.ts';
 
 /**
@@ -22,9 +23,10 @@ export function onLeader(
   options: OpenOptions,
   onNew: (address: string) => void,
 ): OpenConnection {
+  const dialer = new LeaderDialer(servers);
   let leader: string | undefined;
   return async (signal, database) => {
-    const opened = await openAtLeader(servers, database, options, signal);
+    const opened = await openAtLeader(dialer, database, options, signal);
     if (leader !== opened.address) onNew(opened.address);
     leader = opened.address;
     return opened;
@@ -36,14 +38,14 @@ export function onLeader(
  * so discovery starts over.
  */
 async function openAtLeader(
-  servers: ServerList,
+  dialer: LeaderDialer,
   database: string | undefined,
   options: OpenOptions,
   signal: AbortSignal | undefined,
 ): Promise<DatabaseConnection> {
   for (let attempt = 1; ; attempt++) {
     try {
-      const connection = await connectToLeader(servers, signal);
+      const connection = await dialer.connect(signal);
       return await DatabaseConnection.open(connection, database, signal, options);
     } catch (error) {
       const failure = notExecuted(error);

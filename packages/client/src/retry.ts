@@ -50,13 +50,21 @@ export function notExecuted(error: unknown): unknown {
   return new ClientError('notLeader', error.message, { cause: error });
 }
 
+const unstarted = new WeakSet<ClientError>();
+
+/** Records that none of a request's statements can have run before this error, and returns it. */
+export function neverStarted(error: unknown): unknown {
+  if (error instanceof ClientError) unstarted.add(error);
+  return error;
+}
+
 /**
  * Reclassifies the error of a multi-statement request, whose earlier statements may have been
  * executed. `notLeader` becomes `leadershipLost`, and `busy` is marked as not retryable unless the
  * request is a single transaction.
  */
 export function partlyExecuted(error: unknown, statements: readonly Effects[] = []): unknown {
-  if (!(error instanceof ClientError)) return error;
+  if (!(error instanceof ClientError) || unstarted.has(error)) return error;
   const { code, message, wire } = error;
   if (code === 'notLeader') return new ClientError('leadershipLost', message, { cause: error });
   if (code !== 'busy' || isOneTransaction(statements)) return error;
