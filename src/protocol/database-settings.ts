@@ -165,3 +165,11 @@ function isValueOf(name: DatabaseSettingName, value: string): boolean {
   if (value.length > maxValueLength) return false;
   return values.some((one) => quantities[one]?.accepts(value) ?? one === value);
 }
+
+/**
+ * Returns the size to which a file may grow under a `max-size`. The extra mebibyte lets even a tiny
+ * database rebuild a table with many indexes.
+ */
+export function maxFileBytes(maxBytes: number): number {
+  return 2 * maxBytes + 1024 ** 2;
+}

@@ -1,5 +1,6 @@
 import { DqliteError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { maxFileBytes } from '../protocol/database-settings.ts';
 import { freePageCount } from './page-one.ts';
 
 /*
@@ -7,14 +8,6 @@ import { freePageCount } from './page-one.ts';
  * to the pages in use at a commit. The file has a higher ceiling, which leaves room for the copy of
  * a table that is being rebuilt. Neither rule stops a database from staying as large as it is.
  */
-
-/** Lets even a tiny database rebuild a table with many indexes. */
-const spareBytes = 1024 ** 2;
-
-/** Returns the size to which the file may grow under a limit. */
-export function maxFileBytes(maxBytes: number): number {
-  return 2 * maxBytes + spareBytes;
-}
 
 /** Returns the number of pages that are not free. Without a header, all of them count. */
 export function usedPageCount(pageCount: number, pageOne: Uint8Array | undefined): number {

@@ -4,7 +4,7 @@ import { isExpected } from '../../base/errors.ts';
 import { parseSize } from '../../base/quantities.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { quotedText } from '../../base/sql-names.ts';
-import { maxFileBytes } from '../../vfs/max-size.ts';
+import { maxFileBytes } from '../../protocol/database-settings.ts';
 import { BusyError, SqlError } from '../../wire/client-error.ts';
 import { pause, signalOf } from '../../wire/deadline.ts';
 import { type NewSession, settingsOf } from '../each-database.ts';

@@ -1,7 +1,7 @@
 import { parseSize } from '../../base/quantities.ts';
 import { internalHint } from '../../base/sql-hints.ts';
+import { maxFileBytes } from '../../protocol/database-settings.ts';
 import type { Value } from '../../protocol/values.ts';
-import { maxFileBytes } from '../../vfs/max-size.ts';
 import { SqlError } from '../../wire/client-error.ts';
 import { settingsOf } from '../each-database.ts';
 import type { Progress, SqlRunner } from '../sql-runner.ts';

@@ -84,12 +84,12 @@ export class RunningTime {
 
   /** The time that a statement may run for, or 0 if there is no limit. */
   get timeoutMs(): number {
-    return this.#lowerTimeoutMs ?? this.#limits.statementTimeoutMs;
+    return this.#lowerTimeoutMs() ?? this.#limits.statementTimeoutMs;
   }
 
   /** Returns the error for a statement that has exceeded `timeoutMs`, which names the limit. */
   timeoutError(detail?: string): DqliteError {
-    const ms = this.#lowerTimeoutMs;
+    const ms = this.#lowerTimeoutMs();
     if (ms === undefined) return DqliteError.of('statementTimeout', detail);
     return DqliteError.of(
       'databaseTimeout',
@@ -97,7 +97,7 @@ export class RunningTime {
     );
   }
 
-  get #lowerTimeoutMs(): number | undefined {
+  #lowerTimeoutMs(): number | undefined {
     const ms = this.databaseTimeoutMs;
     if (ms === undefined) return undefined;
     return ms < (this.#limits.statementTimeoutMs || Number.POSITIVE_INFINITY) ? ms : undefined;
