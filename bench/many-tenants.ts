@@ -1,0 +1,39 @@
+/**
+ * Measures what the number of tenants costs. bench/README.md explains the three parts. The servers
+ * run on the Node.js that runs this program.
+ *
+ *   node --import=tsx bench/many-tenants.ts [sign-up] [spread] [cluster] [--before COMMIT]
+ *     [--spread 150,2000] [--tenants 100000] [--few 1000] [--rounds 7]
+ */
+import { delimiter, dirname } from 'node:path';
+import { parseArgs } from 'node:util';
+import { measureCluster } from './many-tenants/cluster.ts';
+import { compareSignUps } from './many-tenants/sign-up.ts';
+import { compareSpread } from './many-tenants/spread.ts';
+import { checkoutOf } from './systems/kinds.ts';
+
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: {
+    /** A commit or checkout. The default is release 0.8.0. */
+    before: { type: 'string', default: 'ac6172fd' },
+    spread: { type: 'string', default: '150,2000' },
+    tenants: { type: 'string', default: '100000' },
+    few: { type: 'string', default: '1000' },
+    rounds: { type: 'string', default: '7' },
+  },
+});
+const rounds = Number(values.rounds);
+const parts: Readonly<Record<string, () => Promise<void>>> = {
+  'sign-up': () => compareSignUps(checkoutOf(values.before), rounds),
+  spread: () => compareSpread(values.spread.split(',').map(Number), rounds),
+  cluster: () => measureCluster(Number(values.tenants), Number(values.few), rounds),
+};
+
+const { env } = process;
+env.PATH = `${dirname(process.execPath)}${delimiter}${env.PATH}`;
+for (const name of positionals.length > 0 ? positionals : Object.keys(parts)) {
+  const part = parts[name];
+  if (part === undefined) throw new Error(`the parts are ${Object.keys(parts).join(', ')}`);
+  await part();
+}
