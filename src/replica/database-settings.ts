@@ -116,7 +116,7 @@ export class DatabaseSettings {
    * after each commit of `settingsDatabase`.
    */
   databasesWithChanged(name: DatabaseSettingName): Iterable<string> {
-    return this.#databasesOf(name, this.#table.lastChangedRows());
+    return this.#databasesOf(name, this.#table.lastChangedRows(name));
   }
 
   /** Call this once a snapshot has replaced the databases. */

@@ -85,9 +85,7 @@ export class KeyedFile {
   *rows(hints: readonly string[] = ['']): Generator<TextRow> {
     for (let number = rootPage; number <= this.#pageCount; number++) {
       const page = this.#read(number);
-      if (page === undefined) continue;
-      const bytes = Buffer.from(page.buffer, page.byteOffset, page.length);
-      if (hints.some((hint) => bytes.includes(hint, 0, 'latin1'))) yield* rowsIn(page);
+      if (page !== undefined && hints.some((hint) => contains(page, hint))) yield* rowsIn(page);
     }
   }
 
@@ -119,6 +117,10 @@ export class KeyedFile {
     const written = Array.from(all, ([number, content]) => ({ number, content }));
     return { pageCount, pages: written.sort((one, other) => one.number - other.number) };
   }
+}
+
+export function contains({ buffer, byteOffset, length }: Uint8Array, text: string): boolean {
+  return Buffer.from(buffer, byteOffset, length).includes(text, 0, 'latin1');
 }
 
 /** Returns the rows from `rowid` up to the first unused one. */

@@ -3,7 +3,7 @@ import { changedPages } from '../vfs/versions/changed-pages.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { type InternalStore, writeInternal } from './internal-databases.ts';
-import { type KeyChanges, KeyedFile, type KeyedFormat } from './keyed-file.ts';
+import { contains, type KeyChanges, KeyedFile, type KeyedFormat } from './keyed-file.ts';
 import { rowsIn } from './row-tree.ts';
 import type { TextRow } from './text-table.ts';
 
@@ -66,12 +66,14 @@ export class KeyedTable {
   /**
    * Returns the rows that have been added or removed between the committed state and the one that
    * was read before it. A caller that asks after each commit therefore sees every change.
+   * @param hint skips the pages that do not contain this string, and so may yield unchanged rows
    */
-  lastChangedRows(): TextRow[] {
+  lastChangedRows(hint = ''): TextRow[] {
     this.#copy(this.#store.replicas.get(this.#format.database)?.database);
+    const hasHint = (page?: Uint8Array): boolean => page !== undefined && contains(page, hint);
     const changed = new Map<string, TextRow>();
     const { after, before } = this.#replaced;
-    for (const row of [...before, ...after].flatMap(rowsIn)) {
+    for (const row of [...before, ...after].filter(hasHint).flatMap(rowsIn)) {
       const identity = JSON.stringify(row);
       if (!changed.delete(identity)) changed.set(identity, row);
     }

@@ -275,6 +275,15 @@ export class WireSession implements LinkUser {
   }
 
   /**
+   * Uploads the next pages of a file. See the request `load`.
+   * @throws DqliteError, SessionEnded
+   */
+  async load(fields: Omit<RequestOf<'load'>, 'kind'>): Promise<void> {
+    this.#send({ kind: 'load', ...fields });
+    await this.#receive('loaded');
+  }
+
+  /**
    * Describes the first statement in `sql`.
    * @throws DqliteError, SessionEnded
    */

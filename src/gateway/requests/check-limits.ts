@@ -7,6 +7,18 @@ import { resultOf } from '../waiting/waits.ts';
 type Member = Pick<Server, 'address' | 'id'>;
 
 /**
+ * Like `checkLimitsHold` for all members, but trusts the reports that the leader keeps up to date.
+ * Sign-ups are too frequent to dial every member, and must not wait for one that has stalled.
+ */
+export function checkLimitsStillHold(session: Session): Steps {
+  const { consensus, machine } = session.shared;
+  const unknown = consensus.latest.configuration.servers.filter(
+    ({ id }) => machine.memberCapabilities.get(id)?.limits !== true,
+  );
+  return checkLimitsHold(session, unknown);
+}
+
+/**
  * Checks that these servers would enforce revocations, `max-size` and `access` as the leader. One
  * that is down is judged by its last report, and passes without one, so that a failed server cannot
  * prevent a revocation.
@@ -16,6 +28,7 @@ export function* checkLimitsHold(
   { shared: { cluster, consensus, machine, server }, task }: Session,
   servers: readonly Member[] = consensus.latest.configuration.servers,
 ): Steps {
+  if (servers.length === 0) return;
   const isOlder = async ({ address, id }: Member): Promise<boolean> => {
     if (id === server.id) return false;
     const found = await cluster.serverAt(address);

@@ -66,7 +66,10 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
   session.streamed = filename;
   try {
     writeHead(session, filename, pages, digest !== undefined);
-    yield* sendPages(session, pages, digest);
+    yield* sendPages(session, pages, digest, {
+      send: (slice) => session.responses.send(slice),
+      untilSent: () => session.sendSlice(undefined),
+    });
   } catch (error) {
     // An error cannot be sent in the middle of a message, so close the connection instead.
     if (error instanceof DqliteError) session.end();
@@ -78,7 +81,20 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
   writeTail(session, filename);
 }
 
-function* sendPages(session: Session, pages: VisiblePages, digest: PagesDigest | undefined): Steps {
+/** Where `sendPages` sends the pages. */
+export interface SliceTarget {
+  /** Takes the slice that starts at page `first`, and returns true if its buffer may be reused. */
+  send(slice: Buffer, first: number): boolean;
+  untilSent(): Steps;
+}
+
+/** Sends all pages, and leaves time for other clients between the slices. */
+export function* sendPages(
+  session: Session,
+  pages: VisiblePages,
+  digest: PagesDigest | undefined,
+  target: SliceTarget,
+): Steps {
   const { clock, times } = session.shared;
   let usedMs = 0;
   let servedMs = times.phases.running;
@@ -89,12 +105,13 @@ function* sendPages(session: Session, pages: VisiblePages, digest: PagesDigest |
     const beganAt = clock.now();
     const slice = sliceOf(pages, first, sent);
     digest?.add(slice);
-    sent = session.responses.send(slice) ? slice : undefined;
+    sent = target.send(slice, first) ? slice : undefined;
     first += slice.length / pageBytes;
     usedMs += clock.now() - beganAt;
-    yield* session.sendSlice(undefined);
+    yield* target.untilSent();
     if (times.phases.running > servedMs) servedAt = beganAt;
     servedMs = times.phases.running;
+    if (first > pages.pageCount) return;
     const restMs = usedMs * restFactor(beganAt - servedAt);
     if (Math.max(restMs, usedMs) < minPauseMs) continue;
     yield* session.task.pause(

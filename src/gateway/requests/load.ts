@@ -17,7 +17,7 @@ import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
-import { checkLimitsHold } from './check-limits.ts';
+import { checkLimitsStillHold } from './check-limits.ts';
 import { newDigest } from './new-digest.ts';
 
 /**
@@ -31,7 +31,7 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
   const open = session.database(database);
   if (first === 1) {
     const maxSize = inherited(session, open, check?.template).get('max-size');
-    if (maxSize !== undefined && isLimit('max-size', maxSize)) yield* checkLimitsHold(session);
+    if (maxSize !== undefined && isLimit('max-size', maxSize)) yield* checkLimitsStillHold(session);
     session.arriving?.release();
     const isCopy = check?.template !== undefined && check.template.settings === undefined;
     const bringsLimit = maxSize !== undefined || (isCopy && manages(session.identity, open.name));
