@@ -22,6 +22,8 @@ const schemas: ReadonlyMap<string, string> = new Map([
   [leasesDatabase, leasesSchema],
 ]);
 
+export const internalNames: readonly string[] = [...schemas.keys()];
+
 /** The offset of `user_version` in the header of a database. */
 const userVersionOffset = 60;
 

@@ -1,5 +1,6 @@
 import type { Index } from '../base/ids.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { internalNames } from '../protocol/internal-files.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { Database } from '../vfs/versions/database.ts';
 import { isReserved } from './internal-databases.ts';
@@ -17,7 +18,9 @@ export interface CatalogDependencies {
  */
 export class Catalog {
   readonly #deps: CatalogDependencies;
-  #replicas = new Map<string, Replica>();
+  readonly #replicas = new Map<string, Replica>();
+  /** Those of `#replicas` that are not in the log. They keep the set up to date themselves. */
+  readonly #unreplicated = new Set<Replica>();
 
   constructor(deps: CatalogDependencies) {
     this.#deps = deps;
@@ -31,21 +34,41 @@ export class Catalog {
    * Returns the databases that are visible to clients and operators, that is, all except the
    * internal ones.
    */
-  visible(): ReadonlyMap<string, Replica> {
-    return new Map([...this.#replicas].filter(([name, replica]) => !isReserved(name, replica)));
+  visible(): Replica[] {
+    const replicas = [...this.#replicas.values()];
+    for (const replica of this.#internal()) replicas.splice(replicas.indexOf(replica), 1);
+    return replicas;
+  }
+
+  #internal(): Replica[] {
+    return internalNames.flatMap((name) => {
+      const replica = this.#replicas.get(name);
+      return replica !== undefined && isReserved(name, replica) ? [replica] : [];
+    });
+  }
+
+  /** See `Replica.isActive`. */
+  active(): Replica[] {
+    const active: Replica[] = [];
+    for (const replica of this.#replicas.values()) if (replica.isActive) active.push(replica);
+    return active;
   }
 
   /** The databases to include in a snapshot. */
   get replicated(): Database[] {
-    const replicas = [...this.#replicas.values()].filter(({ replicated }) => replicated);
-    return replicas.map(({ database }) => database);
+    const databases: Database[] = [];
+    for (const { database, replicated } of this.#replicas.values())
+      if (replicated) databases.push(database);
+    return databases;
   }
 
   /** Whether clients may create another database without exceeding the `maxDatabases` limit. */
   get mayCreate(): boolean {
     const { maxDatabases } = this.#deps.limits;
     if (this.#replicas.size <= maxDatabases) return true;
-    return [...this.visible().values()].filter(({ written }) => written).length < maxDatabases;
+    const unwritten = [...this.#unreplicated].filter(({ written }) => !written);
+    const uncounted = new Set([...unwritten, ...this.#internal()]);
+    return this.#replicas.size - uncounted.size < maxDatabases;
   }
 
   /**
@@ -56,7 +79,7 @@ export class Catalog {
     const known = this.#replicas.get(name);
     if (known !== undefined) return known;
     const { limits, store } = this.#deps;
-    const replica = new Replica(new Database(store, name), limits, replicated);
+    const replica = new Replica(new Database(store, name), limits, replicated, this.#unreplicated);
     this.#replicas.set(name, replica);
     return replica;
   }
@@ -69,8 +92,14 @@ export class Catalog {
     const { database } = replica;
     if (!replica.disposable || this.#replicas.get(database.name) !== replica) return;
     this.#replicas.delete(database.name);
+    this.#unreplicated.delete(replica);
     replica.endLifetime('drop');
     database.close();
+  }
+
+  /** Applies `disposeOf` to all databases. */
+  disposeOfUnused(): void {
+    for (const replica of this.#unreplicated) this.disposeOf(replica);
   }
 
   /**
@@ -83,16 +112,24 @@ export class Catalog {
 
   /** Removes the databases that are not in the snapshot that was just restored. */
   replaceBy(restored: ReadonlySet<Database>, index: Index): void {
-    const previous = this.#replicas;
-    this.#replicas = new Map();
-    for (const [name, old] of previous) {
+    for (const [name, old] of this.#replicas) {
       const { database } = old;
-      old.endLifetime(restored.has(database) ? 'snapshot' : 'drop');
-      if (restored.has(database)) {
-        const replica = new Replica(database, this.#deps.limits, true);
+      const isRestored = restored.has(database);
+      // A replica that the restore itself has created has no past to end.
+      const isFresh = isRestored && old.replicated && old.changedIndex === 0 && old.users === 0;
+      this.#unreplicated.delete(old);
+      if (!isFresh) old.endLifetime(isRestored ? 'snapshot' : 'drop');
+      if (isRestored) {
+        const replica = isFresh
+          ? old
+          : new Replica(database, this.#deps.limits, true, this.#unreplicated);
         replica.changedIndex = index;
-        this.#replicas.set(name, replica);
-      } else if (database.pinCount === 0) {
+        if (!isFresh) this.#replicas.set(name, replica);
+        continue;
+      }
+      this.#replicas.delete(name);
+      database.pinForCuts();
+      if (database.pinCount === 0) {
         database.close();
       } else {
         // The database is not in the snapshot, but it cannot be closed yet, because a reader such

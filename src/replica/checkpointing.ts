@@ -11,6 +11,7 @@ import type {
 } from '../vfs/checkpoint/checkpoint-port.ts';
 import { deletedDatabasePage, trunks } from '../vfs/page-one.ts';
 import type { PageStore } from '../vfs/page-store.ts';
+import type { Cut } from '../vfs/versions/cut.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import { publishCheckpointed } from '../vfs/versions/publish-steps.ts';
 import type { Version } from '../vfs/versions/version.ts';
@@ -27,7 +28,7 @@ export interface CheckpointingDependencies {
 }
 
 /** A database together with one of its versions. */
-export interface VersionOf {
+interface VersionOf {
   readonly database: Database;
   readonly version: Version;
 }
@@ -61,6 +62,8 @@ const backoff = { firstMs: 500, maxMs: 8000 };
  * event loop turn. One chunk takes a few tenths of a millisecond.
  */
 export const pagesPerTurn = 2048;
+/** The same for work that only glances at each database. */
+const databasesPerTurn = 2048;
 
 /**
  * Allows pages to be evicted from memory and read back from the newest checkpoint. The buffer pool
@@ -143,11 +146,9 @@ export class Checkpointing {
 
   /**
    * Returns the hooks through which the storage layer reports where it wrote each page when it
-   * checkpoints `versions`. The caller keeps those versions pinned while the checkpoint is written.
+   * checkpoints `cut`. The caller holds the cut while the checkpoint is written.
    */
-  forSnapshot(
-    versions: readonly VersionOf[],
-  ): Pick<PinnedState, 'placed' | 'release' | 'wantsLocations'> {
+  forSnapshot(cut: Cut): Pick<PinnedState, 'placed' | 'release' | 'wantsLocations'> {
     this.#retry?.cancel();
     let isPlaced = false;
     const restores = this.#restores;
@@ -170,7 +171,7 @@ export class Checkpointing {
         // A snapshot from the leader has since replaced all databases, so these page locations
         // refer to an obsolete file.
         if (restores !== this.#restores) return changes.release();
-        void this.#followLater(versions, changes).finally(() => this.#unblockWriters(changedPages));
+        void this.#followLater(cut, changes).finally(() => this.#unblockWriters(changedPages));
       },
     };
   }
@@ -188,16 +189,16 @@ export class Checkpointing {
     this.#retry = clock.after(backoffMs(backoff, this.#retries++), retryCheckpoint);
   }
 
-  #followLater(versions: readonly VersionOf[], changes: NewLocations): Promise<void> {
-    for (const { database, version } of versions) database.pin(version);
+  #followLater(cut: Cut, changes: NewLocations): Promise<void> {
+    cut.retain();
     this.#following++;
     const restores = this.#restores;
     return this.#queue.run(async () => {
       // Ignore a failure to open the checkpoint file. It can only mean that the file has been
       // removed, in which case the next checkpoint supplies new page locations.
-      await this.#follow(versions, changes, restores).catch(() => changes.release());
+      await this.#follow(cut, changes, restores).catch(() => changes.release());
       this.#following--;
-      for (const { database, version } of versions) database.unpin(version);
+      cut.release();
       // Close the checkpoint file unless pages must still be read from it. If the file is deleted,
       // its disk space is not freed for as long as it is open.
       this.#closeUnneeded();
@@ -270,7 +271,9 @@ export class Checkpointing {
     } while (!store.repeatedLog.isOver);
     const hasCapacity = (): boolean => memory.residentPages < memory.maxFrames * readAheadShare;
     await checkpoint.readAhead(hasCapacity, () => nextTurn(clock));
+    let visited = 0;
     for (const database of databases) {
+      if (++visited % databasesPerTurn === 0) await nextTurn(clock);
       if (database.closed || memory.checkpoint !== checkpoint) return;
       const version = database.committed;
       database.pin(version);
@@ -290,11 +293,7 @@ export class Checkpointing {
   }
 
   /** @param restores the number of restores that had begun when `changes` were reported */
-  async #follow(
-    versions: readonly VersionOf[],
-    changes: NewLocations,
-    restores: number,
-  ): Promise<void> {
+  async #follow(cut: Cut, changes: NewLocations, restores: number): Promise<void> {
     const { clock, openPageFile, store } = this.#deps;
     const { memory } = store;
     const before = memory.checkpoint;
@@ -309,21 +308,29 @@ export class Checkpointing {
     if (checkpoint === undefined) return changes.release();
     await checkpoint.listInSteps(() => nextTurn(clock));
     if (memory.checkpoint !== checkpoint) return changes.release();
-    const versionsByName = new Map(versions.map((one) => [one.database.name, one]));
+    const byName = new Map<string, Database>();
+    for (const database of cut.databases) {
+      byName.set(database.name, database);
+      if (byName.size % databasesPerTurn === 0) await nextTurn(clock);
+    }
+    if (memory.checkpoint !== checkpoint) return changes.release();
     for (const { name, pages } of changes.databases) {
-      const of = versionsByName.get(name);
-      for (let at = 0; at < pages.length && of !== undefined; at += 3) {
+      const database = byName.get(name);
+      for (let at = 0; at < pages.length && database !== undefined; at += 3) {
         if (at % (3 * pagesPerTurn) === 0) await nextTurn(clock);
         // A snapshot from the leader has replaced all databases in the meantime.
         if (memory.checkpoint !== checkpoint) return changes.release();
-        const slot = of.database.slotOf(pages[at] ?? 0, of.version);
+        const slot = database.slotOf(pages[at] ?? 0, cut.versionOf(database));
         if (slot !== 0) checkpoint.add(slot, pages[at + 1] ?? 0, pages[at + 2] ?? 0);
       }
     }
     if (before !== undefined) checkpoint.follow(changes.replaced, changes.release);
     await this.#evictSurplus();
     this.#freed.isDue = false;
-    for (const version of versions) await this.#evictFree(version);
+    for (const [at, database] of cut.databases.entries()) {
+      await this.#evictFree({ database, version: cut.versionOf(database) });
+      if ((at + 1) % databasesPerTurn === 0) await nextTurn(clock);
+    }
   }
 
   /**

@@ -5,7 +5,7 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
 
 export interface FullDisksDependencies
   extends Pick<StateMachineDependencies, 'clock' | 'freeDiskBytes' | 'store'> {
-  readonly catalog: Pick<Catalog, 'replicas'>;
+  readonly catalog: Pick<Catalog, 'active'>;
 }
 
 /**
@@ -84,7 +84,7 @@ export class FullDisks {
       const isStalled = !this.#hasCommitted;
       this.#watch();
       if (!isStalled) return;
-      for (const replica of catalog.replicas.values()) {
+      for (const replica of catalog.active()) {
         replica.failWaiters();
         replica.wakeCommitted();
       }

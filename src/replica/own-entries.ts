@@ -123,9 +123,10 @@ export class OwnEntries {
     this.#timesMs = [];
     // Drop the uncommitted transactions of all databases before failing any waiting session. A
     // session may react by starting another request immediately, and must not see them.
-    for (const replica of catalog.replicas.values()) {
+    const active = catalog.active();
+    for (const replica of active) {
       replica.dropSpeculative(begun.get(replica) ?? 0, store.limits.entryPages);
     }
-    for (const replica of catalog.replicas.values()) replica.failWaiters();
+    for (const replica of active) replica.failWaiters();
   }
 }

@@ -49,18 +49,32 @@ export class Replica {
   #transactions = 0;
   #pages = 0;
   #waits: CommitWait[] = [];
-  #replicated: boolean;
+  #replicated = false;
+  readonly #unreplicated: Set<Replica> | undefined;
   /** The number of log entries received so far for a large transaction that is still incomplete. */
   #arrivedParts = 0;
 
   /**
    * @param replicated true if the database exists in the log, false if a local client has merely
    * opened it
+   * @param unreplicated contains this replica whenever `replicated` is false
    */
-  constructor(database: Database, limits: SpeculationLimits, replicated: boolean) {
+  constructor(
+    database: Database,
+    limits: SpeculationLimits,
+    replicated: boolean,
+    unreplicated?: Set<Replica>,
+  ) {
     this.database = database;
     this.#limits = limits;
+    this.#unreplicated = unreplicated;
+    this.#setReplicated(replicated);
+  }
+
+  #setReplicated(replicated: boolean): void {
     this.#replicated = replicated;
+    if (replicated) this.#unreplicated?.delete(this);
+    else this.#unreplicated?.add(this);
   }
 
   /**
@@ -84,6 +98,11 @@ export class Replica {
   /** True if the database has a committed or speculative transaction. */
   get written(): boolean {
     return this.#replicated || this.database.speculativeCount > 0;
+  }
+
+  /** False if no session and no uncommitted transaction uses the database, so that nothing waits. */
+  get isActive(): boolean {
+    return this.users > 0 || this.#transactions > 0;
   }
 
   /** True if the database is empty and unused, and can therefore be removed. */
@@ -138,7 +157,7 @@ export class Replica {
     const transaction = this.database.commitOldest();
     this.#transactions--;
     this.#pages -= transaction.changedPages;
-    this.#replicated = !transaction.deletes;
+    this.#setReplicated(!transaction.deletes);
     if (!this.#replicated) this.endLifetime('drop');
   }
 
@@ -166,7 +185,7 @@ export class Replica {
   applyRemote(pages: readonly CapturedPage[], pageCount?: number): void {
     this.#checkParts();
     this.database.applyRemote(pages, pageCount);
-    this.#replicated = !isDeletion(pages);
+    this.#setReplicated(!isDeletion(pages));
     if (!this.#replicated) this.endLifetime('drop');
   }
 
@@ -184,7 +203,7 @@ export class Replica {
     if (!last) return;
     this.#arrivedParts = 0;
     this.database.applyParts();
-    this.#replicated = true;
+    this.#setReplicated(true);
   }
 
   /**

@@ -4,6 +4,11 @@ import type { Database } from '../vfs/versions/database.ts';
 /** The version number of each database. */
 export type Versions = ReadonlyMap<Database, number>;
 
+interface Mark {
+  readonly entry: EntryName;
+  readonly versions: Map<Database, number>;
+}
+
 /**
  * The number of snapshots to remember. Normally only the latest is looked up, but an older one is
  * needed if later snapshots failed to be written.
@@ -16,15 +21,21 @@ export const maxMarks = 4;
  * treated as changed.
  */
 export class SnapshotMarks {
-  #marks: { readonly entry: EntryName; readonly versions: Versions }[] = [];
+  #marks: Mark[] = [];
 
   /**
    * Records the committed versions of `databases` as those of the snapshot that ends at `entry`.
    */
   set(entry: EntryName, databases: Iterable<Database>): void {
-    const versions = new Map<Database, number>();
+    const versions = this.add(entry);
     for (const database of databases) versions.set(database, database.committedVersion);
+  }
+
+  /** Like `set`, but returns a map for the caller to fill. A database that it lacks counts as new. */
+  add(entry: EntryName): Map<Database, number> {
+    const versions = this.#markAt(entry)?.versions ?? new Map<Database, number>();
     this.#marks = [...this.#marks.slice(1 - maxMarks), { entry, versions }];
+    return versions;
   }
 
   /**
@@ -32,9 +43,12 @@ export class SnapshotMarks {
    * unknown.
    */
   versionsAt(entry: EntryName | undefined): Versions | undefined {
-    const mark = this.#marks.findLast(
+    return this.#markAt(entry)?.versions;
+  }
+
+  #markAt(entry: EntryName | undefined): Mark | undefined {
+    return this.#marks.findLast(
       ({ entry: { index, term } }) => index === entry?.index && term === entry.term,
     );
-    return mark?.versions;
   }
 }

@@ -6,9 +6,10 @@ import { snapshotBytes } from '../protocol/snapshot-content.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import { StateSnapshot } from '../vfs/checkpoint/checkpoint-port.ts';
 import type { PageSlice } from '../vfs/checkpoint/page-slice.ts';
+import { Cut } from '../vfs/versions/cut.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Image } from '../vfs/versions/image.ts';
-import type { Checkpointing, VersionOf } from './checkpointing.ts';
+import type { Checkpointing } from './checkpointing.ts';
 import { SnapshotMarks } from './snapshot-marks.ts';
 
 /** The number of pages copied per event loop turn, which takes about a tenth of a millisecond. */
@@ -19,13 +20,6 @@ export const pagesPerSlice = 16;
  */
 export const sharedPagesPerSlice = 128;
 
-/** A database in a snapshot, with its version pinned. */
-interface Pinned extends VersionOf {
-  readonly name: string;
-  readonly image: Image;
-  readonly pageCount: number;
-}
-
 /** The optional inputs of a snapshot, other than its databases. */
 export interface SnapshotExtras {
   /**
@@ -33,6 +27,8 @@ export interface SnapshotExtras {
    * changed since.
    */
   readonly marks?: SnapshotMarks;
+  /** Receives the version of each database that has been read. See `SnapshotMarks.add`. */
+  readonly versions?: Map<Database, number>;
   /** Receives the location of each page when the pages are written to a checkpoint. */
   readonly checkpointing?: Checkpointing | undefined;
   /** The snapshot cannot be read until this resolves. See `CommitSubscriber.beforeSnapshot`. */
@@ -46,30 +42,36 @@ export interface SnapshotExtras {
 export function snapshotOf(
   databases: readonly Database[],
   clock: Clock,
-  { checkpointing, marks = new SnapshotMarks(), ready }: SnapshotExtras = {},
+  { checkpointing, marks = new SnapshotMarks(), ready, versions }: SnapshotExtras = {},
 ): StateSnapshot {
-  const pinned = databases.map((database): Pinned => {
-    const image = database.pinCommitted();
-    const { committed: version, name } = database;
-    return { database, version, name, image, pageCount: image.pageCount };
-  });
+  const cut = new Cut(databases);
   const ended = checkpointing?.snapshotBegins();
-  const hooks = checkpointing?.forSnapshot(pinned);
+  const hooks = checkpointing?.forSnapshot(cut);
+  /** The images that are being read. A reader may stop at any point. */
+  const images = new Set<Image>();
   let released = false;
   const check = (): void => assert(!released, 'a snapshot is read before it is released');
   return new StateSnapshot({
-    sizeBytes: snapshotBytes(pinned),
-    databaseCount: pinned.length,
+    sizeBytes: snapshotBytes(
+      databases.map(({ committedPageCount, name }) => ({ name, pageCount: committedPageCount })),
+    ),
+    databaseCount: databases.length,
     async *changesSince(earlier) {
       await ready;
       check();
-      const versions = marks.versionsAt(earlier);
-      for (const one of pinned) {
-        for await (const slice of slicesOf(one, versions?.get(one.database))) {
+      const before = marks.versionsAt(earlier);
+      for (const database of databases) {
+        const since = before?.get(database);
+        const image = cut.imageOf(database);
+        images.add(image);
+        versions?.set(database, image.version);
+        for await (const slice of slicesOf(database.name, image, since)) {
           yield slice;
           await nextTurn(clock);
           check();
         }
+        image.release();
+        images.delete(image);
       }
     },
     ...(hooks ?? {
@@ -79,7 +81,8 @@ export function snapshotOf(
     release() {
       if (released) return;
       released = true;
-      for (const { image } of pinned) image.release();
+      for (const image of images) image.release();
+      cut.release();
       ended?.();
       hooks?.release();
     },
@@ -118,9 +121,11 @@ export function sliceOf(
 
 /** Yields the pages that changed after version `since`, or all pages if it is undefined. */
 async function* slicesOf(
-  { image, name, pageCount }: Pinned,
+  name: string,
+  image: Image,
   since: number | undefined,
 ): AsyncGenerator<PageSlice> {
+  const { pageCount } = image;
   const isNew = since === undefined;
   for (const all of groupsOf(isNew ? upTo(pageCount) : image.changedSince(since))) {
     const runs = image.runsOf(all, !isNew);

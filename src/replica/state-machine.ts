@@ -6,6 +6,7 @@ import type { Applied, Transition } from '../raft/events.ts';
 import type { Snapshot, SnapshotData } from '../raft/types.ts';
 import type { CheckpointedMachine, HeldCheckpoint } from '../vfs/checkpoint/checkpoint-port.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
+import { Cut } from '../vfs/versions/cut.ts';
 import { Applier } from './applier.ts';
 import { Catalog } from './catalog.ts';
 import { Checkpointing } from './checkpointing.ts';
@@ -47,7 +48,7 @@ export class SqlStateMachine implements CheckpointedMachine {
       dropUncommitted: (tell) => {
         this.#applier.own.drop();
         tell();
-        for (const replica of catalog.replicas.values()) catalog.disposeOf(replica);
+        catalog.disposeOfUnused();
       },
     });
     this.#deps = deps;
@@ -56,7 +57,7 @@ export class SqlStateMachine implements CheckpointedMachine {
     this.#applier = new Applier({ ...deps, catalog, commits, leadership, onBadEntry: stop });
     this.#deleted = new DeletedData(deps);
     this.#checkpointing = new Checkpointing(deps, this.#deleted.freed, () => {
-      for (const replica of catalog.replicas.values()) replica.wakeCommitted();
+      for (const replica of catalog.active()) replica.wakeCommitted();
     });
     this.#restorer = new Restorer({
       catalog,
@@ -187,8 +188,13 @@ export class SqlStateMachine implements CheckpointedMachine {
   }
 
   /** Like `replicas`, but without the server's internal databases. */
-  visibleReplicas(): ReadonlyMap<string, Replica> {
+  visibleReplicas(): Replica[] {
     return this.#catalog.visible();
+  }
+
+  /** Returns the committed versions of all databases. The caller must release the cut. */
+  cut(): Cut {
+    return new Cut(this.#catalog.replicated);
   }
 
   /** Whether clients may create another database without exceeding the `maxDatabases` limit. */
@@ -253,11 +259,11 @@ export class SqlStateMachine implements CheckpointedMachine {
     assert(!this.restoring, 'a snapshot is taken between restores');
     if (this.stopped !== undefined) return unreadableSnapshot(this.stopped);
     const databases = this.#catalog.replicated;
-    this.#marks.set(this.newestEntry, databases);
     this.#deleted.snapshotTaken(databases);
     const ready = this.#commits.beforeSnapshot(this.appliedIndex);
     return snapshotOf(databases, this.#deps.clock, {
       marks: this.#marks,
+      versions: this.#marks.add(this.newestEntry),
       checkpointing: this.#checkpointing,
       ready,
     });

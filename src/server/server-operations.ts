@@ -24,7 +24,6 @@ import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { ownCapabilities } from '../protocol/capabilities.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Report } from '../protocol/report.ts';
-import { usedBytesOf } from '../replica/freed-pages.ts';
 import { leaseStatuses } from '../run/server/lease-status.ts';
 import { system } from '../runtime/native/system.ts';
 import { fallbacksInUse } from '../runtime/process/fallbacks.ts';
@@ -52,6 +51,7 @@ import {
 import type { ClusterEntry } from './cluster-entry.ts';
 import { contendedDatabases } from './contended-databases.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { mapDatabases, namedDatabases, statusOfDatabase } from './database-statuses.ts';
 import { LeaderProbe } from './leader-probe.ts';
 import { extensionStatuses, sharedSql } from './load-sql.ts';
 import type { Replication } from './replication.ts';
@@ -303,8 +303,8 @@ export class ServerOperations implements Operations {
       auditEvents: access.audit.counts,
       requestsUnderWay: gateway.busySessionCount,
       subscriptions: this.#modules.subscriptions.counts,
-      databases: await this.databases(),
-      sees,
+      databaseCount: status.databases.length,
+      namedDatabases: await namedDatabases(gateway.shared, sees),
       clientBytes: gateway.shared.clientMemory.heldBytes,
       pageBytes: store.memory.residentPages * pageBytes,
       sqlThreads: sql.threads.size,
@@ -423,23 +423,9 @@ export class ServerOperations implements Operations {
     return { problem };
   }
 
-  async databases(): Promise<DatabaseStatus[]> {
-    const { gateway } = this.#modules;
-    const { machine } = this.#modules.replication;
-    return Array.from(machine.visibleReplicas(), ([name, replica]) => ({
-      ...gateway.shared.useOf(replica),
-      name: textOfName(name),
-      sizeBytes: replica.database.committedPageCount * pageBytes,
-      // This may read from disk, and the metrics need it for only a few databases.
-      get usedBytes() {
-        return usedBytesOf(replica.database);
-      },
-      activity: gateway.shared.activityOf(replica),
-      conflicts: Array.from(gateway.shared.conflictsOf(replica), ([table, count]) => ({
-        table,
-        count,
-      })),
-    }));
+  databases(): Promise<DatabaseStatus[]> {
+    const { shared } = this.#modules.gateway;
+    return mapDatabases(shared, (replica) => statusOfDatabase(shared, replica));
   }
 
   async #probeLeader(): Promise<void> {
@@ -475,6 +461,8 @@ export class ServerOperations implements Operations {
   }
 
   async #statusOf(node: RaftThreadStatus): Promise<{ status: Status; health: Health }> {
+    const { shared } = this.#modules.gateway;
+    const databases = await mapDatabases(shared, ({ database }) => textOfName(database.name));
     const { config } = this.#deps;
     const { directory, disk, identity, listener, protection, tls } = this.#modules.resources;
     const { machine, raft, scrub } = this.#modules.replication;
@@ -526,7 +514,7 @@ export class ServerOperations implements Operations {
       archive: archive()?.status,
       scrub: scrub.status,
       connections: listener.connectionCount,
-      databases: [...machine.visibleReplicas().keys()].map(textOfName),
+      databases,
       leases: leaseStatuses(this.#modules.replication.pageServer.leases.committed),
       longestTurns: { main: this.#turns.longest, raft: node.longestTurn },
       statements: gateway.runningStatements().slice(0, 100),

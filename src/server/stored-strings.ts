@@ -61,9 +61,9 @@ export class StoredStringsCheck {
   }
 
   async #checkAll(term: Term): Promise<void> {
-    const databases = Array.from(this.#machine.visibleReplicas().values(), (one) => one.database);
-    let needsMark = databases.length > maxRereadDatabases;
-    for (const database of databases) {
+    const replicas = this.#machine.visibleReplicas();
+    let needsMark = replicas.length > maxRereadDatabases;
+    for (const { database } of replicas) {
       await nextTurn();
       if (this.#termToCheck() !== term) return;
       const objects = objectsIfQuoted(database);

@@ -66,9 +66,12 @@ export class ServerStatistics {
 
   #select(only?: string): [name: string, table: StatementTable][] {
     const tables: [string, StatementTable][] = [];
-    for (const [name, replica] of this.#deps.machine.replicas) {
-      const table = this.#tables.get(replica.lifetime);
-      if (table !== undefined && (only ?? name) === name) tables.push([name, table]);
+    const { replicas } = this.#deps.machine;
+    for (const [name, replica] of only === undefined
+      ? replicas
+      : [[only, replicas.get(only)] as const]) {
+      const table = replica && this.#tables.get(replica.lifetime);
+      if (table !== undefined) tables.push([name, table]);
     }
     return tables;
   }

@@ -117,6 +117,10 @@ export class PageStore {
   readonly memory: BufferPool;
   readonly nodes = new PageNodes();
   readonly freeing = new Freeing();
+  /** The cuts that have not been released. */
+  readonly cuts = new Set<{ preserve(database: { readonly serial: number }): void }>();
+  /** See `Database.serial`. */
+  lastSerial = 0;
   /** The total number of pages in all databases, excluding old versions. */
   dataPages = 0;
   /**

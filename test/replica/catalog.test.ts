@@ -15,7 +15,10 @@ t.test('snapshots hold the written databases, and clients see all but internal o
     catalog.replicated.map(({ name }) => name),
     ['app'],
   );
-  t.strictSame([...catalog.visible().keys()], ['app', 'opened']);
+  t.strictSame(
+    catalog.visible().map(({ database }) => database.name),
+    ['app', 'opened'],
+  );
   t.end();
 });
 

@@ -78,7 +78,10 @@ t.test('the settings of a database are hidden, and are deleted after it', (t) =>
   server.write('a');
   server.machine.settings.set('a', 'changes', 'on');
   server.commit();
-  t.strictSame([...server.machine.visibleReplicas().keys()], ['a']);
+  t.strictSame(
+    server.machine.visibleReplicas().map(({ database }) => database.name),
+    ['a'],
+  );
   server.write('a', deletion);
   t.equal(server.log, `a ${settingsDatabase} a ${settingsDatabase}`);
   t.end();

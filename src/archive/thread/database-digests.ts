@@ -34,23 +34,22 @@ export class DatabaseDigests {
    * cannot be read right now.
    */
   async take(): Promise<ServerDigests | undefined> {
-    const { appliedIndex, replicas, restoring, stopped } = this.#machine;
+    const { appliedIndex, restoring, stopped } = this.#machine;
     if (restoring || stopped !== undefined || this.#signal.aborted) return undefined;
-    const databases = [...replicas.values()]
-      .filter(({ replicated }) => replicated)
-      .map(({ database }) => database);
-    const pages = databases.reduce((sum, { committed }) => sum + committed.pageCount, 0);
-    if (this.#clock.now() - this.#lastAt < (pages * pageBytes) / bytesPerMs) return undefined;
-    this.#lastAt = this.#clock.now();
-    const images = databases.map((one) => [one.name, one.pinCommitted()] as const);
+    const cut = this.#machine.cut();
     try {
+      const pages = cut.databases.reduce((sum, { committed }) => sum + committed.pageCount, 0);
+      if (this.#clock.now() - this.#lastAt < (pages * pageBytes) / bytesPerMs) return undefined;
+      this.#lastAt = this.#clock.now();
       const digests: DatabaseDigest[] = [];
-      for (const [name, image] of images) {
-        digests.push(await digestOf(name, image.pageCount, this.#chunksOf(image)));
+      for (const database of cut.databases) {
+        const image = cut.imageOf(database);
+        const digest = digestOf(database.name, image.pageCount, this.#chunksOf(image));
+        digests.push(await digest.finally(() => image.release()));
       }
       return { index: appliedIndex, databases: digests };
     } finally {
-      for (const [, image] of images) image.release();
+      cut.release();
     }
   }
 

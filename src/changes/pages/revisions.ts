@@ -42,6 +42,8 @@ export class Revisions implements CommitSubscriber {
   readonly #countVoters: () => number;
   readonly #processId = randomUUID();
   #marks = new WeakMap<Database, Mark[]>();
+  /** The versions in the last snapshot that was restored, which are older than all marks. */
+  #restored = { index: 0, versions: new Map<Database, number>() };
   /** The last entry of each term that has ended. */
   #termEnds: EntryName[] = [];
 
@@ -65,7 +67,9 @@ export class Revisions implements CommitSubscriber {
       (last) => last.index >= index && this.#hashOfTerm(last.term) === term,
     );
     if (!isOurs) return undefined;
-    return this.#marks.get(database)?.findLast((mark) => mark.index <= index)?.version;
+    const marked = this.#marks.get(database)?.findLast((mark) => mark.index <= index)?.version;
+    const restored = this.#restored;
+    return marked ?? (restored.index <= index ? restored.versions.get(database) : undefined);
   }
 
   committed({ database, index, version }: Commit): void {
@@ -81,8 +85,9 @@ export class Revisions implements CommitSubscriber {
 
   replaced({ index }: EntryName): void {
     this.#marks = new WeakMap();
+    this.#restored = { index, versions: new Map() };
     for (const { database } of this.#machine.replicas.values()) {
-      this.#marks.set(database, [{ index, version: database.committedVersion }]);
+      this.#restored.versions.set(database, database.committedVersion);
     }
   }
 

@@ -11,6 +11,7 @@ import {
   StateSnapshot,
 } from '../../vfs/checkpoint/checkpoint-port.ts';
 import type { PageSlice } from '../../vfs/checkpoint/page-slice.ts';
+import { type Packed, packLocations, unpackLocations } from './packed-locations.ts';
 
 /** A snapshot lent to the other thread, which must release it. */
 export type LentSnapshot =
@@ -24,7 +25,7 @@ interface RemoteContent extends Lendable {
 /** The methods of a `PinnedState` that the other thread can call. */
 interface RemoteState extends Lendable {
   changesSince(earlier: EntryName | undefined): AsyncIterable<Parcel<PageSlice>>;
-  placed(locations: LentData<NewLocations>): void;
+  placed(locations: LentData<Packed<NewLocations>>): void;
 }
 
 type StateFacts = Omit<PinnedState, keyof RemoteState>;
@@ -55,7 +56,7 @@ function lendState(channel: Channel, pinned: PinnedState): LentSnapshot {
         yield new Parcel(slice, slice.numbers.length * pageBytes, moves);
       }
     },
-    placed: (locations) => pinned.placed(borrowData(channel, locations)),
+    placed: (locations) => pinned.placed(unpackLocations(borrowData(channel, locations))),
     release: () => pinned.release(),
   });
   const { databaseCount, sizeBytes, wantsLocations } = pinned;
@@ -73,7 +74,7 @@ export function borrowSnapshot(channel: Channel, lent: LentSnapshot): SnapshotDa
   return new StateSnapshot({
     ...lent,
     changesSince: (earlier) => state.stream('changesSince', creditBytes, earlier),
-    placed: (locations) => state.tell('placed', lendData(channel, locations)),
+    placed: (locations) => state.tell('placed', lendData(channel, packLocations(locations))),
     release: state.release,
   });
 }

@@ -6,6 +6,7 @@ import type { Remote } from '../../runtime/rpc/remote.ts';
 import type { CheckpointedMachine, HeldCheckpoint } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { borrowSnapshot, type LentSnapshot, lendSnapshot } from './lent-snapshot.ts';
 import { type PackedEntries, unpackEntries } from './packed-entries.ts';
+import { type Packed, unpackCheckpoint } from './packed-locations.ts';
 import { type MachineService, type NodeService, services } from './services.ts';
 
 /**
@@ -70,10 +71,10 @@ export class MachineEnd implements MachineService {
   async restore(
     meta: SnapshotMeta,
     snapshot: LentSnapshot,
-    checkpoint: LentData<HeldCheckpoint> | undefined,
+    checkpoint: LentData<Packed<HeldCheckpoint>> | undefined,
   ): Promise<void> {
     const data = borrowSnapshot(this.#channel, snapshot);
-    const held = checkpoint && borrowData(this.#channel, checkpoint);
+    const held = checkpoint && unpackCheckpoint(borrowData(this.#channel, checkpoint));
     this.#restoring++;
     try {
       await this.#machine.restore({ meta, data }, held);

@@ -10,6 +10,7 @@ import type { CheckpointStore } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 import { borrowSnapshot, lendSnapshot } from './lent-snapshot.ts';
 import { type PackedEntries, packEntries } from './packed-entries.ts';
+import { packCheckpoint } from './packed-locations.ts';
 import { type MachineService, services } from './services.ts';
 
 /**
@@ -95,7 +96,7 @@ export class RemoteMachine implements StateMachine {
     // Make `release` a no-op, because the caller releases the data once this promise resolves.
     const lent = { sizeBytes: data.sizeBytes, chunks: () => data.chunks(), release: () => {} };
     const held = this.#checkpoints?.holdCheckpoint(data);
-    const checkpoint = held && lendData(this.#channel, held);
+    const checkpoint = held && lendData(this.#channel, packCheckpoint(held));
     return this.#main.call('restore', meta, lendSnapshot(this.#channel, lent), checkpoint);
   }
 }

@@ -20,6 +20,7 @@ import type { PeerTlsOptions } from '../peers/peer-tls.ts';
 import type { LentSnapshot } from './lent-snapshot.ts';
 import type { PackedCommand } from './packed-commands.ts';
 import type { PackedEntries } from './packed-entries.ts';
+import type { Packed } from './packed-locations.ts';
 import type { HandoverAddress } from './peer-handover.ts';
 import type { RelayedSocket } from './peer-relay.ts';
 
@@ -74,7 +75,7 @@ export interface MachineService {
   restore(
     meta: SnapshotMeta,
     snapshot: LentSnapshot,
-    checkpoint: LentData<HeldCheckpoint> | undefined,
+    checkpoint: LentData<Packed<HeldCheckpoint>> | undefined,
   ): Promise<void>;
 }
 

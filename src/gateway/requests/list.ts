@@ -23,7 +23,8 @@ export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
   const withTables = withSchemas || format === formatWithTables;
   const databases = [];
   let sliceBeganAt = clock.now();
-  for (const name of machine.visibleReplicas().keys()) {
+  for (const listed of machine.visibleReplicas()) {
+    const { name } = listed.database;
     if (clock.now() - sliceBeganAt > timeSliceMs) {
       yield* session.task.pause((waiter) => waitForTurn(clock, waiter), undefined);
       sliceBeganAt = clock.now();

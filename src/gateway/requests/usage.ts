@@ -1,7 +1,8 @@
 import { DqliteError } from '../../base/errors.ts';
+import { sortInSteps } from '../../base/sort-in-steps.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { DatabaseUsage, UsagePage, UsageQuery } from '../../protocol/database-usage.ts';
-import { textOfName } from '../../protocol/kinds.ts';
+import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { peekAt, usedBytesOf } from '../../replica/freed-pages.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -24,6 +25,12 @@ const ranks: Record<Required<UsageQuery>['sort'] & {}, (of: Replica, shared: Sha
   written: ({ lastWriteMs }) => lastWriteMs,
 };
 
+interface Ranked {
+  readonly name: string;
+  readonly replica: Replica;
+  readonly rank: number;
+}
+
 /** Responds with a page of the databases that the client may see. */
 export function* usage(session: Session, request: RequestOf<'usage'>): Steps {
   if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
@@ -32,36 +39,50 @@ export function* usage(session: Session, request: RequestOf<'usage'>): Steps {
   const search = query.search?.toLowerCase() ?? '';
   yield* untilProvenLeader(session);
   const { identity, shared } = session;
-  const found = [];
-  for (const [exactName, replica] of shared.machine.visibleReplicas()) {
-    const name = textOfName(exactName);
-    const matches =
-      name === (query.name ?? name) &&
-      name.startsWith(prefix) &&
-      name.toLowerCase().includes(search);
-    if (matches && replica.replicated && sees(identity, name))
-      found.push({ name, replica, rank: ranks[sort](replica, shared) });
-  }
-  found.sort((a, b) => b.rank - a.rank || (a.name < b.name ? -1 : 1));
   // In the order of names, a cursor is the last name, so that creating or dropping a database moves
   // no other between pages. Ranks change all the time anyway, so there it is a position.
   const isByName = sort === 'name';
-  const start = isByName
-    ? found.findLastIndex(({ name }) => name <= (cursor ?? '')) + 1
-    : Number(cursor ?? 0);
+  const [after, start] = isByName ? [cursor ?? '', 0] : ['', Number(cursor ?? 0)];
+  const end = start + limit;
+  let total = 0;
+  const select = (replica: Replica): Ranked | undefined => {
+    const name = textOfName(replica.database.name);
+    const matches =
+      name === (query.name ?? name) &&
+      name.startsWith(prefix) &&
+      (search === '' || name.toLowerCase().includes(search));
+    if (!(matches && replica.replicated && sees(identity, name))) return undefined;
+    total++;
+    return name > after ? { name, replica, rank: ranks[sort](replica, shared) } : undefined;
+  };
+  const sorting = sortInSteps(candidatesFor(query, shared), select, byRank, end + 1);
+  let step = sorting.next();
+  for (; step.done !== true; step = sorting.next()) yield* session.yieldToOthers('notLeader');
+  const found = step.value;
   const databases = [];
   let pauseAt = shared.clock.now() + sliceMs.text;
-  for (const { name, replica } of found.slice(start, start + limit)) {
+  for (const { name, replica } of found.slice(start, end)) {
     if (shared.clock.now() > pauseAt) {
       yield* session.yieldToOthers('notLeader');
       pauseAt = shared.clock.now() + sliceMs.text;
     }
     if (replica.replicated) databases.push(usageOf(session, name, replica));
   }
-  const end = start + limit;
   const next = end >= found.length ? null : String(isByName ? found[end - 1]?.name : end);
-  const page: UsagePage = { databases, total: found.length, next };
+  const page: UsagePage = { databases, total, next };
   session.reply({ kind: 'report', format: 0n, report: JSON.stringify(page) });
+}
+
+/** A query for one database does not go through all of them. */
+function candidatesFor({ name }: UsageQuery, { machine }: Shared): Replica[] {
+  if (name === undefined) return machine.visibleReplicas();
+  const exactName = nameOfText(name);
+  const replica = machine.replicas.get(exactName);
+  return replica === undefined || machine.settings.isReserved(exactName) ? [] : [replica];
+}
+
+function byRank(one: Ranked, other: Ranked): number {
+  return other.rank - one.rank || (one.name < other.name ? -1 : 1);
 }
 
 function usageOf({ identity, shared }: Session, name: string, replica: Replica): DatabaseUsage {

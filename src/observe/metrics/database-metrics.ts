@@ -1,6 +1,8 @@
+import { inTurns } from '../../base/next-turn.ts';
+import { sortInSteps } from '../../base/sort-in-steps.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { DatabaseStatus } from '../operations.ts';
 import type { Metric } from './metric.ts';
-import type { Sample } from './sample.ts';
 
 /**
  * Limits the cardinality of per-database metrics, since each database costs Prometheus several
@@ -8,28 +10,24 @@ import type { Sample } from './sample.ts';
  */
 const maxNamed = 200;
 
-/** The result of `named` for each sample, since several metrics need it. */
-const chosen = new WeakMap<Sample, readonly DatabaseStatus[]>();
-
 /**
  * Returns the databases that get their own labeled metrics, at most `maxNamed` of them. The busiest
  * take up to half of the places, and the largest take the rest.
  */
-function named(sample: Sample): readonly DatabaseStatus[] {
-  const known = chosen.get(sample);
-  if (known !== undefined) return known;
-  const visible = sample.databases.filter(({ name }) => sample.sees(name));
-  const busiest = visible
-    .filter(({ activity }) => activity > 0)
-    .sort((a, b) => b.activity - a.activity)
-    .slice(0, maxNamed / 2);
-  const largest = visible.toSorted((a, b) => b.sizeBytes - a.sizeBytes).slice(0, maxNamed);
+export async function namedAmong<Database extends Pick<DatabaseStatus, 'activity' | 'sizeBytes'>>(
+  databases: readonly Database[],
+): Promise<Database[]> {
+  const highest = (figure: 'activity' | 'sizeBytes', count: number): Promise<Database[]> => {
+    const select = (one: Database): Database | undefined => (one[figure] > 0 ? one : undefined);
+    return inTurns(
+      sortInSteps(databases, select, (a, b) => b[figure] - a[figure], count),
+      nodeClock,
+    );
+  };
+  const busiest = await highest('activity', maxNamed / 2);
+  const largest = await highest('sizeBytes', maxNamed);
   const places = new Set([...new Set([...busiest, ...largest])].slice(0, maxNamed));
-  chosen.set(
-    sample,
-    visible.filter((database) => places.has(database)),
-  );
-  return named(sample);
+  return databases.filter((database) => places.has(database));
 }
 
 export const databaseMetrics: readonly Metric[] = [
@@ -37,14 +35,14 @@ export const databaseMetrics: readonly Metric[] = [
     name: 'dqlited_databases',
     type: 'gauge',
     help: 'Number of databases',
-    read: ({ databases }) => [{ value: databases.length }],
+    read: ({ databaseCount }) => [{ value: databaseCount }],
   },
   {
     name: 'dqlited_database_size_bytes',
     type: 'gauge',
     help: `Size of a database. This metric and the next four cover ${maxNamed} of the databases that the client may read: the ${maxNamed / 2} busiest, and then the largest`,
     read: (sample) =>
-      named(sample).map(({ name, sizeBytes }) => ({
+      sample.namedDatabases.map(({ name, sizeBytes }) => ({
         labels: { database: name },
         value: sizeBytes,
       })),
@@ -54,7 +52,7 @@ export const databaseMetrics: readonly Metric[] = [
     type: 'gauge',
     help: 'Size of a database without its free pages, which is what max-size limits',
     read: (sample) =>
-      named(sample).map(({ name, usedBytes }) => ({
+      sample.namedDatabases.map(({ name, usedBytes }) => ({
         labels: { database: name },
         value: usedBytes,
       })),
@@ -64,7 +62,7 @@ export const databaseMetrics: readonly Metric[] = [
     type: 'counter',
     help: 'SQL requests by database. kind: read or write',
     read: (sample) =>
-      named(sample).flatMap(({ name, reads, writes }) => [
+      sample.namedDatabases.flatMap(({ name, reads, writes }) => [
         { labels: { database: name, kind: 'read' }, value: reads },
         { labels: { database: name, kind: 'write' }, value: writes },
       ]),
@@ -74,7 +72,7 @@ export const databaseMetrics: readonly Metric[] = [
     type: 'counter',
     help: 'Total time spent on SQL requests, by database',
     read: (sample) =>
-      named(sample).map(({ name, spentMs }) => ({
+      sample.namedDatabases.map(({ name, spentMs }) => ({
         labels: { database: name },
         value: spentMs / 1000,
       })),
@@ -84,7 +82,7 @@ export const databaseMetrics: readonly Metric[] = [
     type: 'counter',
     help: 'Transactions that failed validation, by database and by the table whose result changed',
     read: (sample) =>
-      named(sample).flatMap(({ conflicts, name }) =>
+      sample.namedDatabases.flatMap(({ conflicts, name }) =>
         conflicts.map(({ count, table }) => ({ labels: { database: name, table }, value: count })),
       ),
   },

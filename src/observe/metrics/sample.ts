@@ -21,9 +21,9 @@ export interface Sample {
   /** The number of requests in flight. */
   readonly requestsUnderWay: number;
   readonly subscriptions: SubscriptionCounts;
-  readonly databases: readonly DatabaseStatus[];
-  /** Returns true if the client may learn the name of this database. */
-  readonly sees: (database: string) => boolean;
+  readonly databaseCount: number;
+  /** The databases that get labeled metrics. See `namedAmong`. */
+  readonly namedDatabases: readonly DatabaseStatus[];
   /** The memory used by the messages and prepared statements of all clients. */
   readonly clientBytes: number;
   /**

@@ -21,7 +21,7 @@ export async function changedLocations(
   after: Generation,
   clock: Clock,
 ): Promise<Pick<NewLocations, 'databases' | 'replaced'>> {
-  const databases: NewLocations['databases'][number][] = [];
+  const databases: { readonly name: string; readonly pages: Uint32Array }[] = [];
   const replaced: number[] = [];
   let compared = 0;
   const isTurnOver = (): boolean => ++compared % tablesPerTurn === 0;

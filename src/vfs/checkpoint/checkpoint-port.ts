@@ -72,7 +72,7 @@ export interface NewLocations {
    * For each database, `pages` is a flat array with three numbers for every page whose location has
    * changed: the page number, its block number in the checkpoint file, and its checksum.
    */
-  readonly databases: readonly { readonly name: string; readonly pages: Uint32Array }[];
+  readonly databases: Iterable<{ readonly name: string; readonly pages: Uint32Array }>;
   /** The blocks of the previous checkpoint that this one no longer uses. */
   readonly replaced: Uint32Array;
   /**
@@ -88,7 +88,7 @@ export interface NewLocations {
  */
 export interface HeldCheckpoint {
   readonly path: string;
-  readonly databases: readonly CheckpointedDatabase[];
+  readonly databases: Iterable<CheckpointedDatabase>;
   /**
    * Signals that the caller will no longer read pages from this checkpoint. Until then, the blocks
    * that hold its pages are not reused.

@@ -43,6 +43,8 @@ export class Database implements PagedDatabase {
   readonly store: PageStore;
   /** The database name that the client gave in its OPEN request, decoded as Latin-1. */
   readonly name: string;
+  /** Numbers the store's databases in the order of their creation. */
+  readonly serial: number;
   /** The transaction that holds SQLite's write lock. */
   writer: OpenWrite | undefined;
   /** The `max-size` setting, in pages. A session sets it before each of its requests. */
@@ -81,6 +83,7 @@ export class Database implements PagedDatabase {
   ) {
     this.store = store;
     this.name = name;
+    this.serial = ++store.lastSerial;
     this.#counter = counter;
     this.#origin = origin;
     if (origin !== undefined) {
@@ -311,6 +314,7 @@ export class Database implements PagedDatabase {
     const oldest = this.#chain.shift();
     assert(oldest !== undefined, 'a transaction is committed after it was captured');
     const { version, tree, transaction } = oldest;
+    this.pinForCuts();
     this.#committed = version;
     if (this.#origin === undefined) this.store.changedPages += transaction.changedPages;
     this.#retireAll(tree.deadSlots, version.number);
@@ -431,6 +435,12 @@ export class Database implements PagedDatabase {
     for (const page of latest.values()) draft.copy(page);
     this.publishDraft(draft, pageCount);
     this.commitOldest();
+  }
+
+  /** Pins the committed version for each `Cut` that still relies on its staying committed. */
+  pinForCuts(): void {
+    const { cuts } = this.store;
+    if (cuts.size > 0 && this.#origin === undefined) for (const cut of cuts) cut.preserve(this);
   }
 
   /** Pins the committed version, for snapshots and dumps. */

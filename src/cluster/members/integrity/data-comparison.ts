@@ -1,7 +1,7 @@
 import type { ServerId } from '../../../base/ids.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Report } from '../../../protocol/report.ts';
-import type { Commits } from '../../../replica/commit-stream.ts';
+import type { SqlStateMachine } from '../../../replica/state-machine.ts';
 import { nodeClock } from '../../../runtime/process/node-clock.ts';
 import type { Config } from '../../../settings/config.ts';
 import type { DataDirectory } from '../../../storage/directory/directory.ts';
@@ -9,7 +9,7 @@ import { reportOf } from '../../../wire/queries/cluster.ts';
 import type { Dial } from '../../../wire/socket.ts';
 import type { RaftThread } from '../../raft-thread/raft-thread.ts';
 import { DataFingerprintCheck } from './data-fingerprint-check.ts';
-import { type DataFingerprintSource, DataFingerprints } from './data-fingerprints.ts';
+import { DataFingerprints } from './data-fingerprints.ts';
 
 /** The timeout for fetching a member's fingerprint. */
 const reportTimeoutMs = 2000;
@@ -20,14 +20,7 @@ export interface DataComparisonDependencies {
   readonly directory: Pick<DataDirectory, 'markWrong'>;
   /** Shuts the server down. */
   readonly fatal: (error: Error) => void;
-  readonly machine: {
-    readonly replicas: ReadonlyMap<
-      string,
-      { readonly replicated: boolean; readonly database: DataFingerprintSource }
-    >;
-    readonly commits: Commits;
-    stop(reason: string): void;
-  };
+  readonly machine: Pick<SqlStateMachine, 'commits' | 'cut' | 'stop'>;
   /** Called when this server stops serving its databases because they have diverged. */
   readonly onStopped: () => void;
   readonly raft: Pick<RaftThread, 'consensus'>;
@@ -59,10 +52,7 @@ export class DataComparison {
       intervalMs: config.fingerprintInterval,
       clock: nodeClock,
       wallClockMs: () => Date.now(),
-      databases: () =>
-        [...machine.replicas.values()]
-          .filter(({ replicated }) => replicated)
-          .map(({ database }) => database),
+      cut: () => machine.cut(),
       onTaken: (fingerprint) => this.#check.compare(fingerprint),
     });
     machine.commits.subscribe({ reached: (index) => this.#fingerprints.applied(index) });

@@ -1,17 +1,11 @@
 import { crc32 } from 'node:zlib';
 import type { Clock } from '../../../base/clock.ts';
 import { DqliteError } from '../../../base/errors.ts';
+import { inTurns, nextTurn } from '../../../base/next-turn.ts';
+import { sortInSteps } from '../../../base/sort-in-steps.ts';
 import { type DataFingerprint, dataFingerprintStep } from '../../../protocol/report.ts';
-
-/** A database whose committed version can be pinned and read while writes continue. */
-export interface DataFingerprintSource {
-  readonly name: string;
-  pinCommitted(): {
-    readonly pageCount: number;
-    copyPage(number: number, target: Uint8Array, offset: number): void;
-    release(): void;
-  };
-}
+import type { Cut } from '../../../vfs/versions/cut.ts';
+import type { Database } from '../../../vfs/versions/database.ts';
 
 export interface DataFingerprintDependencies {
   /** The interval between fingerprints. 0 disables them. */
@@ -19,7 +13,7 @@ export interface DataFingerprintDependencies {
   readonly clock: Pick<Clock, 'nextTurn'>;
   readonly wallClockMs: () => number;
   /** Returns all databases that were created through the log. */
-  readonly databases: () => Iterable<DataFingerprintSource>;
+  readonly cut: () => Cut;
   readonly onTaken: (fingerprint: DataFingerprint) => void;
 }
 
@@ -65,29 +59,41 @@ export class DataFingerprints {
 
   async #take(index: number): Promise<void> {
     this.#isTaking = true;
-    const images = [...this.#deps.databases()]
-      .map((database) => ({ name: database.name, image: database.pinCommitted() }))
-      .sort((a, b) => (a.name < b.name ? -1 : 1));
+    const cut = this.#deps.cut();
     try {
+      const sorting = sortInSteps(
+        cut.databases,
+        (one) => one,
+        (a, b) => (a.name < b.name ? -1 : 1),
+      );
       let sum = 0;
-      for (const { image, name } of images) {
-        sum = crc32(`${name} ${image.pageCount}`, sum);
-        for (let first = 1; first <= image.pageCount; first += pagesATurn) {
-          const count = Math.min(pagesATurn, image.pageCount - first + 1);
-          for (let i = 0; i < count; i++) image.copyPage(first + i, this.#buffer, i * pageBytes);
-          sum = crc32(this.#buffer.subarray(0, count * pageBytes), sum);
-          await new Promise<void>((resolve) => this.#deps.clock.nextTurn(resolve));
-        }
-        image.release();
-      }
+      for (const database of await inTurns(sorting, this.#deps.clock))
+        sum = await this.#add(cut, database, sum);
       this.last = { index, sum: sum.toString(16).padStart(8, '0') };
       this.#deps.onTaken(this.last);
     } catch (error) {
       // The page's source has reported the damage, so this interval only lacks a fingerprint.
       if (!(error instanceof DqliteError && error.code === 'pageLost')) throw error;
-      for (const { image } of images) image.release();
     } finally {
+      cut.release();
       this.#isTaking = false;
+    }
+  }
+
+  /** Returns the checksum `before`, continued over a database's name, size and pages. */
+  async #add(cut: Cut, database: Database, before: number): Promise<number> {
+    const image = cut.imageOf(database);
+    try {
+      let sum = crc32(`${database.name} ${image.pageCount}`, before);
+      for (let first = 1; first <= image.pageCount; first += pagesATurn) {
+        const count = Math.min(pagesATurn, image.pageCount - first + 1);
+        for (let i = 0; i < count; i++) image.copyPage(first + i, this.#buffer, i * pageBytes);
+        sum = crc32(this.#buffer.subarray(0, count * pageBytes), sum);
+        await nextTurn(this.#deps.clock);
+      }
+      return sum;
+    } finally {
+      image.release();
     }
   }
 }
