@@ -1,6 +1,7 @@
 /**
  * Measures what `dqlited restore` of one small tenant costs, from encrypted archives with few and with
- * many other tenants of 1 MB. Each archive has a snapshot, its digests, and one later commit.
+ * many other tenants of 1 MB. Each archive has a snapshot, its digests, and one later commit. It
+ * is measured again after each of the others has rewritten half of its pages.
  *
  * Usage: node --import=tsx bench/restore-one.ts [TENANTS...]
  */
@@ -12,9 +13,12 @@ import { Archive } from '../src/archive/format/archive.ts';
 import { chainAfter } from '../src/archive/format/chain.ts';
 import { Keyring } from '../src/archive/format/keyring.ts';
 import { type DatabaseDigest, digestOf } from '../src/archive/format/page-digests.ts';
-import { withDatabaseFiles } from '../src/archive/restore/database-files.ts';
+import { summaryOf } from '../src/archive/format/piece-summary.ts';
+import { type DatabaseFiles, withDatabaseFiles } from '../src/archive/restore/database-files.ts';
 import { restore } from '../src/archive/restore/restore.ts';
 import { DirectoryStore } from '../src/archive/store/directory-store.ts';
+import { bufferSizes } from '../src/archive/writer/buffer-sizes.ts';
+import { PieceMerger } from '../src/archive/writer/piece-merger.ts';
 import type { Index, Term } from '../src/base/ids.ts';
 import { addTime, encodeFrames, pageBytes } from '../src/protocol/commands.ts';
 import { headOf, headOfDatabase } from '../src/protocol/snapshot-content.ts';
@@ -66,6 +70,32 @@ async function fill(archive: Archive, count: number): Promise<void> {
   await timeline.writeLog({ first: next, last: next, timeMs }, await timeline.packLog(run));
 }
 
+/** Appends one piece for each of the other tenants, as a writer does. */
+async function addLog(archive: Archive, count: number): Promise<void> {
+  const timeline = await archive.newestTimeline();
+  const merger = new PieceMerger(timeline, bufferSizes().mergedBytes);
+  let { index } = await timeline.end();
+  let before = (await timeline.chainAt(index)) ?? 0n;
+  for (let at = 0; at < count; at++) {
+    const [image, timeMs] = [otherImage(), Date.now()];
+    const pages = Array.from({ length: otherPages / 2 }, (_, page) => ({
+      number: page + 2,
+      content: image.subarray((page + 1) * pageBytes, (page + 2) * pageBytes),
+    }));
+    const data = encodeFrames(`tenant-${at}`, pages);
+    addTime(data, timeMs);
+    index = (index + 1) as Index;
+    const entries = [{ index, term: 1 as Term, type: 'command', data } as const];
+    const run = { entries, chain: { before, after: await chainAfter(before, entries) } };
+    const [name, bytes] = [{ first: index, last: index, timeMs }, await timeline.packLog(run)];
+    await timeline.writeLog(name, bytes);
+    const sizes = { contentBytes: data.length, deltaBytes: 0 };
+    merger.stored({ ...name, ...sizes, bytes, jumps: [], summary: summaryOf(name, run) });
+    await merger.merge();
+    before = run.chain.after;
+  }
+}
+
 /** Returns the CPU seconds of one run of the command. */
 function cpuSecondsOf(from: string): number {
   const args = ['restore', '--from', from, '--backup-key-file', keyFile, '--database', 'small'];
@@ -86,19 +116,24 @@ class CountingStore extends DirectoryStore {
   }
 }
 
-for (const count of counts) {
-  const from = join(directory, 'archive');
+async function measure(what: string, archive: Archive, from: string): Promise<void> {
   const store = new CountingStore(from);
-  const archive = new Archive(store, 'cluster', new Keyring([key]));
-  await fill(archive, count);
-  await withDatabaseFiles(`${output}-`, (files) => restore(archive, {}, files, nodeClock), {
-    only: 'small',
-  });
+  const use = (files: DatabaseFiles) => restore(archive.through(store), {}, files, nodeClock);
+  await withDatabaseFiles(`${output}-`, use, { only: 'small' });
   const seconds = Array.from({ length: trials }, () => cpuSecondsOf(from)).sort((a, b) => a - b);
   const [stored, read] = [await store.sizeOf('cluster'), store.readBytes].map((bytes) =>
     (bytes / 1e6).toFixed(1),
   );
   const cpu = seconds.map((one) => one.toFixed(2)).join(', ');
-  process.stdout.write(`${count} tenants, ${stored} MB stored: ${read} MB read, CPU ${cpu} s\n`);
+  process.stdout.write(`${what}, ${stored} MB stored: ${read} MB read, CPU ${cpu} s\n`);
+}
+
+for (const count of counts) {
+  const from = join(directory, 'archive');
+  const archive = new Archive(new DirectoryStore(from), 'cluster', new Keyring([key]));
+  await fill(archive, count);
+  await measure(`${count} tenants`, archive, from);
+  await addLog(archive, count);
+  await measure(`${count} tenants and their log`, archive, from);
   rmSync(from, { recursive: true });
 }

@@ -51,7 +51,7 @@ const imports = {
   'archive/format': 'archive/store protocol storage vfs',
   'archive/restore': 'runtime/process archive/format protocol replica runtime/native storage vfs',
   'archive/lease': 'archive/format archive/store',
-  'archive/erasure': 'archive/format archive/lease archive/restore protocol',
+  'archive/erasure': 'archive/format archive/lease archive/restore protocol storage vfs',
   'archive/writer':
     'archive/erasure archive/format archive/lease archive/restore archive/store protocol raft vfs/checkpoint',
   formats: 'protocol',

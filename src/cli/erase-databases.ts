@@ -3,13 +3,15 @@ import {
   type ArchivedDatabase,
   type FoundTenure,
   findDatabases,
-  isLive,
+  type State,
 } from '../archive/erasure/archived-databases.ts';
 import { finishErasures, pendingErasures } from '../archive/erasure/erasure-pass.ts';
 import type { Archive } from '../archive/format/archive.ts';
+import type { StoredErasure } from '../archive/format/erasure.ts';
 import { findArchive } from '../archive/format/find-archive.ts';
 import { holderOf } from '../archive/format/holder.ts';
 import { isPending, numberOf, textOf, writerName } from '../archive/format/names.ts';
+import { unlessInaccessible } from '../archive/format/packing.ts';
 import type { Timeline } from '../archive/format/timeline.ts';
 import { planRestore } from '../archive/restore/restore-plan.ts';
 import { Failure, UsageError } from '../base/errors.ts';
@@ -20,11 +22,12 @@ import { nodeClock } from '../runtime/process/node-clock.ts';
 import { textOfId } from '../undo/commit-id.ts';
 import { type ArchiveOptions, archiveLocationOf } from './archive-options.ts';
 import { type ConfirmOptions, confirm, wouldAsk } from './confirm.ts';
+import { type NotifyOptions, notifyWriter } from './notify-writer.ts';
 import { StepProgress } from './output/step-progress.ts';
 import { textTable } from './output/table.ts';
 import { print, say, type Terminal } from './output/terminal.ts';
 
-export interface EraseOptions extends ArchiveOptions, ConfirmOptions {
+export interface EraseOptions extends ArchiveOptions, ConfirmOptions, NotifyOptions {
   readonly id?: readonly string[];
   readonly allDropped?: boolean;
 }
@@ -33,14 +36,15 @@ export interface EraseOptions extends ArchiveOptions, ConfirmOptions {
 const maxSkewMs = 900_000;
 
 const remains = [
-  'the names, sizes and settings of these databases, and the times and hashes of their commits',
-  'their copies, and their data under a former name or in the archive of another cluster',
-  "their data on the servers' disks, unless `dqlited cluster compact` has run since the drop",
+  'in this archive: the name, size and settings, and the time and hash of each commit',
+  'data under another name (a copy, or before or after a rename), or in another archive',
+  "data on the servers' disks, unless `dqlited cluster compact` has run since the drop",
 ];
 
 /** A database as the command lists it. */
 interface Listed extends ArchivedDatabase {
-  readonly state: 'live' | 'dropped' | 'erased';
+  readonly state: State;
+  readonly newName: string;
   /** The commit that dropped it, or else the first that the archive shows without it. */
   readonly id: string;
 }
@@ -56,39 +60,52 @@ export async function eraseDatabases(
   const progress = new StepProgress(terminal);
   try {
     progress.show('reading the archive');
+    // A timeline that has lost its record would pass for an abandoned one, and be removed.
+    for (const one of await archive.unpublishedTimelines())
+      await one.repairStart(Date.now()).catch(unlessInaccessible);
     const { listed, timelines } = await listAfterLatestDrops(archive, names);
     progress.end();
     if (listed.length > 0) await print(terminal, tableOf(listed, await pendingErasures(archive)));
     const chosen = choose(names, listed, options);
     const found = chosen.flatMap(({ scratches, tenures }) => [...tenures, ...scratches]);
-    const scratch = found.find((one) => isLive(one, timelines.at(-1)));
+    const scratch = found.find(({ state }) => state === 'live');
     if (scratch !== undefined) {
       const command = `dqlited database drop ${shellWord(textOfName(scratch.tenure.name))}`;
       throw new UsageError(
         `nothing was erased, because an import has left a copy: run \`${command}\``,
       );
     }
-    if (found.some(({ isErased }) => !isErased)) {
+    if (found.some(({ state }) => state !== 'erased')) {
       await confirmErasing(terminal, options, chosen);
-      await untilErasable(archive, nodeClock, (obstacle) =>
-        progress.show(`waiting to see whether the cluster has stopped; if not, ${obstacle}`),
+      // The obstacle is too long for a line that is redrawn, and becomes the error if it lasts.
+      await untilErasable(archive, nodeClock, () =>
+        progress.show('checking whether the cluster is still running'),
       );
       await refuseIfRepeated(await archive.timelines(), timelines, found);
       await acceptErasure(archive, timelines, found);
       progress.end();
       say(terminal, `accepted: ${countOf(chosen)} can no longer be restored`);
     }
+    const problem = await notifyWriter(archive, options);
+    if (problem !== undefined) {
+      say(
+        terminal,
+        `warning: the cluster was not notified (${problem}), so its audit record may come up to 30 minutes late: to avoid that, pass --servers and your credentials`,
+      );
+    }
     const acceptedMs = await removeBytes(archive, found, terminal, progress);
     progress.end();
     await refuseIfRepeated(await archive.allTimelines(), timelines, found);
-    for (const what of remains) say(terminal, `what remains: ${what}`);
+    say(terminal, 'what remains:');
+    const renamed = newNamesOf(chosen).map((name) => `the data under its new name "${name}"`);
+    for (const what of [...renamed, ...remains]) say(terminal, `- ${what}`);
     const { cluster, store } = archive;
     if (await store.keepsOldVersions?.(cluster, writerName(cluster), acceptedMs + maxSkewMs)) {
       throw new Failure(
         `the data remains in old versions of objects, because the bucket has versioning or a lock: delete the noncurrent versions under ${options.from}/${cluster}, or let them expire, and run this command again with credentials that may list versions`,
       );
     }
-    say(terminal, `erased ${countOf(chosen)}: a read-back of the archive found nothing left`);
+    say(terminal, `erased ${countOf(chosen)}: a final check of the archive found nothing left`);
   } finally {
     progress.end();
   }
@@ -103,35 +120,42 @@ async function listAfterLatestDrops(
   const list = async (): Promise<{ listed: Listed[]; timelines: Timeline[] }> => {
     const timelines = await archive.timelines();
     const databases = await findDatabases(timelines, names, nodeClock);
-    return { timelines, listed: databases.map((one) => listedOf(one, timelines.at(-1))) };
+    return { timelines, listed: databases.map(listedOf) };
   };
   const end = async (): Promise<number> => (await (await archive.newestTimeline()).end()).index;
   const [endBefore, first] = [await end(), await list()];
   const isSettled = (name: string): boolean =>
-    ['dropped', 'erased'].includes(first.listed.findLast((one) => one.name === name)?.state ?? '');
+    (first.listed.findLast((one) => one.name === name)?.state ?? 'live') !== 'live';
   if (names.every(isSettled) || (await holderOf(archive))?.released) return first;
   await planRestore(archive, { beforeMs, nowMs: Date.now() }, nodeClock).catch(() => {});
   return (await end()) === endBefore ? first : list();
 }
 
-function listedOf(database: ArchivedDatabase, newest: Timeline | undefined): Listed {
+function listedOf(database: ArchivedDatabase): Listed {
   const last = database.tenures.at(-1) as FoundTenure;
-  if (isLive(last, newest)) return { ...database, state: 'live', id: '' };
-  const state = database.tenures.every(({ isErased }) => isErased) ? 'erased' : 'dropped';
+  const { newName = '', state } =
+    database.tenures.findLast((one) => one.state !== 'erased') ?? last;
   const id = textOfId({ timeline: numberOf(last.timeline.name), index: last.tenure.until });
-  return { ...database, state, id };
+  return {
+    ...database,
+    state,
+    newName: escaped(textOfName(newName)),
+    id: state === 'live' ? '' : id,
+  };
 }
 
 function tableOf(listed: readonly Listed[], pending: readonly string[]): string {
-  const rows = listed.map(({ id, name, state, tenures }) => {
+  const rows = listed.map(({ id, name, newName, state, tenures }) => {
     const [first, last] = [tenures[0], tenures.at(-1)] as [FoundTenure, FoundTenure];
-    const { untilMs } = last.tenure;
-    const ended = state === 'live' ? '' : `after timeline ${numberOf(last.timeline.name)}`;
+    const [{ isCreated, seenMs }, { untilMs }] = [first.tenure, last.tenure];
+    const ended =
+      state === 'live' || seenMs === 0 ? '' : `after timeline ${numberOf(last.timeline.name)}`;
+    const isErasing = state === 'erased' && pending.includes(textOfName(name));
     return [
       escaped(textOfName(name)),
-      `${first.tenure.isCreated ? '' : 'by '}${textOf(first.tenure.seenMs)}`,
+      seenMs === 0 ? '' : `${isCreated ? '' : 'by '}${textOf(seenMs)}`,
       untilMs === undefined ? ended : textOf(untilMs),
-      state === 'erased' && pending.includes(textOfName(name)) ? 'erasing' : state,
+      isErasing ? 'erasing' : `${state}${newName && ` to ${newName}`}`,
       id,
     ];
   });
@@ -152,13 +176,21 @@ function choose(
     const text = textOfName(name);
     const all = listed.filter((one) => one.name === name);
     const dropped = all.filter(({ state }) => state !== 'live');
-    if (all.length === 0) throw refusal(`the archive has no database "${text}"`);
+    if (all.length === 0)
+      throw refusal(
+        `the archive has no database "${text}": the name is wrong, or its backups have expired`,
+      );
     if (dropped.length === 0) {
       throw refusal(
-        `the database "${text}" is live: drop it with \`dqlited database drop ${shellWord(text)}\` while the cluster is archiving, or run \`dqlited backup snapshot\` if the drop has yet to reach the archive`,
+        `the database "${text}" is live: run \`dqlited database drop ${shellWord(text)}\` first, or \`dqlited backup snapshot\` if you already have`,
       );
     }
-    const chosen = dropped.filter(({ id }) => allDropped || all.length === 1 || ids.includes(id));
+    const isAll = allDropped || all.length === 1;
+    const chosen = dropped.filter(({ id }) => isAll || ids.includes(id));
+    for (const one of chosen.filter(({ id }) => !ids.includes(id))) {
+      const doubt = doubtAbout(one);
+      if (doubt !== undefined) throw refusal(`${doubt}, pass --id ${one.id}`);
+    }
     if (chosen.length > 0) return chosen;
     throw refusal(
       `the name "${text}" has had ${all.length} databases: choose with --id, or pass --all-dropped`,
@@ -166,12 +198,29 @@ function choose(
   });
 }
 
+/** Returns why a database is erased only by its ID. A live database may lose its past with it. */
+function doubtAbout({ name, newName, state }: Listed): string | undefined {
+  const text = textOfName(name);
+  if (state === 'renamed')
+    return `"${text}" was renamed to "${newName}": to erase only its restore points from before the rename`;
+  if (state === 'unclear')
+    return `the archive does not show whether "${text}" was dropped or renamed: to erase it in either case`;
+  if (state === 'unknown')
+    return `the archive has no database "${text}", unless it is in a damaged object: to remove all damaged objects`;
+  return undefined;
+}
+
 async function confirmErasing(
   terminal: Terminal,
   options: ConfirmOptions,
   chosen: readonly Listed[],
 ): Promise<void> {
-  const warning = `This erases ${countOf(chosen)} from the archive, and cannot be undone. A renamed database counts as dropped, and loses its restore points from before the rename.`;
+  const warning = [
+    `This erases ${countOf(chosen)} from the archive, and cannot be undone.`,
+    ...newNamesOf(chosen).map(
+      (name) => `"${name}" loses its restore points from before the rename.`,
+    ),
+  ].join(' ');
   if (options.yes !== true && !wouldAsk(terminal, options))
     throw new UsageError(`nothing was erased: add --yes to erase ${countOf(chosen)} for good`);
   const [only] = chosen.length === 1 ? chosen : [];
@@ -190,24 +239,22 @@ async function removeBytes(
   progress: StepProgress,
 ): Promise<number> {
   const names = new Set(found.map(({ tenure }) => tenure.name));
-  let acceptedMs = 0;
-  for (const timeline of await archive.timelines()) {
-    const erasures = (await timeline.erasures()).filter(
-      (one) => isPending(one) || one.tenures.some(({ name }) => names.has(name)),
-    );
-    acceptedMs = Math.max(acceptedMs, ...erasures.map((one) => one.acceptedMs));
-    await finishErasures(archive, timeline, erasures, {
-      onObject: (number, sweep, done, total) =>
-        progress.show(
-          `timeline ${number}: ${sweep === 1 ? 'erasing from' : 'reading back'} object ${done + 1} of ${total}`,
-        ),
-      onDamage(what) {
-        progress.clear();
-        say(terminal, `warning: removed a damaged object that may have held the data (${what})`);
-      },
-    });
-  }
-  return acceptedMs;
+  const isDue = (one: StoredErasure): boolean =>
+    isPending(one) || one.tenures.some(({ name }) => names.has(name));
+  return finishErasures(archive, await archive.timelines(), isDue, {
+    onObject: (number, sweep, done, total) =>
+      progress.show(
+        `timeline ${number}: ${sweep === 1 ? 'erasing from' : 'checking'} object ${done + 1} of ${total}`,
+      ),
+    onDamage(what) {
+      progress.clear();
+      say(terminal, `warning: removed a damaged object that may have held the data (${what})`);
+    },
+  });
+}
+
+function newNamesOf(chosen: readonly Listed[]): string[] {
+  return chosen.map(({ newName }) => newName).filter((name) => name !== '');
 }
 
 function countOf([first, ...others]: readonly Listed[]): string {

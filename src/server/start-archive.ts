@@ -103,10 +103,9 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
       isVacant(address, AbortSignal.timeout(vacancyTimeoutMs)),
     obstacleToKey: () => obstacleToKey(deps, fingerprints[0]),
     outdatedMembers: () => outdatedMembers(deps),
-    onErasure(timeline: number, names: string[], acceptedMs: number): void {
+    onErasure(name: string, acceptedMs: number): void {
       const accepted = new Date(acceptedMs).toISOString();
-      for (const database of names.map(textOfName))
-        deps.audit.record('database erased', { database, timeline, accepted });
+      deps.audit.record('database erased', { database: textOfName(name), accepted });
     },
     rememberEncryption: () => markEncrypted(deps.directory),
     digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),

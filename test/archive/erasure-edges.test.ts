@@ -7,10 +7,11 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { pendingErasures } from '../../src/archive/erasure/erasure-pass.ts';
 import { holderOf } from '../../src/archive/format/holder.ts';
-import { firstTimeline } from '../../src/archive/format/names.ts';
+import { firstTimeline, isSettled } from '../../src/archive/format/names.ts';
 import { pack, unpack } from '../../src/archive/format/packing.ts';
 import { removeExpired } from '../../src/archive/writer/expiry.ts';
 import { importScratchOf } from '../../src/protocol/internal-files.ts';
+import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
@@ -65,6 +66,7 @@ t.test('in a directory', async (t) => {
     await must('backup', 'snapshot');
     await drop('app');
     const third = await create('app');
+    await untilArchived(cluster, node, undefined);
     const { code, err, out } = await erase('app', '--yes');
     t.match({ code, err }, { code: 2, err: /has had 3 databases: choose with --id/ });
     const ids = [...out.matchAll(/dropped +(\d+)/g)].map(([, id]) => id);
@@ -77,7 +79,7 @@ t.test('in a directory', async (t) => {
     t.equal(await restored(store, ...second.flags), second.marker);
     t.match(await erase('app', '--id', ids[1], '--yes'), {
       code: 0,
-      err: /what remains: the names/,
+      err: /what remains:.*the name/s,
     });
     t.strictSame(await store.holdersOf(second.marker), []);
     t.match(await restored(store, ...second.flags), /has been erased/);
@@ -88,10 +90,22 @@ t.test('in a directory', async (t) => {
     t.match(await store.run('history', 'app'), { code: 0 });
   });
 
-  await t.test('a renamed database is erased under its former name only', async (t) => {
+  await t.test('a renamed database is told from a dropped one', async (t) => {
     const { flags, marker } = await create('before');
+    // A sibling with the same schema is no copy.
+    await create('leaving');
+    await create('sibling');
+    await drop('leaving');
     await must('database', 'rename', 'before', 'after');
-    t.match(await erase('before', '--yes'), { code: 0 });
+    await untilArchived(cluster, node, undefined);
+    const { code, err, out } = await erase('leaving', 'before', '--all-dropped', '--yes');
+    t.match({ code, err }, { code: 2, err: /"before" was renamed to "after"/ });
+    t.match(out, /leaving .* dropped .*\nbefore .* renamed to after/);
+    t.equal(await restored(store, ...flags), marker);
+    t.match(await erase('before', '--id', /--id (\d+)/.exec(err)[1], '--yes'), {
+      code: 0,
+      err: /its new name "after"/,
+    });
     t.match(await restored(store, ...flags), /has been erased/);
     t.equal(await restored(store, '--database', 'after'), marker);
   });
@@ -157,6 +171,22 @@ t.test('in a directory', async (t) => {
     t.strictSame(await copy.holdersOf(marker), []);
   });
 
+  await t.test('a damaged piece goes, even if nothing else shows the database', async (t) => {
+    const { marker } = await create('brief');
+    await drop('brief');
+    await must('backup', 'snapshot');
+    const copy = await store.copy(t);
+    for (const name of await copy.holdersOf(marker))
+      copy.put(name, copy.objects().get(name).subarray(0, -5));
+    t.not((await copy.holdersOf(marker)).length, 0);
+    t.match(await copy.run('backup', 'erase', 'brief', '--yes'), {
+      code: 2,
+      err: /no database "brief", unless it is in a damaged object.*--id 0/,
+    });
+    t.match(await copy.run('backup', 'erase', 'brief', '--id', '0', '--yes'), { code: 0 });
+    t.strictSame(await copy.holdersOf(marker), []);
+  });
+
   await t.test('expiry keeps a pending erasure, and removes parts that arrive late', async (t) => {
     const copy = await store.copy(t);
     await copy.runWatched(accepts, 'backup', 'erase', 'torn', '--yes');
@@ -192,11 +222,15 @@ t.test('in a directory', async (t) => {
     t.match(await dqlited(keyless), { code: 2, err: /timeline 2 needs a key/ });
   });
 
-  await t.test('what was set aside goes, even in a timeline that lacks the database', async (t) => {
+  await t.test('what is damaged goes, even in a timeline that lacks the database', async (t) => {
     const { marker } = await create('recent');
     await drop('recent');
     const { cluster: name } = await store.archive();
     store.put(`${name}/damaged/${Date.now()}-log-999999-999999-0`, Buffer.from(marker));
+    const piece = [...store.objects().keys()]
+      .filter((one) => one.startsWith(`${name}/log/`))
+      .sort()[0];
+    store.put(piece, Buffer.from(marker));
     t.match(await erase('recent', '--yes'), { code: 0 });
     t.strictSame(await store.holdersOf(marker), []);
   });
@@ -249,6 +283,28 @@ t.test('in a bucket', async (t) => {
     await eraseDuringUpload(t, 'slow', '/snapshots/');
     t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
     t.equal((await cluster.status(cluster.nodes[0])).archive.damagedAgeMs ?? 'never', 'never');
+  });
+
+  await t.test('the writer is notified, and audits each erasure once', async (t) => {
+    const audited = () =>
+      auditOf(cluster.nodes[0].process.log(), 'database erased').map(({ database }) => database);
+    for (const name of ['prompt', importScratchOf('prompt')]) await create(name);
+    await drop('prompt');
+    // Without a notification, the writer would look only every 30 s.
+    const beganAt = performance.now();
+    const servers = ['--servers', cluster.addresses[0]];
+    t.notMatch(await store.run('backup', 'erase', 'prompt', '--yes', ...servers), { err: /warn/ });
+    await until(
+      async () =>
+        (await (await (await store.archive()).newestTimeline()).erasureNames()).every(isSettled),
+      () => 'the erasure is audited',
+    );
+    await until(
+      () => audited().includes('prompt'),
+      () => 'the record is in the log',
+    );
+    t.ok(performance.now() - beganAt < 20_000);
+    t.strictSame(audited(), ['app', 'slow', 'prompt']);
   });
 
   await t.test('old versions keep the command from claiming success', async (t) => {

@@ -1,3 +1,5 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type { Test } from 'tap';
@@ -8,7 +10,7 @@ import { readKeyring } from '../../src/archive/format/keyring.ts';
 import { DirectoryStore } from '../../src/archive/store/directory-store.ts';
 import type { ObjectStore } from '../../src/archive/store/object-store.ts';
 import { dqlited } from '../support/command-line.ts';
-import { temporaryDirectory } from '../support/daemon.ts';
+import { program, temporaryDirectory } from '../support/daemon.ts';
 import { MockBucket, mockEnvironment } from './mock-bucket.ts';
 import { directoryPlace } from './restored.ts';
 
@@ -160,6 +162,34 @@ export class ErasureStore {
       Object.assign(prototype, { put, remove });
       if (this.bucket) this.bucket.intercept = () => false;
     }
+  }
+
+  /**
+   * Runs a command as a process, which gets SIGKILL during the change to the store that follows
+   * `count` others. Returns the signal that has ended it.
+   */
+  async runKilled(count: number, ...args: string[]): Promise<string | null> {
+    const preload = join(import.meta.dirname, 'kill-at-change.cjs');
+    const all = [
+      '--require',
+      preload,
+      program,
+      ...args,
+      '--from',
+      this.location.to,
+      ...this.#access,
+    ];
+    const env = { ...commandEnvironment, KILL_AT_CHANGE: String(count) };
+    const child = spawn(process.execPath, all, { env, stdio: 'ignore' });
+    let seen = 0;
+    if (this.bucket) {
+      this.bucket.intercept = async ({ method }) => {
+        if (method !== 'GET' && seen++ === count) child.kill('SIGKILL');
+      };
+    }
+    const [, signal] = await once(child, 'exit');
+    if (this.bucket) this.bucket.intercept = () => false;
+    return signal;
   }
 }
 

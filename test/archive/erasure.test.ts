@@ -29,6 +29,9 @@ const momentCount = numberSetting('ERASURE_MOMENTS', { short: 4, full: 4, nightl
 /** The erasure is killed after every this many changes to the store, unless it has many tenants. */
 const killStride = numberSetting('ERASURE_KILL_STRIDE', { short: 8, full: 8, nightly: 1 });
 
+/** How many of those kills are repeated with a process and SIGKILL. */
+const signalCount = numberSetting('ERASURE_SIGNALS', { short: 1, full: 1, nightly: 6 });
+
 const layouts = [
   { isBucket: false, isEncrypted: true, isOld: false },
   { isBucket: true, isEncrypted: false, isOld: false },
@@ -236,6 +239,21 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
       });
     }
 
+    // These are spread over the pass, and the last is the change that accepts the erasure.
+    for (let at = signalCount; at > 0; at--) {
+      const share = signalCount === 1 ? 0.5 : (at - 1) / signalCount;
+      const count = accepted - 1 + Math.floor(share * (steps.length - accepted));
+      await t.test(`SIGKILL during change ${count + 1}`, async (t) => {
+        const copy = await store.copy(t, steps[0]);
+        t.equal(await copy.runKilled(count, ...erase), 'SIGKILL');
+        const isAccepted = (await pendingErasures(await copy.archive())).includes(tenants[0]);
+        t.ok(isAccepted || count < accepted);
+        t.strictSame(await statesIn(copy.objects()), isAccepted ? expected : before);
+        t.match(await copy.run(...erase), { code: 0 });
+        await expectErased(copy, 'after another run');
+      });
+    }
+
     const write = () =>
       must('sql', 'busy', 'CREATE TABLE IF NOT EXISTS t (x); INSERT INTO t VALUES (1)');
     const eraseHalf = (parity: number, mayChange: (count: number) => unknown) => {
@@ -283,12 +301,16 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
       });
     }
     t.match(await store.run('history', tenants[0]), { code: 2, err: /has been erased/ });
-    const isAudited = (): boolean => {
+    const audited = (): string[] => {
       const logs = [killedLog, ...cluster.nodes.map(({ process }) => process.log())];
-      const records = logs.flatMap((log) => auditOf(log, 'database erased'));
-      return tenants.every((name) => records.some(({ database }) => database === name));
+      return logs.flatMap((log) => auditOf(log, 'database erased').map(({ database }) => database));
     };
-    await until(isAudited, () => 'the erasure is audited', 2);
+    await until(
+      () => audited().length >= tenantCount,
+      () => 'the erasure is audited',
+      2,
+    );
+    t.strictSame(audited().sort(), tenants.toSorted(), 'each tenant is audited once');
     t.equal((await cluster.status(cluster.nodes[0])).archive.damagedAgeMs ?? 'never', 'never');
   });
 }

@@ -2,6 +2,7 @@
 
 import t from 'tap';
 import { Archive } from '../../src/archive/format/archive.ts';
+import { summaryOf } from '../../src/archive/format/piece-summary.ts';
 import { DirectoryStore } from '../../src/archive/store/directory-store.ts';
 import { PieceMerger } from '../../src/archive/writer/piece-merger.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
@@ -15,7 +16,9 @@ t.test('a merge is bounded by the size of its entries, however well they compres
   for (let index = 1; index <= 10; index++) {
     const entries = [{ index, term: 1, type: 'barrier', data: Buffer.alloc(mib) }];
     const bytes = await timeline.packLog({ entries, chain: undefined });
-    const piece = { first: index, last: index, timeMs: 1e12, jumps: [], bytes, contentBytes: mib };
+    const name = { first: index, last: index, timeMs: 1e12 };
+    const summary = summaryOf(name, { entries, chain: undefined });
+    const piece = { ...name, jumps: [], bytes, contentBytes: mib, summary };
     await timeline.writeLog(piece, bytes);
     merger.stored(piece);
   }

@@ -79,7 +79,8 @@ export function withRestoredFile(
   use: (file: RestoredFile) => Promise<void>,
 ): Promise<Restored> {
   const workspace = { parent: tmpdir(), advice: 'name another directory in TMPDIR', database };
-  return withRestored({ ...workspace, also: settingsDatabase }, request, async (result) => {
+  const also = new Set([settingsDatabase]);
+  return withRestored({ ...workspace, also }, request, async (result) => {
     const { archive, files, restored } = result;
     const path = await finishedFile(result, database);
     const [stored, name] = [SettingsPages.of(files).read(), nameOfText(database)];
@@ -192,7 +193,7 @@ interface Workspace {
   /** The database to restore. Defaults to all. */
   readonly database?: string;
   /** See `Databases.also`. */
-  readonly also?: string;
+  readonly also?: ReadonlySet<string>;
 }
 
 /** What a restore has produced. */

@@ -16,13 +16,12 @@ const pollMs = 500;
 
 /**
  * Waits until no member would misread an erasure or miss it, which is also so if none is running.
- * @param onWait called with what is being waited for
  * @throws Failure if a running cluster is not ready
  */
 export async function untilErasable(
   archive: Archive,
   clock: Clock,
-  onWait: (obstacle: string) => void,
+  onWait: () => void,
 ): Promise<void> {
   const first = await holderOf(archive);
   const { ageMs = 0, completeMs = Date.now(), released = true, restMs = 0 } = first ?? {};
@@ -39,7 +38,7 @@ export async function untilErasable(
     // A writer that has just started needs a moment to ask the members.
     if (renewedAt !== undefined && clock.now() - renewedAt > 2 * renewalMs)
       throw new Failure(`nothing was erased, because ${obstacle}`);
-    onWait(obstacle);
+    onWait();
   }
 }
 
@@ -81,7 +80,7 @@ export async function acceptErasure(
     if (one.name < newest.name || (await startOf(one)) < until) abandoned.push(one.name);
   }
   for (const timeline of timelines) {
-    const own = found.filter((one) => one.timeline === timeline && !one.isErased);
+    const own = found.filter((one) => one.timeline === timeline && one.state !== 'erased');
     const tenures = [...new Set(own)].map(({ tenure }) => tenure);
     if (tenures.length === 0) continue;
     const key = archive.keyring.find(await timeline.keyInUse());

@@ -8,13 +8,21 @@ import { numberOf } from '../format/names.ts';
 import { Unreadable } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
 import { spansOf } from '../restore/periods.ts';
-import { type Boundary, TimelineScan } from '../restore/timeline-scan.ts';
+import { type Boundary, type ScanObserver, TimelineScan } from '../restore/timeline-scan.ts';
+import { type Creation, findRenames } from './renames.ts';
+
+/**
+ * `unclear`: the archive does not show whether the database was dropped or renamed.
+ * `unknown`: only a damaged object could hold it. Its tenure is empty.
+ */
+export type State = 'live' | 'dropped' | 'renamed' | 'unclear' | 'unknown' | 'erased';
 
 /** A tenure, as found in an archive. */
 export interface FoundTenure {
   readonly timeline: Timeline;
   readonly tenure: Tenure;
-  readonly isErased: boolean;
+  state: State;
+  newName?: string;
 }
 
 /** One of the databases that a name has had. */
@@ -25,11 +33,6 @@ export interface ArchivedDatabase {
   readonly tenures: FoundTenure[];
   /** The databases in which its imports were prepared. */
   readonly scratches: FoundTenure[];
-}
-
-/** Returns true if the newest state of the archive has this tenure. */
-export function isLive({ tenure, timeline }: FoundTenure, newest: Timeline | undefined): boolean {
-  return timeline.name === newest?.name && tenure.untilMs === undefined;
 }
 
 /**
@@ -46,13 +49,20 @@ export async function findDatabases(
   const owners = new Map<FoundTenure, ArchivedDatabase>();
   /** By name, the imports that no database has followed yet. */
   const strays = new Map(names.map((name): [string, FoundTenure[]] => [name, []]));
-  let previous = new Map<string, FoundTenure[]>();
+  const withImports = [...names, ...names.map(importScratchOf)];
+  let previous: Findings | undefined;
+  let damaged: Timeline | undefined;
   for (const timeline of timelines) {
-    const found = await tenuresIn(timeline, [...names, ...names.map(importScratchOf)], clock);
+    const lastState = timeline === timelines.at(-1) ? 'live' : 'unclear';
+    const findings = await tenuresIn(timeline, withImports, lastState, clock);
+    const { found, hasDamage } = findings;
+    if (hasDamage) damaged = timeline;
     for (const name of names) {
       const own = found.get(name) ?? [];
       for (const one of own) {
-        const earlier = previous.get(name)?.find(({ tenure }) => continues(one.tenure, tenure));
+        const earlier = previous?.found
+          .get(name)
+          ?.find(({ tenure }) => continues(one.tenure, tenure));
         const database = (earlier && owners.get(earlier)) ?? { name, tenures: [], scratches: [] };
         if (earlier === undefined) {
           databases.push(database);
@@ -67,14 +77,30 @@ export async function findDatabases(
         (target ? owners.get(target)?.scratches : strays.get(name))?.push(scratch);
       }
     }
-    previous = found;
+    previous = findings;
   }
   for (const [name, unfinished] of strays) {
     // An import that failed has left its data in the archive all the same.
     const last = databases.findLast((one) => one.name === name);
     if (last !== undefined) last.scratches.push(...unfinished);
-    else if (unfinished.length > 0 && !unfinished.some((one) => isLive(one, timelines.at(-1))))
+    else if (unfinished.length > 0 && unfinished.every(({ state }) => state !== 'live'))
       databases.push({ name, tenures: unfinished, scratches: [] });
+  }
+  for (const last of previous?.isEndKnown
+    ? []
+    : databases.flatMap(({ tenures }) => tenures.slice(-1))) {
+    // Damage hides the newest state, so a database that has outlasted a timeline may be part of it.
+    if (last.state === 'unclear' && last.tenure.untilMs === undefined) last.state = 'live';
+  }
+  if (damaged === undefined) return databases;
+  const none = 0 as Index;
+  for (const name of names.filter((one) => !databases.some(({ name }) => name === one))) {
+    const tenure = { name, from: none, seen: none, seenMs: 0, isCreated: false, until: none };
+    databases.push({
+      name,
+      tenures: [{ timeline: damaged, tenure, state: 'unknown' }],
+      scratches: [],
+    });
   }
   return databases;
 }
@@ -88,51 +114,72 @@ function continues(later: Tenure, earlier: Tenure): boolean {
   return earlier.from <= later.seen && (later.seen < earlier.until || outlasts);
 }
 
+/** What one timeline shows. */
+interface Findings {
+  /** The tenures of each name, oldest first. */
+  readonly found: Map<string, FoundTenure[]>;
+  readonly hasDamage: boolean;
+  /** Whether the scan could follow the log to the end, without a hole since the last snapshot. */
+  readonly isEndKnown: boolean;
+}
+
+/** @param lastState the state of the databases that outlast the timeline */
 async function tenuresIn(
   timeline: Timeline,
   names: readonly string[],
+  lastState: State,
   clock: Clock,
-): Promise<Map<string, FoundTenure[]>> {
+): Promise<Findings> {
   if ((await timeline.keyInUse()) === unknownKey) {
     throw new UsageError(
       `nothing was erased, because timeline ${numberOf(timeline.name)} needs a key that is not in --backup-key-file`,
     );
   }
   const filter = await timeline.currentFilter();
-  const found = new Map(names.map((name): [string, Tenure[]] => [name, []]));
-  const onBoundary = (name: string, { index, kind, timeMs }: Boundary): void => {
-    const tenures = found.get(name);
-    if (tenures === undefined) return;
-    if (kind === 'dropped') {
-      tenures.push({ ...(tenures.pop() as Tenure), until: index, untilMs: timeMs });
-      return;
-    }
-    const ends = [...tenures, ...filter.of(name)].filter(({ until }) => until < index);
-    const from = Math.max(0, ...ends.map(({ until }) => until + 1)) as Index;
-    const isCreated = scan.holes.length === 0;
-    tenures.push({ name, from, seen: index, seenMs: timeMs, isCreated, until: index });
+  const erased = (tenure: Tenure): FoundTenure => ({ timeline, tenure, state: 'erased' });
+  const found = new Map(names.map((name) => [name, filter.of(name).map(erased)]));
+  const creations: Creation[] = [];
+  /** The tenures that have begun, and not ended yet. */
+  const open = new Map<string, Omit<Tenure, 'until'>>();
+  let hasDamage = await timeline.hasDamaged();
+  const end = (name: string, state: State, until: Index, untilMs?: number): void => {
+    const begun = open.get(name);
+    if (begun) found.get(name)?.push({ timeline, tenure: { ...begun, until, untilMs }, state });
+    open.delete(name);
   };
-  const extent = { index: 0 as Index, completeMs: 0 };
-  const start = { index: 0 as Index, names: [] };
-  const scan: TimelineScan = new TimelineScan(
-    { timeline, extent },
-    start,
-    { onBoundary, onFailure },
-    clock,
-  );
-  // An object that is merely out of reach may hide a drop, so it must not pass for a hole.
-  async function onFailure(error: Error): Promise<void> {
-    if (error instanceof Unreadable || !(await timeline.isDamage(error)))
-      throw new Failure(`nothing was erased: ${error.message}`);
-  }
+  const begin = (name: string, { index, timeMs }: Boundary, isCreated: boolean): void => {
+    if (isCreated) creations.push({ name, index, timeMs });
+    const ends = found.get(name)?.map(({ tenure }) => tenure.until);
+    if (ends === undefined) return;
+    const from = (Math.max(-1, ...ends.filter((until) => until < index)) + 1) as Index;
+    open.set(name, { name, from, seen: index, seenMs: timeMs, isCreated });
+  };
+  const observer: ScanObserver = {
+    onBoundary(name, boundary) {
+      const isExact = scan.holes.length === 0;
+      if (boundary.kind === 'created') begin(name, boundary, isExact);
+      else end(name, isExact ? 'dropped' : 'unclear', boundary.index, boundary.timeMs);
+    },
+    // An object that is merely out of reach may hide a drop, so it must not pass for a hole.
+    async onFailure(error) {
+      if (error instanceof Unreadable || !(await timeline.isDamage(error)))
+        throw new Failure(`nothing was erased: ${error.message}`);
+      hasDamage = true;
+    },
+  };
+  const start = { index: 0 as Index, completeMs: 0, names: [] };
+  const scan: TimelineScan = new TimelineScan({ timeline, extent: start }, start, observer, clock);
   await scan.readToEnd();
   const until = (Math.max(scan.index, (await spansOf(timeline)).at(-1)?.last ?? 0) + 1) as Index;
-  const all = (name: string): FoundTenure[] =>
-    [
-      ...filter.of(name).map((tenure) => ({ timeline, tenure, isErased: true })),
-      ...(found.get(name) ?? [])
-        .map((tenure) => (tenure.untilMs === undefined ? { ...tenure, until } : tenure))
-        .map((tenure) => ({ timeline, tenure, isErased: false })),
-    ].sort((a, b) => a.tenure.until - b.tenure.until);
-  return new Map(names.map((name) => [name, all(name)]));
+  for (const name of open.keys()) end(name, lastState, until);
+  for (const all of found.values()) all.sort((a, b) => a.tenure.until - b.tenure.until);
+  const dropped = [...found.values()].flat().filter(({ state }) => state === 'dropped');
+  const tenures = dropped.map(({ tenure }) => tenure);
+  const renames = await findRenames(timeline, tenures, creations, clock);
+  for (const one of dropped) {
+    const newName = renames.get(one.tenure);
+    if (newName === null) one.state = 'unclear';
+    else if (newName !== undefined) Object.assign(one, { state: 'renamed', newName });
+  }
+  return { found, hasDamage, isEndKnown: scan.holes.length === 0 };
 }

@@ -2,8 +2,9 @@ import type { Index } from '../../base/ids.ts';
 import { databaseOf } from '../../protocol/commands.ts';
 import { chainAfter, emptyChain } from './chain.ts';
 import type { Run } from './log-run.ts';
-import type { TimelineName } from './names.ts';
+import type { ErasureName, TimelineName } from './names.ts';
 import type { ServerDigests } from './page-digests.ts';
+import type { PieceSummary } from './piece-summary.ts';
 import { stubFor } from './stub.ts';
 
 /** The part of one timeline in which a name belongs to one database. */
@@ -31,6 +32,9 @@ export interface Erasure {
   readonly abandoned: readonly TimelineName[];
 }
 
+/** An erasure, with what a listing shows of it. */
+export type StoredErasure = Erasure & ErasureName;
+
 /**
  * Hides erased databases in the objects of a timeline. Every reader looks through it, so an erasure
  * takes effect before any object has changed. A drop stays visible, because it holds no data, and
@@ -55,13 +59,13 @@ export class ErasureFilter {
   }
 
   /** Returns true if an object with these indexes may hold something that is erased. */
-  touches(first: number, last = first): boolean {
+  touches(first: number, last: number): boolean {
     return this.tenures.some(({ from, until }) => from <= last && first < until);
   }
 
   /** Replaces erased entries with stubs. Returns the same object if there are none. */
   async run(run: Run): Promise<Run> {
-    if (this.tenures.length === 0) return run;
+    if (!this.touches(run.entries[0]?.index ?? 0, run.entries.at(-1)?.index ?? 0)) return run;
     const entries = [...run.entries];
     let [chain, hashed] = [run.chain?.before ?? emptyChain, 0];
     for (const [at, entry] of run.entries.entries()) {
@@ -73,6 +77,14 @@ export class ErasureFilter {
       entries[at] = stubFor(entry, before ^ chain);
     }
     return hashed === 0 ? run : { ...run, entries };
+  }
+
+  /** Keeps a summary from saying that an erased database exists. */
+  summary(piece: PieceSummary): PieceSummary {
+    const databases = piece.databases.map(
+      ([name, exists]) => [name, this.hides(name, piece.last) ? false : exists] as const,
+    );
+    return { ...piece, databases };
   }
 
   /** Leaves out the erased databases. Returns the same object if there are none. */

@@ -4,6 +4,9 @@ import type { ObjectStore, StoredObject } from '../store/object-store.ts';
 import { writerName } from './names.ts';
 import { Unreadable } from './packing.ts';
 
+/** A read is repeated before its failure is believed, because data can be garbled in transit. */
+export const readAttempts = 3;
+
 /** The HTTP statuses with which a bucket asks for fewer requests. */
 const throttlingStatuses: readonly unknown[] = [429, 503];
 

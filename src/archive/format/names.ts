@@ -12,6 +12,7 @@ import type { Index } from '../../base/ids.ts';
  *   DIR/timeline-copy               the same contents, from which a lost `timeline` is repaired
  *   DIR/damaged/MS-NAME             an object that failed verification at the Unix time MS
  *   DIR/log/FIRST-LAST-TIME         log entries FIRST through LAST
+ *   DIR/summaries/LAST-FIRST        summaries of pieces between the entries FIRST and LAST
  *   DIR/snapshots/INDEX-TIME-ID     the manifest of a snapshot of all databases at INDEX
  *   DIR/parts/ID/NUMBER             one part of that snapshot
  *   DIR/digests/INDEX-TIME          digests of a server's databases at INDEX, taken before TIME
@@ -119,6 +120,20 @@ export function parseLogName(name: string): LogName | undefined {
   const timeMs = parseTime(time);
   if (timeMs === undefined) return undefined;
   return { first: Number(first) as Index, last: Number(last) as Index, timeMs };
+}
+
+/** The entries that an object of summaries spans. */
+export type SummariesName = Pick<LogName, 'first' | 'last'>;
+
+/** The last index comes first, so that a listing can begin with the summaries that a replay needs. */
+export function summariesName(directory: string, { first, last }: SummariesName): string {
+  return `${directory}/summaries/${digits(last)}-${digits(first)}`;
+}
+
+/** Parses the name of an object of summaries. Returns undefined if it is not one. */
+export function parseSummariesName(name: string): SummariesName | undefined {
+  const [, last, first] = /^(\d{16})-(\d{16})$/.exec(name) ?? [];
+  return last ? { first: Number(first) as Index, last: Number(last) as Index } : undefined;
 }
 
 export function snapshotName(directory: string, { index, timeMs, id }: SnapshotName): string {

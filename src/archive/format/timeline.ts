@@ -4,7 +4,7 @@ import { unknownKey } from '../../protocol/backup.ts';
 import { headOf } from '../../protocol/snapshot-content.ts';
 import type { ObjectStore, StoredObject } from '../store/object-store.ts';
 import { type Chain, chainAfter } from './chain.ts';
-import { type Erasure, ErasureFilter } from './erasure.ts';
+import { type Erasure, ErasureFilter, type StoredErasure } from './erasure.ts';
 import { getObject } from './get-object.ts';
 import { type Keyring, keyFingerprint } from './keyring.ts';
 import { decodeRun, encodeRun, type Run } from './log-run.ts';
@@ -20,6 +20,7 @@ import {
   unlessUnreadable,
 } from './packing.ts';
 import type { ServerDigests } from './page-digests.ts';
+import type { PieceSummary } from './piece-summary.ts';
 import { readAhead } from './read-ahead.ts';
 import { blocksOfPart, packedParts, partBytes, partsOf } from './snapshot-parts.ts';
 import { headOfPlace, keptDatabases, notingPlaces, type Place } from './snapshot-places.ts';
@@ -291,14 +292,14 @@ export class Timeline {
     return this.#setAside(names.digestsName(this.#directory, object), nowMs);
   }
 
+  /** Returns true if any object has been set aside. */
+  async hasDamaged(): Promise<boolean> {
+    return (await this.#named('damaged', (name) => name)).length > 0;
+  }
+
   /** Removes the objects that were set aside before `timeMs`. */
   removeDamaged(timeMs: number): Promise<void> {
     return this.#removeBelow('damaged', (name) => Number.parseInt(name, 10) < timeMs);
-  }
-
-  /** Removes the objects that were set aside, and begin before a log index. */
-  removeDamagedBefore(index: number): Promise<void> {
-    return this.#removeBelow('damaged', (name) => Number(name.split('-')[2]) < index);
   }
 
   /** Returns true if the log goes back to the cluster's very first entry. */
@@ -377,6 +378,30 @@ export class Timeline {
 
   removeLog(piece: names.LogName): Promise<void> {
     return this.#store.remove(names.logName(this.#directory, piece));
+  }
+
+  /** Lists the objects that summarize pieces with entries at or after `from`, by their first entry. */
+  async summaryNames(from: Index): Promise<names.SummariesName[]> {
+    const found = await this.#named(
+      'summaries',
+      names.parseSummariesName,
+      names.logNamesFrom(from),
+    );
+    return found.sort((a, b) => a.first - b.first);
+  }
+
+  writeSummaries(pieces: readonly PieceSummary[]): Promise<void> {
+    const first = Math.min(...pieces.map((one) => one.first)) as Index;
+    const last = Math.max(...pieces.map((one) => one.last)) as Index;
+    const name = names.summariesName(this.#directory, { first, last });
+    return this.#writeJson(name, { format: 2, pieces });
+  }
+
+  async readSummaries(span: names.SummariesName): Promise<PieceSummary[]> {
+    const name = names.summariesName(this.#directory, span);
+    const { pieces } = await this.#readJson<{ pieces: PieceSummary[] }>(name);
+    const filter = await this.filter();
+    return pieces.map((one) => filter.summary(one));
   }
 
   /** Returns the contents of a piece that holds entry `index`, or undefined if there is none. */
@@ -632,7 +657,7 @@ export class Timeline {
   }
 
   /** Reads the erasures. A damaged one is left out, or it would block every restore. */
-  async erasures(): Promise<(Erasure & names.ErasureName)[]> {
+  async erasures(): Promise<StoredErasure[]> {
     const read = async (one: names.ErasureName): Promise<Erasure | undefined> =>
       this.#erasures.get(one.id) ??
       this.#readJson<Erasure>(`${this.#directory}/erased/${one.id}`).catch(async (error) => {
@@ -683,9 +708,9 @@ export class Timeline {
     return this.#removeBelow('erased', (name) => name.startsWith(id));
   }
 
-  /** Removes the digests and clock jumps whose log index is below `index`. */
+  /** Removes the digests, clock jumps and summaries whose log index is below `index`. */
   async removeMarksBefore(index: Index): Promise<void> {
-    for (const directory of ['digests', 'jumps']) {
+    for (const directory of ['digests', 'jumps', 'summaries']) {
       await this.#removeBelow(directory, (name) => Number.parseInt(name, 10) < index);
     }
   }
@@ -714,9 +739,13 @@ export class Timeline {
     return true;
   }
 
-  async #named<T>(directory: string, parse: (name: string) => T | undefined): Promise<T[]> {
+  async #named<T>(
+    directory: string,
+    parse: (name: string) => T | undefined,
+    after?: string,
+  ): Promise<T[]> {
     const found: T[] = [];
-    for await (const name of this.#store.list(`${this.#directory}/${directory}`)) {
+    for await (const name of this.#store.list(`${this.#directory}/${directory}`, after)) {
       const parsed = parse(name);
       if (parsed !== undefined) found.push(parsed);
     }

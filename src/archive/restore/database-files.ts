@@ -250,7 +250,7 @@ export interface DatabaseFilesOptions {
   /** See `Databases.only`. */
   readonly only?: string | undefined;
   /** See `Databases.also`. */
-  readonly also?: string | undefined;
+  readonly also?: ReadonlySet<string> | undefined;
   /** Consulted before any file grows. */
   readonly space?: RestoreSpace;
   /** The memory for changed pages that are not written yet. */
@@ -260,7 +260,7 @@ export interface DatabaseFilesOptions {
 /** A set of named databases, stored as files in one directory. */
 export class DatabaseFiles {
   readonly only: string | undefined;
-  readonly also: string | undefined;
+  readonly also: ReadonlySet<string> | undefined;
   readonly space: RestoreSpace | undefined;
   readonly #directory: string;
   readonly #files = new Map<string, DatabaseFile>();
@@ -308,9 +308,9 @@ export class DatabaseFiles {
   }
 
   /** See `Databases.skip`. */
-  skip(name: string): void {
+  skip(name: string, exists: boolean): void {
     const database = this.#obtain(name);
-    if (database instanceof SkippedDatabase) database.exists = true;
+    if (database instanceof SkippedDatabase) database.exists = exists;
   }
 
   /** See `Databases.batch`. */

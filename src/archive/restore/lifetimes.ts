@@ -112,7 +112,7 @@ export class Lifetimes {
       scan.stop();
     };
     const start = { index, names: this.#exists ? [name] : [] };
-    const scan: TimelineScan = new TimelineScan(plan, start, { onBoundary }, clock);
+    const scan: TimelineScan = new TimelineScan(plan, start, { onBoundary, only: name }, clock);
     plan.timeline.onRead = ({ length }) => onRead?.(length);
     await scan.readLog(last).finally(() => {
       // A piece that was read ahead can still arrive.

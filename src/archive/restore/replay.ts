@@ -21,6 +21,7 @@ import { type Chain, chainAfter } from '../format/chain.ts';
 import type { Run } from '../format/log-run.ts';
 import { textOf } from '../format/names.ts';
 import type { DatabaseDigest } from '../format/page-digests.ts';
+import type { PieceSummary } from '../format/piece-summary.ts';
 import { stubIn } from '../format/stub.ts';
 import type { RestorePlan } from './restore-plan.ts';
 import type { RestoreSpace } from './restore-space.ts';
@@ -52,13 +53,15 @@ export interface ReplayedCommit {
 export interface Databases {
   /** If set, only the database of this name is stored. The pages of the others are discarded. */
   readonly only?: string | undefined;
-  /** A database that is stored in spite of `only`. */
-  readonly also?: string | undefined;
+  /** The databases that are stored in spite of `only`. */
+  readonly also?: ReadonlySet<string> | undefined;
+  /** Set if `observe` needs the commits of the databases that are not stored. */
+  readonly observesAll?: boolean;
   readonly space?: RestoreSpace | undefined;
   /** Returns the database with this name (decoded as Latin-1), creating it if necessary. */
   open(name: string): ReplayedDatabase;
-  /** Called instead of `open` for a database of a snapshot that is not stored. */
-  skip?(name: string): void;
+  /** Called instead of `open` for a database that is not stored, if its pages are not even read. */
+  skip?(name: string, exists: boolean): void;
   /** Runs `apply`, and may keep a file open until it returns. */
   batch(apply: () => void): void;
   /** If present, this must call `apply`, and can inspect the database before and after that. */
@@ -71,7 +74,7 @@ export interface Databases {
 
 /** Returns true if a destination stores the pages of a database. */
 export function stores({ also, only }: Pick<Databases, 'also' | 'only'>, name: string): boolean {
-  return only === undefined || name === only || name === also;
+  return only === undefined || name === only || also?.has(name) === true;
 }
 
 /** Replays the log of one timeline into the databases, up to a point in time. */
@@ -127,6 +130,35 @@ export class Replay {
       this.#chain = isWhole ? chain.after : await chainAfter(before, wanted);
     } else this.#chain = undefined;
     this.#databases.batch(() => this.#applyAll(wanted));
+  }
+
+  /** Whether the destination can do without the pieces that hold only other databases. */
+  get isSelective(): boolean {
+    return this.#databases.only !== undefined && this.#databases.observesAll !== true;
+  }
+
+  /** Returns true if a piece has no stored database, and ends before `last` and the target time. */
+  canSkip(piece: PieceSummary, last: Index): boolean {
+    const { beforeMs = Number.POSITIVE_INFINITY } = this.#plan;
+    if (piece.last > last || (piece.times?.[1] ?? 0) + 1 >= beforeMs) return false;
+    return !piece.databases.some(([name]) => stores(this.#databases, name));
+  }
+
+  /**
+   * Has the effect of `apply` for a piece that begins with the next entry, and that `canSkip`.
+   * @throws Failure if the piece belongs to a different history
+   */
+  skip({ chain, databases, first, last, terms, times }: PieceSummary): void {
+    const [before, after] = chain?.map((text) => BigInt(`0x${text}`)) ?? [];
+    const isForeign = before !== undefined && before !== (this.#chain ?? before);
+    if (isForeign || terms[0] < this.#term) throw mixture(first);
+    if (terms[1] !== this.#term) this.#dropParts();
+    for (const [name, exists] of databases)
+      if (exists !== null) this.#databases.skip?.(name, exists);
+    this.#chain = after;
+    this.#term = terms[1];
+    this.index = last;
+    this.timeMs = times?.[0] ?? this.timeMs;
   }
 
   #applyAll(entries: readonly Entry[]): void {

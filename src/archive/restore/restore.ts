@@ -5,8 +5,15 @@ import { pageBytes } from '../../protocol/commands.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { restoreDatabases } from '../../replica/snapshot-reader.ts';
 import type { Archive } from '../format/archive.ts';
-import { type MarkName, numberOf, type SnapshotName, textOf } from '../format/names.ts';
+import {
+  type LogName,
+  type MarkName,
+  numberOf,
+  type SnapshotName,
+  textOf,
+} from '../format/names.ts';
 import { type DatabaseDigest, firstDifference } from '../format/page-digests.ts';
+import type { PieceSummary } from '../format/piece-summary.ts';
 import { readAhead } from '../format/read-ahead.ts';
 import type { UnfinishedTimeline } from '../format/unfinished-timeline.ts';
 import { restorableRanges } from './periods.ts';
@@ -17,6 +24,7 @@ import {
   type RestorePlan,
   type RestoreTarget,
 } from './restore-plan.ts';
+import { summarizedLog } from './summarized-log.ts';
 
 /** The number of log pieces to download concurrently. Each is held in memory. */
 const readsAtOnce = 2;
@@ -267,7 +275,7 @@ async function replayPlanned(
   if (snapshot !== undefined) {
     const selection = {
       wants: (name: string) => stores(databases, name),
-      onSkipped: (name: string) => databases.skip?.(name),
+      onSkipped: (name: string) => databases.skip?.(name, true),
     };
     const chunks = timeline.readSnapshot(
       snapshot,
@@ -334,19 +342,29 @@ export async function replayUpTo(
   snapshots: readonly SnapshotName[],
 ): Promise<boolean> {
   const hasEnded = (): boolean => replay.isAtTarget || replay.index >= last;
+  const isSkippable = (piece: LogName | PieceSummary): piece is PieceSummary =>
+    'databases' in piece && replay.canSkip(piece, last);
   for (let inVain = 0; !hasEnded(); ) {
     const before = replay.index;
-    const pieces = timeline.log((before + 1) as Index);
+    const from = (before + 1) as Index;
+    const pieces = replay.isSelective ? summarizedLog(timeline, from) : timeline.log(from);
     /**
      * If the replay stops at a log object (piece) that it cannot apply, this is the piece's first
      * index. That happens if entries are missing before the piece, or if the piece was merged into
      * another one after it was listed.
      */
     let unreached: Index | undefined;
-    for await (const [piece, unpack] of readAhead(pieces, readsAtOnce, (one) =>
-      timeline.fetchLog(one),
+    for await (const [piece, fetched] of readAhead(pieces, readsAtOnce, async (one) =>
+      one.first > last || isSkippable(one) ? undefined : timeline.fetchLog(one),
     )) {
       if (piece.last <= replay.index) continue;
+      if (isSkippable(piece) && piece.first === replay.index + 1) {
+        replay.skip(piece);
+        if (hasEnded()) return true;
+        continue;
+      }
+      // Only the entries can show whether an overlapping piece continues the same history.
+      const unpack = isSkippable(piece) ? await timeline.fetchLog(piece) : fetched;
       if (unpack === undefined || piece.first > replay.index + 1) {
         unreached = piece.first;
         break;

@@ -7,7 +7,10 @@ import { type Databases, Replay, type ReplayedCommit, type ReplayedDatabase } fr
 import { GapError, replayUpTo } from './restore.ts';
 import { type RestorePlan, wholeLog } from './restore-plan.ts';
 
-/** A scan gives up after this many holes that no snapshot follows, as with a wrong key. */
+/**
+ * A scan gives up after this many holes that no snapshot follows, as with a wrong key, unless its
+ * observer judges the failures.
+ */
 const maxHoles = 100;
 
 /** An entry of the archived log. */
@@ -47,6 +50,8 @@ export interface ScanObserver {
   onBoundary(name: string, boundary: Boundary): void;
   /** Called with the error of an object, before it counts as a hole. It may throw instead. */
   onFailure?(error: Error): Promise<void>;
+  /** If set, the scan may miss the boundaries of all other names. */
+  readonly only?: string;
   /** The one database whose pages are wanted. */
   readonly kept?: {
     readonly name: string;
@@ -91,9 +96,10 @@ export class TimelineScan {
    * @throws Failure at a gap or a damaged piece
    */
   async readLog(last: Index): Promise<void> {
-    const { kept } = this.#observer;
+    const { kept, only } = this.#observer;
     const databases: Databases = {
-      only: kept?.name ?? '',
+      only: only ?? kept?.name ?? '',
+      observesAll: only === undefined,
       open: (name) => (name === kept?.name ? kept.database : discardedDatabase),
       batch: (apply) => apply(),
       observe: (commit, apply) => {
@@ -165,7 +171,7 @@ export class TimelineScan {
   async #readAcrossHoles(last: Index): Promise<void> {
     const { extent, timeline } = this.#plan;
     const isFinal = last === wholeLog.last;
-    while (this.holes.length < maxHoles) {
+    while (this.holes.length < maxHoles || this.#observer.onFailure !== undefined) {
       const failure = await this.readLog(last).catch((error: Error) => error);
       if (this.holes.length === 0 || isFinal) this.#observer.kept?.afterLog();
       if (failure === undefined && this.index >= (isFinal ? extent.index : last)) return;

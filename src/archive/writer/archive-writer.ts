@@ -109,6 +109,7 @@ export class ArchiveWriter {
   readonly #renewing: PeriodicTask;
   readonly #collecting: PeriodicTask;
   readonly #storing: PeriodicTask;
+  readonly #erasing: PeriodicTask;
   readonly #works: readonly PeriodicTask[];
   /** The offset from the monotonic clock to the wall clock, as measured at startup. */
   readonly #firstOffsetMs: number;
@@ -170,6 +171,7 @@ export class ArchiveWriter {
       },
     );
     this.#collecting = repeat(pauseMs, () => this.#collect(), clock);
+    this.#erasing = afterRenewals(() => this.#erasures.finishErasures());
     this.#works = [
       this.#storing,
       this.#renewing,
@@ -183,7 +185,7 @@ export class ArchiveWriter {
       repeat(readingMs, async () => this.#maintenance()?.check()),
       repeat(readingMs, async () => this.#maintenance()?.verify()),
       afterRenewals(() => this.#erasures.checkMembers()),
-      afterRenewals(() => this.#erasures.finishErasures()),
+      this.#erasing,
     ];
   }
 
@@ -263,13 +265,16 @@ export class ArchiveWriter {
   }
 
   /**
-   * Starts uploading the committed log without waiting for the interval to end. Returns the last
-   * index that is archived already, or undefined if this server has no timeline to write.
+   * Starts uploading the committed log without waiting for the interval to end, and looks for
+   * erasures. Returns the last index that is archived already, or undefined if this server has no
+   * timeline to write.
    */
   flush(): Index | undefined {
     if (!this.#lease.held) return undefined;
     this.#mustFlush = true;
     this.#collecting.runSoon();
+    this.#erasures.makeDue();
+    this.#erasing.runSoon();
     return this.#timelineWriter()?.restorableIndex;
   }
 

@@ -7,6 +7,7 @@ import { isDelta, weightOf } from '../../vfs/checkpoint/sql-state-format.ts';
 import { type Chain, chainAfter } from '../format/chain.ts';
 import { JumpDetector } from '../format/clock-jumps.ts';
 import type { ClockJump, LogName } from '../format/names.ts';
+import { type PieceSummary, summaryOf } from '../format/piece-summary.ts';
 import { maxEntriesOfPiece, type Timeline } from '../format/timeline.ts';
 import type { BufferSizes } from './buffer-sizes.ts';
 import type { LogSource } from './log-source.ts';
@@ -21,6 +22,7 @@ export interface PackedPiece extends LogName {
   readonly deltaBytes: number;
   /** The clock jumps detected among the entries in this piece. */
   readonly jumps: readonly ClockJump[];
+  readonly summary: PieceSummary;
 }
 
 export interface CollectorPace {
@@ -160,6 +162,8 @@ export class LogCollector {
     this.#chain = chain?.after;
     const timeMs = this.#detector.newestMs || this.snapshotTimeMs || this.#wallClockMs();
     const deltaBytes = entries.filter(isDelta).reduce((sum, entry) => sum + weightOf(entry), 0);
-    return { first: first.index, last: last.index, timeMs, jumps, bytes, contentBytes, deltaBytes };
+    const name = { first: first.index, last: last.index, timeMs };
+    const summary = summaryOf(name, { entries, chain });
+    return { ...name, jumps, bytes, contentBytes, deltaBytes, summary };
   }
 }

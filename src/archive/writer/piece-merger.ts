@@ -1,5 +1,7 @@
+import { summaryOf } from '../format/piece-summary.ts';
 import { maxEntriesOfPiece, type Timeline } from '../format/timeline.ts';
 import type { PackedPiece } from './log-collector.ts';
+import { SummaryBatch } from './summary-batch.ts';
 
 /**
  * Only archived log objects (pieces) smaller than this are merged into larger ones. Merging pieces
@@ -20,6 +22,7 @@ const removalsAtOnce = 8;
 export class PieceMerger {
   readonly #timeline: Timeline;
   readonly #maxBytes: number;
+  readonly #summaries: SummaryBatch;
   /** The current run of consecutive small pieces. */
   #run: PackedPiece[] = [];
   #runBytes = 0;
@@ -32,6 +35,7 @@ export class PieceMerger {
   constructor(timeline: Timeline, maxBytes: number) {
     this.#maxBytes = maxBytes;
     this.#timeline = timeline;
+    this.#summaries = new SummaryBatch(timeline);
   }
 
   /** Records an uploaded piece as a candidate for merging. */
@@ -42,7 +46,10 @@ export class PieceMerger {
       piece.last - (this.#run[0]?.first ?? piece.first) < maxEntriesOfPiece &&
       this.#runBytes + piece.contentBytes <= this.#maxBytes;
     if (!(isSmall && follows && fits)) this.#endRun();
-    if (!isSmall) return;
+    if (!isSmall) {
+      this.#summaries.add(piece.summary, piece.bytes.length);
+      return;
+    }
     this.#run.push(piece);
     this.#runBytes += piece.contentBytes;
     if (this.#run.length >= maxPieces) this.#endRun();
@@ -58,10 +65,12 @@ export class PieceMerger {
       await this.#mergeRun(run);
       this.#complete.shift();
     }
+    await this.#summaries.storeIfFull();
   }
 
   #endRun(): void {
     if (this.#run.length > 1) this.#complete.push(this.#run);
+    else for (const { bytes, summary } of this.#run) this.#summaries.add(summary, bytes.length);
     this.#run = [];
     this.#runBytes = 0;
   }
@@ -85,5 +94,7 @@ export class PieceMerger {
       const some = run.slice(at, at + removalsAtOnce);
       await Promise.all(some.map((piece) => timeline.removeLog(piece)));
     }
+    const merged = { first: first.first, last: last.last, timeMs: last.timeMs };
+    this.#summaries.add(summaryOf(merged, { entries, chain }), bytes.length);
   }
 }

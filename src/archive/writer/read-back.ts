@@ -1,6 +1,7 @@
 import type { Index } from '../../base/ids.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Chain } from '../format/chain.ts';
+import { readAttempts } from '../format/get-object.ts';
 import type { LogName, MarkName, SnapshotName } from '../format/names.ts';
 import { Damage, isEncrypted, Unreadable } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
@@ -8,8 +9,6 @@ import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 
 /** A smaller object counts as this size, so that the rate limit also bounds the request rate. */
 const minObjectBytes = 64 * 1024;
-/** A read is repeated before its failure is believed, because data can be garbled in transit. */
-const readAttempts = 3;
 const retryMs = 200;
 
 export interface ReadBackListener {

@@ -27,8 +27,8 @@ export interface ArchiveWriterDependencies
   readonly obstacleToKey: () => Promise<string | undefined>;
   /** Returns the members that archive with a release that cannot read format 3, or do not say. */
   readonly outdatedMembers: () => Promise<{ outdated: string[]; silent: string[] }>;
-  /** Called once for each erasure in each timeline. The names are decoded as Latin-1. */
-  readonly onErasure: (timeline: number, names: string[], acceptedMs: number) => void;
+  /** Called once for each name that a command has erased, decoded as Latin-1. */
+  readonly onErasure: (name: string, acceptedMs: number) => void;
   /** Whether this server's data has been in an encrypted archive. */
   readonly wasEncrypted: boolean;
   /** Called when this server starts a timeline other than the first. */

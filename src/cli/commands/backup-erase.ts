@@ -3,6 +3,9 @@ import { withArchive } from '../archive-options.ts';
 import { yesOption } from '../confirm.ts';
 import type { EraseOptions } from '../erase-databases.ts';
 import type { Terminal } from '../output/terminal.ts';
+import { serversOption, withCredentials } from '../shared-options.ts';
+
+const notifyTimeoutMs = 3000;
 
 /** Adds `dqlited backup erase`. */
 export function addEraseCommand(backup: Command, terminal: Terminal): void {
@@ -12,23 +15,30 @@ export function addEraseCommand(backup: Command, terminal: Terminal): void {
     .argument('<names...>', 'the names that the databases had')
     .option(
       '--id <ID>',
-      'which database of a name to erase, as the command lists them (repeatable)',
+      'which database of a name to erase, as listed; a renamed one needs this (repeatable)',
       (id: string, earlier: string[] = []) => [...earlier, id],
     )
     .option('--all-dropped', 'erase every dropped database that has had one of the names')
     .addOption(yesOption('erasing'))
+    .addOption(
+      serversOption(
+        "servers to notify, for a prompt audit (default: the archive's writer, without credentials)",
+      ).env('DQLITED_SERVERS'),
+    )
     .addHelpText(
       'after',
       `
 A live database is never erased, and all other databases keep every restore point. The command needs the archive's
-credentials and keys, but no running server. It succeeds once a read-back finds nothing left. If it is interrupted,
-run it again.
+credentials and keys, but no running server. It succeeds once a final check finds nothing left. If it is interrupted,
+run it again. --servers, the cluster's credentials and --timeout apply only to notifying a cluster that uses a bucket.
 
 Example:
   dqlited backup erase tenant-acme --from s3://bucket/path`,
     );
-  withArchive(command).action(async (names: string[], options: EraseOptions) => {
-    const { eraseDatabases } = await import('../erase-databases.ts');
-    await eraseDatabases(terminal, names, options);
-  });
+  withCredentials(withArchive(command), notifyTimeoutMs).action(
+    async (names: string[], options: EraseOptions) => {
+      const { eraseDatabases } = await import('../erase-databases.ts');
+      await eraseDatabases(terminal, names, options);
+    },
+  );
 }
