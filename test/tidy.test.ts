@@ -242,6 +242,7 @@ const sharedWithClient = {
     'error-table',
     'errors',
     'failed-transaction',
+    'fair-limit',
     'row-patch',
     'savepoints',
     'signals',
