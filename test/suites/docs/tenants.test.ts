@@ -25,10 +25,8 @@ t.test(
     const origin = `https://127.0.0.1:${port}`;
     for (const folder of ['node_modules', 'migrations']) mkdirSync(join(directory, folder));
     symlinkSync(root, join(directory, 'node_modules/dqlited'));
-    symlinkSync(
-      join(packages.command, 'node_modules/@libsql'),
-      join(directory, 'node_modules/@libsql'),
-    );
+    for (const name of ['node_modules/@libsql', 'node_modules/drizzle-orm'])
+      symlinkSync(join(packages.command, name), join(directory, name));
     const path = `${dirname(program)}:${dirname(process.execPath)}`;
     writeFileSync(join(directory, 'profile'), `export PATH=${path}:$PATH`);
     /** Runs commands as if in one terminal, which keeps its exported variables. */
@@ -42,6 +40,8 @@ t.test(
     let beforeMistake = '';
 
     const checks: Record<string, (output: string) => Promise<unknown> | unknown> = {
+      'Sign up': () => type('node sign-up.mjs'),
+      'With Drizzle': (output) => t.equal(output, "[ { id: 1, text: 'Welcome' } ]\n"),
       'Connect with a token': (output) => t.match(output, /^Welcome$/m),
       'Migrate all tenants': (output) => t.match(output, /0002_done.sql\n[\s\S]*1 migrated/),
       'See all tenants': async (output) => {
