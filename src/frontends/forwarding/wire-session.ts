@@ -137,10 +137,14 @@ export class WireSession implements LinkUser {
     return this.#stepsLeft > 0;
   }
 
-  /** Whether the session is on another server, and `adopt` can prepare it for another client. */
+  get isRemote(): boolean {
+    return this.#link?.isRemote === true;
+  }
+
+  /** Whether `adopt` can prepare this session for another client. */
   get reusable(): boolean {
     const { inTransaction, state } = this;
-    if (this.#link?.isRemote !== true || this.#hasJustFailed) return false;
+    if (this.#hasJustFailed) return false;
     return !(
       this.#ended ||
       inTransaction ||
