@@ -24,7 +24,7 @@ const imports = {
   replica: 'protocol raft vfs/checkpoint vfs sql',
   'gateway/access': 'protocol',
   'gateway/ports': 'protocol raft gateway/access',
-  'gateway/statements': 'sql gateway/ports gateway/access',
+  'gateway/statements': 'protocol sql gateway/ports gateway/access',
   'gateway/waiting': 'sql gateway/ports gateway/access',
   'gateway/pool': 'sql replica',
   'gateway/reads':
@@ -43,6 +43,8 @@ const imports = {
   'statistics/normalize': 'sql',
   statistics:
     'protocol sql replica gateway/statements gateway/waiting gateway/sessions runtime/slices statistics/normalize wire wire/queries',
+  usage:
+    'protocol replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/sessions gateway/requests runtime/slices wire wire/queries',
   'run/server':
     'protocol vfs sql replica gateway/ports gateway/access gateway/waiting gateway/reads gateway/writes gateway/sessions gateway/requests observe',
   client: 'protocol wire',

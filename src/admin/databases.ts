@@ -11,7 +11,7 @@ import {
   problemOfSetting,
   withDefaults,
 } from '../protocol/database-settings.ts';
-import type { UsagePage, UsageQuery } from '../protocol/database-usage.ts';
+import type { UsagePage, UsageQuery, UsageTotals } from '../protocol/database-usage.ts';
 import { importScratchOf } from '../protocol/internal-files.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
@@ -65,29 +65,30 @@ export class Databases {
     });
   }
 
-  /** Deletes a database and all of its contents. */
-  async drop(name: string): Promise<void> {
+  /** Deletes a database and all of its contents, and returns its final usage totals. */
+  async drop(name: string): Promise<UsageTotals | null> {
     await this.#checkExists(name);
     // Whoever gets the name next must not find what a killed import has left behind.
     const scratch = importScratchOf(name);
     if (await this.exists(scratch).catch(() => false)) await this.drop(scratch);
     try {
-      await this.#drop(name);
+      return await this.#drop(name);
     } catch (error) {
       if (!isUnreadable(error)) throw error;
       // SQLite cannot even lock a database whose header is corrupt or lost, but a load does not
       // involve it.
       await this.load(name, { pageCount: 1, pages: () => [emptyDatabasePage()] }, 'anything');
-      await this.#drop(name);
+      return this.#drop(name);
     }
   }
 
-  async #drop(name: string): Promise<void> {
-    await LockedDatabase.with(this.#leader, name, async (locked) => {
+  #drop(name: string): Promise<UsageTotals | null> {
+    return LockedDatabase.with(this.#leader, name, async (locked) => {
       // Another client may have dropped the database while we waited for the lock.
       await this.#checkExists(name);
       await locked.markDeleted();
       await locked.commit();
+      return locked.finalTotals();
     });
   }
 
@@ -188,8 +189,10 @@ export class Databases {
    * Renames a database by copying it with its settings and then deleting the original, all under
    * the original's write lock. If the lock is lost between the two steps, the copy is deleted
    * instead. If this process exits between them, both databases remain.
+   * @returns the final usage totals of the original. Those of the copy start at zero
    */
-  async rename(from: string, to: string, onProgress: CopyProgress): Promise<void> {
+  async rename(from: string, to: string, onProgress: CopyProgress): Promise<UsageTotals | null> {
+    let totals: UsageTotals | null = null;
     await this.#leader.withRetries(async () => {
       await this.#checkNames(from, to);
       // Without a commit, this only finds out whether the client may drop the original.
@@ -204,6 +207,7 @@ export class Databases {
           await locked.markDeleted();
           isCommitting = true;
           await locked.commit();
+          totals = await locked.finalTotals();
         });
       } catch (error) {
         if (content === undefined) throw error;
@@ -216,6 +220,7 @@ export class Databases {
         if (!mayBeDeleted) throw error;
       }
     });
+    return totals;
   }
 
   /** Reclaims the space of deleted data, and returns the database's size before and after. */

@@ -1,5 +1,6 @@
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { DatabaseConnection, fetchFinalTotals } from '../../packages/client/src/internal.ts';
 import { internalHint } from '../base/sql-hints.ts';
+import type { UsageTotals } from '../protocol/database-usage.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
@@ -82,6 +83,11 @@ export class LockedDatabase {
 
   async commit(): Promise<void> {
     await this.#exec('COMMIT');
+  }
+
+  /** Returns the usage totals of the database, once its deletion has been committed. */
+  finalTotals(): Promise<UsageTotals | null> {
+    return fetchFinalTotals(this.#database, this.#leader.signal);
   }
 
   #exec(sql: string): Promise<unknown> {

@@ -279,8 +279,18 @@ const ownErrors = {
   reservedDatabaseName: {
     wire: 14,
     message:
-      'this name is reserved for the settings of databases or the commit ledger, or for leases',
-    doc: 'An OPEN request named one of the internal databases, `.dqlited-settings`, `.dqlited-commits` or `.dqlited-leases`.',
+      'this name is reserved for the settings of databases or the commit ledger, or for leases or usage',
+    doc: 'An OPEN request named one of the internal databases, `.dqlited-settings`, `.dqlited-commits`, `.dqlited-leases` or `.dqlited-usage`.',
+  },
+  badUsageBatch: {
+    wire: 1,
+    message: 'the batch of usage counts is malformed',
+    doc: 'An ADD_USAGE request does not have the form that members send.',
+  },
+  noUsageMeter: {
+    wire: 1,
+    message: 'usage is not metered while a member runs a release before 0.9.0',
+    doc: 'Such a member would list the totals as a database. The others keep their counts in memory until it has been upgraded.',
   },
   noLimits: {
     wire: 1,

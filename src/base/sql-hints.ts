@@ -17,9 +17,15 @@ export const refuseLostRowsHint = '/*dqlited:refuse-lost-rows*/';
  */
 export const internalHint = '/*dqlited:internal*/';
 
+/**
+ * Put in front of `internalHint`, this keeps the statement on the usage meter. A server adds it where
+ * it passes on a hint that its client has written.
+ */
+export const meteredHint = '/*dqlited:metered*/';
+
 /** Returns true if `hint` is among the hints at the start of the statement at `offset`. */
 export function hasHint(sql: Uint8Array, offset: number, hint: string): boolean {
-  const hints = [keepChildRowsHint, refuseLostRowsHint, internalHint];
+  const hints = [keepChildRowsHint, refuseLostRowsHint, meteredHint, internalHint];
   for (let at = offset, left = hints.length; left > 0; left--) {
     const next = hints.find((one) => startsWith(sql, at, one));
     if (next === undefined) break;

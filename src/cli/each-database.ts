@@ -10,6 +10,7 @@ import { Failure, isExpected } from '../base/errors.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { Deadline, signalOf } from '../wire/deadline.ts';
 import { ServerList } from '../wire/leader.ts';
+import { expressionOfPattern } from './name-pattern.ts';
 import type { ServersOptions } from './shared-options.ts';
 import { SqlRunner } from './sql-runner.ts';
 
@@ -36,8 +37,7 @@ export async function databasesMatching(
   pattern: string,
 ): Promise<string[]> {
   const leader = leaderFor(options);
-  const parts = pattern.split(/\*+/).map((part) => part.replace(/[$()+.?[\\\]^{|}]/g, '\\$&'));
-  const expression = new RegExp(`^${parts.join('.*')}$`, 's');
+  const expression = expressionOfPattern(pattern);
   const all = await leader.withRetries(() => leader.listDatabases());
   const names = all.map(({ name }) => name).filter((name) => expression.test(name));
   if (names.length === 0) throw new Failure(`no database matches "${pattern}"`);

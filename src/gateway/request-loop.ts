@@ -65,7 +65,7 @@ export class RequestLoop {
     this.session = new Session(shared, client, { requestEnded, admit, setParked, ended }, trace);
     this.#handlers = handlers;
     this.#output = client.output;
-    this.#watch = new RequestMonitor(shared, this.session.phases, trace);
+    this.#watch = new RequestMonitor(this.session);
   }
 
   /** The SQL request in flight, if any. */

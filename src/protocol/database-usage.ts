@@ -13,6 +13,16 @@ export interface UsageQuery {
   readonly cursor?: string | undefined;
 }
 
+/** What a database's clients have used since it was created, on all members. */
+export interface UsageTotals {
+  readonly statements: number;
+  readonly rowsReturned: number;
+  /** The rows that INSERT, UPDATE and DELETE statements have changed themselves. */
+  readonly rowsChanged: number;
+  /** The time spent executing the statements, without any waiting. */
+  readonly executionMs: number;
+}
+
 /** A database's size and limits, and its use on the leader since that server started. */
 export interface DatabaseUsage {
   readonly name: string;
@@ -30,6 +40,8 @@ export interface DatabaseUsage {
   readonly spentMs: number;
   /** The mean number of requests in flight, over about the last five minutes. */
   readonly activity: number;
+  /** Up to a minute old. Null until all members have been upgraded to a release that meters. */
+  readonly totals: UsageTotals | null;
   /** Whether the client that asked may configure, revoke and drop the database. */
   readonly mayManage: boolean;
 }

@@ -16,10 +16,17 @@ export const leasesDatabase = '.dqlited-leases';
 export const leasesSchema =
   'CREATE TABLE leases(state TEXT, id TEXT, database TEXT, name TEXT, duration_ms TEXT, cluster TEXT, silent_at TEXT)';
 
+/** The internal database that holds the usage totals of all other databases. */
+export const usageDatabase = '.dqlited-usage';
+
+/** The only table in `usageDatabase`. */
+export const usageSchema = 'CREATE TABLE usage(kind TEXT, name TEXT, value TEXT)';
+
 const schemas: ReadonlyMap<string, string> = new Map([
   [settingsDatabase, settingsSchema],
   [ledgerDatabase, ledgerSchema],
   [leasesDatabase, leasesSchema],
+  [usageDatabase, usageSchema],
 ]);
 
 export const internalNames: readonly string[] = [...schemas.keys()];

@@ -70,6 +70,8 @@ export interface Report extends MoveRules {
   readonly formats?: number | undefined;
   /** Whether the server enforces revocations, `max-size` and `access`. */
   readonly limits?: boolean | undefined;
+  /** Whether the server meters the usage of databases. */
+  readonly meters?: boolean | undefined;
   /**
    * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
    * proposal.
@@ -220,6 +222,7 @@ export function readReport(text: string): Report {
     ...(found.isPinned === true && { isPinned: true }),
     ...memoryOf(found),
     ...(found.limits === true && { limits: true }),
+    ...(found.meters === true && { meters: true }),
     formats: typeof found.formats === 'number' ? found.formats : undefined,
     refuses: optionalText(found.refuses),
     member: found.member === undefined ? undefined : memberReportOf(found.member),

@@ -423,6 +423,24 @@ export const requestTable = {
     doc: 'Asks the leader for a page of the databases that the client may see. The query and the `report` response are JSON: see `src/protocol/database-usage.ts`. The format is 0, as in INQUIRE.',
     fields: { format: uint64, query: text },
   },
+  addUsage: {
+    type: 18,
+    schemas: [manageSchema + 8],
+    doc: 'Sent by a member to the leader, which adds a batch of counts to the usage totals unless it has done so before. The batch is JSON: see `src/protocol/usage-batch.ts`. The response is `empty`, once that is committed. The format is 0, as in INQUIRE.',
+    fields: { format: uint64, batch: text },
+  },
+  sendUsage: {
+    type: 18,
+    schemas: [manageSchema + 9],
+    doc: 'Has a member send its counts for a database now, or for all if the name is empty. The response is `empty`, once it has tried. The format is 0, as in INQUIRE.',
+    fields: { format: uint64, filename: openedName },
+  },
+  finalUsage: {
+    type: 18,
+    schemas: [manageSchema + 10],
+    doc: 'Asks for the usage totals of the database that this connection has dropped last. The `report` response is JSON, and `null` if there are none. The format is 0, as in INQUIRE.',
+    fields: { format: uint64 },
+  },
   changes: {
     type: 18,
     schemas: [changesSchema],

@@ -124,6 +124,7 @@ export class Catalog {
           ? old
           : new Replica(database, this.#deps.limits, true, this.#unreplicated);
         replica.changedIndex = index;
+        replica.sinceIndex = index;
         if (!isFresh) this.#replicas.set(name, replica);
         continue;
       }

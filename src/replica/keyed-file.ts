@@ -131,7 +131,7 @@ function runFrom(rowid: number, rowAt: (rowid: number) => TextRow | undefined): 
 }
 
 /** A 48-bit hash. It is part of the file format, and described in storage-format.md. */
-function hashOf(key: string): number {
+export function hashOf(key: string): number {
   let [high, low] = [0x811c9dc5, 0x811c9dc5];
   for (let at = 0; at < key.length; at++) {
     high = Math.imul(high ^ key.charCodeAt(at), 0x9e3779b1);

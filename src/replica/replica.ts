@@ -33,6 +33,8 @@ export class Replica {
   users = 0;
   /** An upper bound on the index of the last log entry that changed the database. */
   changedIndex = 0 as Index;
+  /** A log index from which on the name is known to have belonged to `lifetime`, or 0 if it is new. */
+  sinceIndex = 0 as Index;
   /** The time of the last transaction in milliseconds since the Unix epoch, or 0 if unknown. */
   lastWriteMs = 0;
   /**
@@ -93,6 +95,7 @@ export class Replica {
   endLifetime(cause: NonNullable<Lifetime['endedBy']>): void {
     this.#lifetime.endedBy = cause;
     this.#lifetime = new Lifetime();
+    this.sinceIndex = 0 as Index;
   }
 
   /** True if the database has a committed or speculative transaction. */

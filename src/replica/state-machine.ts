@@ -21,6 +21,7 @@ import { Restorer } from './restorer.ts';
 import { SnapshotMarks } from './snapshot-marks.ts';
 import { snapshotOf, unreadableSnapshot } from './snapshot-writer.ts';
 import type { StateMachineDependencies } from './state-machine-dependencies.ts';
+import { StoredUsage } from './stored-usage.ts';
 
 /**
  * This server's replicated databases, as seen by Raft and the gateway. `Catalog` holds the
@@ -29,6 +30,7 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
  */
 export class SqlStateMachine implements CheckpointedMachine {
   readonly settings: DatabaseSettings = new DatabaseSettings(this);
+  readonly usage: StoredUsage = new StoredUsage(this);
   readonly #deps: StateMachineDependencies;
   readonly #commits = new CommitStream();
   readonly #marks = new SnapshotMarks();
@@ -68,6 +70,7 @@ export class SqlStateMachine implements CheckpointedMachine {
         this.#applier.skipTo(entry);
         this.#marks.set(entry, databases);
         this.settings.restored();
+        this.usage.restored();
         commits.replaced(entry);
       },
       onBadSnapshot: stop,
@@ -231,8 +234,10 @@ export class SqlStateMachine implements CheckpointedMachine {
     standsAlone?: boolean,
   ): void {
     this.settings.beforeProposal(transaction);
+    this.usage.beforeProposal(transaction);
     this.#applier.own.submit(transaction, by, encoded, standsAlone);
     this.settings.afterProposal(transaction);
+    this.usage.afterProposal(transaction);
   }
 
   apply(entries: readonly Applied[]): void {

@@ -10,6 +10,8 @@ import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientPacingBytes } from '../settings/config.ts';
 import type { ServerStatistics } from '../statistics/server-statistics.ts';
 import { serveStatistics } from '../statistics/statistics-request.ts';
+import type { ClusterUsageMeter } from '../usage/cluster-usage-meter.ts';
+import { usageHandlers } from '../usage/usage-handlers.ts';
 import { type ArchiveService, archiveHandlers } from './archive-requests.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
 import { type CompactionService, serveCompaction } from './compaction-request.ts';
@@ -32,6 +34,7 @@ interface GatewayModules {
   readonly limits: SessionLimits;
   readonly slowStatements: SlowStatements;
   readonly statistics: ServerStatistics;
+  readonly usageMeter: ClusterUsageMeter;
   readonly archive: ArchiveService;
   readonly compaction: CompactionService;
 }
@@ -49,6 +52,7 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     driversQuoteStrings: config.doubleQuotedStrings,
     schemaFingerprintOf,
     observe: modules.statistics.observe,
+    usageMeter: modules.usageMeter,
     machine: replication.machine,
     consensus: replication.raft.consensus,
     clock: nodeClock,
@@ -119,12 +123,13 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
 
 /** The return type makes a request without a handler a compile error. */
 function featureHandlers(
-  { archive, compaction, replication, statistics }: GatewayModules,
+  { archive, compaction, replication, statistics, usageMeter }: GatewayModules,
   gateway: () => Gateway,
 ): FeatureHandlers {
   return {
     ...bridgeHandlers(replication.pageServer),
     ...archiveHandlers(archive),
+    ...usageHandlers(usageMeter),
     manage: (session, request) => serveManage(gateway(), session, request),
     compact: (session, request) => serveCompaction(compaction, session, request),
     changes: (session, request) => serveFeedPiece(replication.feeds, session, request),

@@ -13,11 +13,12 @@ import type { Status } from '../observe/status.ts';
 import { keepCompiledCode } from '../runtime/process/compiled-code.ts';
 import { setHeapOptions } from '../runtime/process/heap-options.ts';
 import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
-import { nodeClock } from '../runtime/process/node-clock.ts';
+import { backgroundClock, nodeClock } from '../runtime/process/node-clock.ts';
 import { Invitations } from '../security/certificates/invitations.ts';
 import { memoryBudget } from '../settings/config.ts';
 import { ServerStatistics } from '../statistics/server-statistics.ts';
 import { isStorageError } from '../storage/errors.ts';
+import { ClusterUsageMeter } from '../usage/cluster-usage-meter.ts';
 import { type AfterStart, afterStart } from './after-start.ts';
 import { awaitOwnName } from './await-own-name.ts';
 import { ClusterEntry } from './cluster-entry.ts';
@@ -57,6 +58,7 @@ export class Daemon {
   readonly #sql: StartedSql;
   readonly #duties: LeaderDuties;
   readonly #deltas: PageDeltas;
+  readonly #usageMeter: ClusterUsageMeter;
   readonly #subscriptions: Subscriptions;
   readonly #operations: ServerOperations;
   readonly #frontEnds: FrontEnds;
@@ -152,6 +154,15 @@ export class Daemon {
     });
     const maxBytes = config.maxStatisticsMemory;
     const statistics = new ServerStatistics({ clock: nodeClock, machine, maxBytes });
+    this.#usageMeter = new ClusterUsageMeter({
+      self: identity.id,
+      intervalMs: config.usageInterval,
+      clock: backgroundClock,
+      machine,
+      consensus: raft.consensus,
+      dial: memberDial,
+      logger,
+    });
     const compaction = new Compaction({
       config,
       directory: directory.path,
@@ -171,6 +182,7 @@ export class Daemon {
       limits,
       slowStatements,
       statistics,
+      usageMeter: this.#usageMeter,
       archive: {
         backupSnapshot: (request) => this.#operations.backupSnapshot(request),
         // A server without an archive never competes for its lease.
@@ -307,6 +319,7 @@ export class Daemon {
     this.#subscriptions.stop();
     const deadline = performance.now() + config.stopTimeout;
     const { consensus } = raft;
+    await this.#usageMeter.prepareToStop(deadline);
     // Keep accepting connections for now, because the next leader may need this server's vote.
     const hasOthers = await handOver({
       config,
@@ -317,6 +330,7 @@ export class Daemon {
       logger,
     });
     await this.#frontEnds.finishRequests(hasOthers, deadline);
+    await this.#usageMeter.stop(deadline);
     this.#memoryGuard?.stop();
     this.#invitations.close();
     this.#operations.close();

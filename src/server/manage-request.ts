@@ -64,7 +64,7 @@ async function run(
   const name = textOfName(filename);
   try {
     if (action === 'create') await databases.create(name);
-    else await databases.drop(name);
+    else session.finalTotals = await databases.drop(name);
   } catch (error) {
     if (error instanceof DatabaseExists) throw DqliteError.of('databaseExists');
     if (error instanceof NoSuchDatabase) throw DqliteError.of('databaseNotFound');

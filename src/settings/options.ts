@@ -275,6 +275,13 @@ export const settings = {
     doc: 'Memory for the statistics that `dqlited statements` shows; 0 turns them off',
     note: 'The default holds about 4000 statements. When it is full, the statements with the highest total time are kept.',
   }),
+  usageInterval: setting({
+    kind: duration(10, hour),
+    fallback: 50_000,
+    group: 'limits',
+    shares: 'nothing',
+    doc: 'How long a server keeps its counts before it adds them to the totals of `dqlited database usage`',
+  }),
   maxHandshakes: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 64,

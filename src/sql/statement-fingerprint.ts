@@ -9,6 +9,8 @@ export interface StatementFingerprint {
   readonly canExplain: boolean;
   /** True for INSERT, UPDATE and DELETE. */
   readonly changesRows: boolean;
+  /** True for an `uncounted` statement without `meteredHint`. */
+  readonly isInternal?: boolean;
 }
 
 /** The fingerprint of the statements that no statistics count. */

@@ -27,15 +27,12 @@ export class ServerStatistics {
     );
   }
 
-  /** Returns the meter for a new session, unless the statistics are disabled. */
-  readonly observe = (
-    lifetime: () => Lifetime,
-    connection: Connection,
-  ): StatementMeter | undefined => {
+  /** Returns the meter for a new session. */
+  readonly observe = (lifetime: () => Lifetime, connection: Connection): StatementMeter => {
     const { clock, maxBytes } = this.#deps;
-    if (maxBytes === 0) return undefined;
+    const statistics = maxBytes === 0 ? undefined : this.#statistics;
     const table = (): StatementTable => this.#tableOf(lifetime());
-    return new StatementMeter({ clock, connection, statistics: this.#statistics, table });
+    return new StatementMeter({ clock, connection, statistics, table });
   };
 
   /**

@@ -1,5 +1,9 @@
 import type { Clock } from '../base/clock.ts';
-import type { Outcome, StatementObserver } from '../gateway/statements/statement-observer.ts';
+import type {
+  Outcome,
+  StatementObserver,
+  StatementSums,
+} from '../gateway/statements/statement-observer.ts';
 import type { Connection, Statement } from '../sql/engine.ts';
 import { type StatementFingerprint, uncounted } from '../sql/statement-fingerprint.ts';
 import { type Executions, type Packed, succeededAt } from '../sql/thread/executions.ts';
@@ -8,7 +12,8 @@ import type { Call, StatementStatistics, StatementTable } from './statement-stat
 
 export interface StatementMeterDependencies {
   readonly clock: Clock;
-  readonly statistics: StatementStatistics;
+  /** Undefined if the statistics are disabled. */
+  readonly statistics: StatementStatistics | undefined;
   /** Returns the table of the database that the current statement runs on. */
   readonly table: () => StatementTable;
   readonly connection: Pick<Connection, 'changes'>;
@@ -30,6 +35,8 @@ export class StatementMeter implements Call, StatementObserver {
   autoIndexRows = 0;
   vmSteps = 0;
   slowestSql: string | undefined;
+  readonly sums: StatementSums = { statements: 0, rowsReturned: 0, rowsChanged: 0 };
+  readonly internalSums: StatementSums = { statements: 0, rowsReturned: 0, rowsChanged: 0 };
   #slowestMs = 0;
   readonly #deps: StatementMeterDependencies;
   #fingerprint: StatementFingerprint | undefined;
@@ -44,6 +51,8 @@ export class StatementMeter implements Call, StatementObserver {
     this.slowestSql = undefined;
     this.#slowestMs = 0;
     this.lockWaitMs = 0;
+    reset(this.sums);
+    reset(this.internalSums);
   }
 
   waitedForLock(waitedMs: number): void {
@@ -78,7 +87,7 @@ export class StatementMeter implements Call, StatementObserver {
       this.autoIndexRows = one.autoIndexRows;
       this.vmSteps = one.vmSteps;
       this.#startedAt += one.durationMs;
-      this.#record(one.fingerprint, one.durationMs, now, false);
+      this.#record(one.fingerprint, one.durationMs, now, 'succeeded');
     }
   }
 
@@ -91,15 +100,14 @@ export class StatementMeter implements Call, StatementObserver {
   }
 
   finish(startedAt: number, endedAt: number, rowsReturned: number, outcome: Outcome): void {
-    const failed = outcome === 'failed';
-    const fingerprint = this.#fingerprint ?? (failed ? rejected : undefined);
+    const fingerprint = this.#fingerprint ?? (isFailure(outcome) ? rejected : undefined);
     if (fingerprint !== undefined) {
       const since = Number.isNaN(this.#startedAt) ? startedAt : this.#startedAt;
       this.rowsReturned = rowsReturned;
       if (fingerprint.changesRows && outcome === 'succeeded') {
         this.rowsChanged = Number(this.#deps.connection.changes());
       }
-      this.#record(fingerprint, Math.max(0, endedAt - since), endedAt, failed);
+      this.#record(fingerprint, Math.max(0, endedAt - since), endedAt, outcome);
     }
     this.#startedAt = Number.NaN;
   }
@@ -113,13 +121,20 @@ export class StatementMeter implements Call, StatementObserver {
     fingerprint: StatementFingerprint,
     durationMs: number,
     endedAt: number,
-    failed: boolean,
+    outcome: Outcome,
   ): void {
+    const { statistics, table } = this.#deps;
     this.durationMs = durationMs;
     this.endedAt = endedAt;
-    this.failed = failed;
-    if (fingerprint.id !== uncounted.id) {
-      this.#deps.statistics.record(this.#deps.table(), fingerprint, this);
+    this.failed = isFailure(outcome);
+    if (outcome !== 'refused') {
+      const sums = fingerprint.isInternal === true ? this.internalSums : this.sums;
+      sums.statements++;
+      sums.rowsReturned += this.rowsReturned;
+      sums.rowsChanged += this.rowsChanged;
+    }
+    if (statistics !== undefined && fingerprint.id !== uncounted.id) {
+      statistics.record(table(), fingerprint, this);
       if (durationMs >= this.#slowestMs) {
         this.slowestSql = fingerprint.sql;
         this.#slowestMs = durationMs;
@@ -138,4 +153,14 @@ export class StatementMeter implements Call, StatementObserver {
     this.autoIndexRows = 0;
     this.vmSteps = 0;
   }
+}
+
+function isFailure(outcome: Outcome): boolean {
+  return outcome === 'failed' || outcome === 'refused';
+}
+
+function reset(sums: StatementSums): void {
+  sums.statements = 0;
+  sums.rowsReturned = 0;
+  sums.rowsChanged = 0;
 }

@@ -73,6 +73,7 @@ const onServer: Readonly<Record<string, (address: string) => readonly string[]>>
   dump: (address) => ['--from', address, 'app', '-'],
   import: (address) => ['-s', address, 'app', databaseFile],
   'database list': (address) => ['-s', address],
+  'database usage': (address) => ['-s', address],
   'database create': (address) => ['-s', address, 'fresh'],
   'database drop': (address) => ['-s', address, 'app', '--yes'],
   'database copy': (address) => ['-s', address, 'app', 'copy'],

@@ -24,6 +24,7 @@ import type { DropReport, Engine } from '../../src/sql/engine.ts';
 import { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { ServerStatistics } from '../../src/statistics/server-statistics.ts';
+import { usageHandlers } from '../../src/usage/usage-handlers.ts';
 import { serveStatistics } from '../../src/statistics/statistics-request.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../suites/sim/virtual-clock.ts';
@@ -187,6 +188,7 @@ export class Harness {
           backupSnapshot: async () => ({ state: 'refused' }),
           archiveHeartbeat: async () => true,
         }),
+        ...usageHandlers({ send: async () => undefined }),
         compact: (...call) =>
           serveCompaction({ compaction: { advance: async () => ({ state: 'done' }) } }, ...call),
         changes: (...call) => serveFeedPiece({ piece: async () => noPiece('lacking') }, ...call),

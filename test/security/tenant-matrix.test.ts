@@ -140,6 +140,7 @@ let copies = 0;
 const actions: Record<Exclude<Level, 'nothing'>, Record<string, Attempt>> = {
   describe: {
     stats: route('/stats'),
+    usage: route('/usage'),
     settings: route('/settings'),
     async list(caller, name) {
       const listed = await caller.http(`v1/namespaces?search=${name}`);

@@ -43,6 +43,8 @@ t.test('an idle cluster stays within its budget of timers', async (t) => {
   const servers = ports.map((port) => `127.0.0.1:${port}`);
   const flags = [...tls.flags, '--cluster', servers.join(), '--memory-limit', '512MiB'];
   flags.push('--backup-to', join(directory, 'archive'));
+  // The cluster is idle only once it has stored the usage of the last statements.
+  flags.push('--usage-interval', '1s');
   const preload = join(import.meta.dirname, 'count-timers.cjs');
   const environment = { TIMER_LOG: log };
   await Promise.all(

@@ -1,13 +1,17 @@
 import { errorTable } from '../../../src/base/error-table.ts';
 import { textCache } from '../../../src/base/text-cache.ts';
-import type { DatabaseUsage, UsageQuery } from '../../../src/protocol/database-usage.ts';
+import type {
+  DatabaseUsage,
+  UsageQuery,
+  UsageTotals,
+} from '../../../src/protocol/database-usage.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
 import { Deadline } from '../../../src/wire/deadline.ts';
 import { clusterOptionsOf } from './connection-url.ts';
 import { Database } from './database.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import { Links } from './links.ts';
-import { fetchSettings, fetchUsage, manage, revokeTokens } from './management.ts';
+import { fetchFinalTotals, fetchSettings, fetchUsage, manage, revokeTokens } from './management.ts';
 import type { CallOptions, ClusterOptions } from './options.ts';
 import { noDatabase, PoolShare, PoolShares } from './pool-share.ts';
 import { isLeaderGone, notExecuted, pauseAfter, shouldRetry } from './retry.ts';
@@ -83,11 +87,12 @@ export class Cluster {
     );
   }
 
-  /** Deletes a database, and revokes its tokens. */
-  drop(name: string, options: CallOptions = {}): Promise<void> {
-    return this.#onLeader(options, 'once', (leader, deadline) =>
-      manage(leader, { action: 'drop', name }, deadline),
-    );
+  /** Deletes a database, revokes its tokens, and returns its final usage totals if it has any. */
+  drop(name: string, options: CallOptions = {}): Promise<UsageTotals | null> {
+    return this.#onLeader(options, 'once', async (leader, deadline) => {
+      await manage(leader, { action: 'drop', name }, deadline);
+      return fetchFinalTotals(leader, deadline);
+    });
   }
 
   /** Revokes all tokens that have been issued so far for a database, or to a holder. */
@@ -113,10 +118,7 @@ export class Cluster {
         await fetchSettings(leader, name, deadline, { name: setting, value: String(value) });
       const all = await fetchSettings(leader, name, deadline);
       if (all !== undefined) return all;
-      throw ClientError.ofFailure(
-        errorTable.databaseNotFound.wire,
-        `there is no database "${name}"`,
-      );
+      throw noSuchDatabase(name);
     });
   }
 
@@ -134,6 +136,17 @@ export class Cluster {
       yield* page.databases;
       cursor = page.next ?? undefined;
     } while (cursor !== undefined);
+  }
+
+  /** Returns what a database has used since its creation, up to about a minute ago. */
+  async usage(name: string, options: CallOptions = {}): Promise<UsageTotals> {
+    const { databases } = await this.#onLeader(options, 'repeatable', (leader, deadline) =>
+      fetchUsage(leader, { name }, deadline),
+    );
+    const [found] = databases;
+    if (found === undefined) throw noSuchDatabase(name);
+    if (found.totals) return found.totals;
+    throw ClientError.ofFailure(errorTable.noUsageMeter.wire, errorTable.noUsageMeter.message);
   }
 
   /** Resolves once the leader has accepted a connection. */
@@ -176,4 +189,8 @@ export class Cluster {
       await pauseAfter(attempt, failure, deadline);
     }
   }
+}
+
+function noSuchDatabase(name: string): ClientError {
+  return ClientError.ofFailure(errorTable.databaseNotFound.wire, `there is no database "${name}"`);
 }

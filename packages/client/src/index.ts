@@ -3,7 +3,7 @@
  * generated from the files referenced here, so those files must export only public API.
  */
 
-export type { DatabaseUsage } from '../../../src/protocol/database-usage.ts';
+export type { DatabaseUsage, UsageTotals } from '../../../src/protocol/database-usage.ts';
 export {
   BusyError,
   ClientError,

@@ -1,7 +1,7 @@
 // The requests with which the client and the commands manage databases. Each goes to the leader.
 
 import { errorTable } from '../../../src/base/error-table.ts';
-import type { UsagePage, UsageQuery } from '../../../src/protocol/database-usage.ts';
+import type { UsagePage, UsageQuery, UsageTotals } from '../../../src/protocol/database-usage.ts';
 import { nameOfText } from '../../../src/protocol/kinds.ts';
 import type { Request } from '../../../src/protocol/requests.ts';
 import type { Response, ResponseOf } from '../../../src/protocol/responses.ts';
@@ -44,6 +44,20 @@ export async function fetchUsage(
 ): Promise<UsagePage> {
   const request = { kind: 'usage', format: 0n, query: JSON.stringify(query) } as const;
   return JSON.parse((await askRecent(leader, request, 'report', limit)).report);
+}
+
+/**
+ * Fetches the totals of the database that this connection has just dropped. Returns null if the leader
+ * has none or cannot tell, because the drop has succeeded all the same.
+ */
+export async function fetchFinalTotals(leader: Leader, limit: Limit): Promise<UsageTotals | null> {
+  try {
+    const { report } = await leader.ask({ kind: 'finalUsage', format: 0n }, 'report', limit);
+    return JSON.parse(report);
+  } catch (error) {
+    if (error instanceof ClientError) return null;
+    throw error;
+  }
 }
 
 /**

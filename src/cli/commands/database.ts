@@ -18,6 +18,7 @@ import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
+import { addUsage, sayFinalUsage } from './database-usage.ts';
 
 const readTimeoutMs = 10_000;
 const setTimeoutMs = 30_000;
@@ -29,6 +30,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
     .command('database')
     .description('list, create, copy, rename and drop databases, and change their settings');
   addList(group, terminal);
+  addUsage(group, terminal);
   addSettings(group, terminal);
   withServers(group.command('create'), setTimeoutMs)
     .description('create an empty database')
@@ -51,8 +53,9 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
         database: name,
         declined: 'nothing was dropped',
       });
-      await databases(options).drop(name);
+      const totals = await databases(options).drop(name);
       say(terminal, `dropped ${name}`);
+      sayFinalUsage(terminal, name, totals);
     });
   withServers(group.command('copy'), changeTimeoutMs)
     .description('copy a database to a new name')
@@ -67,8 +70,11 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
     .argument('<name>', 'the database')
     .argument('<new>', 'the new name')
     .action(async (from: string, to: string, options: ServersOptions) => {
-      await withBar(terminal, to, (show) => databases(options).rename(from, to, show));
+      const totals = await withBar(terminal, to, (show) =>
+        databases(options).rename(from, to, show),
+      );
       say(terminal, `${from} is now ${to}`);
+      sayFinalUsage(terminal, from, totals);
     });
   withServers(group.command('release'), changeTimeoutMs)
     .description('make the holder of a lease (dqlited run --exclusive) hand over to a standby')
@@ -236,14 +242,14 @@ function databases(options: ServersOptions): Databases {
   return new Databases(leaderOf(options));
 }
 
-async function withBar(
+async function withBar<T>(
   terminal: Terminal,
   title: string,
-  work: (show: CopyProgress) => Promise<void>,
-): Promise<void> {
+  work: (show: CopyProgress) => Promise<T>,
+): Promise<T> {
   const bar = new ProgressBar(terminal, title);
   try {
-    await work((done, all) => bar.show(done, all));
+    return await work((done, all) => bar.show(done, all));
   } finally {
     bar.end();
   }

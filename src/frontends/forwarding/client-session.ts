@@ -18,6 +18,7 @@ import { type Freshness, newest } from '../../gateway/ports/freshness.ts';
 import { noParameters, type Parameters } from '../../protocol/parameters.ts';
 import { errorOfFailedCommit, failedCommitOf } from './failed-commit.ts';
 import type { SessionTarget } from './idle-sessions.ts';
+import { meteringHintFor } from './metering-hint.ts';
 import {
   hasLostDatabase,
   isConflict,
@@ -69,6 +70,8 @@ interface SessionRequest<T> {
   readonly commits: boolean;
 }
 
+type Author = 'client' | 'server';
+
 /**
  * The SQL connection of one front-end client. It behaves like a fresh connection, regardless of
  * which pooled session backs it. Between transactions it can fail over to a new leader, preserving
@@ -112,8 +115,8 @@ export class ClientSession {
   commits = 0;
   /** The number of statements that failed because their transaction conflicted with another one. */
   conflicts = 0;
-  /** Set while statements run again that the statistics have already counted. */
-  isReplaying = false;
+  /** Goes in front of the statements that run again, so that they are not counted twice. */
+  replayHints = '';
   /** Set while statements run whose successors can be predicted. */
   ahead: RunAhead | undefined;
   /** The freshness that reads require when this server answers them as a follower. */
@@ -204,9 +207,15 @@ export class ClientSession {
 
   /**
    * Runs a single SQL statement.
+   * @param author who has written it. Only the server's `internalHint` keeps it off the usage meter
    * @throws DqliteError if the statement itself fails; TransactionLost; OutcomeUnknown
    */
-  async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
+  async run(
+    given: string,
+    parameters: Parameters,
+    reader: RowsReader,
+    author: Author = 'client',
+  ): Promise<Ran> {
     if (!this.hasSentNext) this.dropStepsAhead();
     this.#checkLength(given);
     if (transactionPhaseOf(this.#phase).kind === 'rolledBack') this.#enter(sound);
@@ -227,7 +236,7 @@ export class ClientSession {
     }
     const commits = inTransaction ? isCommit(this.#savepoints, control) : mayWrite(sql);
     const ask = (session: WireSession) => {
-      const hints = this.#hintsFor(sql);
+      const hints = this.#hintsFor(sql, author);
       const { ahead } = this;
       const ran =
         ahead !== undefined && (session.isInBatch || this.#startsBatch(session, sql))
@@ -291,7 +300,7 @@ export class ClientSession {
       effect === 'reads' ||
       (effect === 'writes' && !this.#onlyReads) ||
       (effect === 'savepoint' && this.#savepoints[0] === undefined);
-    return isPlain ? this.#hintsFor(sql) + sql : undefined;
+    return isPlain ? this.#hintsFor(sql, 'client') + sql : undefined;
   }
 
   /**
@@ -304,12 +313,14 @@ export class ClientSession {
     this.abandonTransaction();
   }
 
-  #hintsFor(sql: string): string {
+  #hintsFor(sql: string, author: Author): string {
+    const { replayHints } = this;
     const hints = this.#keepsChildRows(sql) ? keepChildRowsHint : '';
+    if (author === 'server') return hints;
     // A replay must not fail because the hint makes the statement too long.
     const isMarked =
-      this.isReplaying && Buffer.byteLength(hints + internalHint + sql) <= this.maxStatementBytes;
-    return isMarked ? hints + internalHint : hints;
+      replayHints !== '' && Buffer.byteLength(hints + replayHints + sql) <= this.maxStatementBytes;
+    return hints + (isMarked ? replayHints : meteringHintFor(this.#opening, sql));
   }
 
   #keepsChildRows(sql: string): boolean {

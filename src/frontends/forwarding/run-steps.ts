@@ -1,3 +1,4 @@
+import { internalHint, meteredHint } from '../../base/sql-hints.ts';
 import { unknownWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { TransactionLost } from './outcomes.ts';
@@ -70,6 +71,8 @@ async function runWithReplays(
   let conflicts = 0;
   /** The number of leading steps that a server has already executed once. */
   let executed = 0;
+  /** Those of them that the usage meter has counted, which it does not do for a conflict. */
+  let metered = 0;
   const goesBack = (): boolean => {
     if (start?.commits !== session.commits || !steps.rewind(start.step)) return false;
     session.resetTo(start.state, conflicts >= conflictsBeforeLock);
@@ -88,22 +91,25 @@ async function runWithReplays(
     // whether the session's conflict counter increases.
     const conflictsBefore = session.conflicts;
     let failure: { readonly error: unknown } | undefined;
-    session.isReplaying = step < executed;
+    const hints = step < metered ? internalHint : meteredHint + internalHint;
+    session.replayHints = step < executed ? hints : '';
     if (ahead !== undefined) {
       ahead.step = step;
-      ahead.end = session.isReplaying ? executed : steps.count;
+      ahead.end = step < metered ? metered : step < executed ? executed : steps.count;
     }
     try {
       await steps.run(step);
     } catch (error) {
       failure = { error };
     }
-    session.isReplaying = false;
-    if (!(failure?.error instanceof TransactionLost)) executed = Math.max(executed, step + 1);
-    const mayRunAgain =
-      failure?.error instanceof TransactionLost
-        ? ++restarts <= maxRestarts
-        : session.conflicts > conflictsBefore && ++conflicts <= conflictsBeforeLock;
+    session.replayHints = '';
+    const isLost = failure?.error instanceof TransactionLost;
+    const hasConflicted = session.conflicts > conflictsBefore;
+    if (!isLost) executed = Math.max(executed, step + 1);
+    if (!isLost && !hasConflicted) metered = Math.max(metered, step + 1);
+    const mayRunAgain = isLost
+      ? ++restarts <= maxRestarts
+      : hasConflicted && ++conflicts <= conflictsBeforeLock;
     if (mayRunAgain && start !== undefined && goesBack()) step = start.step - 1;
     else if (failure !== undefined) throw failure.error;
   }

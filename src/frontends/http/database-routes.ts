@@ -2,10 +2,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { DatabaseExists, Databases, NoSuchDatabase } from '../../admin/databases.ts';
 import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
 import { parseAddress } from '../../base/address.ts';
-import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
+import { DqliteError, errorTable, Failure, UsageError } from '../../base/errors.ts';
 import { anybody, type Identity, refusalToRead, sees } from '../../gateway/access/access.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import type { Audit } from '../../observe/audit.ts';
+import type { DatabaseUsage } from '../../protocol/database-usage.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import type { Dial } from '../../wire/socket.ts';
@@ -47,7 +48,7 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
     kind: string,
     method: Route['method'],
     path: string,
-    work: (databases: Databases, name: string, copy: string) => Promise<void>,
+    work: (databases: Databases, name: string, copy: string) => Promise<unknown>,
   ): Route => ({
     method,
     path: `/v1/namespaces/:name${path}`,
@@ -58,9 +59,11 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
       const database = checkedName(names.name ?? '');
       const copy = names.copy && checkedName(names.copy);
       await refuseOptions(exchange);
-      await withDatabases(exchange, deps, (databases) => work(databases, database, copy ?? ''));
+      const result = await withDatabases(exchange, deps, (databases) =>
+        work(databases, database, copy ?? ''),
+      );
       recordChange(exchange, deps, { kind, database, copy });
-      exchange.json({});
+      exchange.json(result ?? {});
     },
   });
   return [
@@ -68,7 +71,9 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
     change('copy', 'POST', '/fork/:copy', (databases, name, copy) =>
       databases.copy(name, copy, () => {}),
     ),
-    change('drop', 'DELETE', '', (databases, name) => databases.drop(name)),
+    change('drop', 'DELETE', '', async (databases, name) => ({
+      totals: await databases.drop(name),
+    })),
     change('revoke', 'POST', '/revoke', (databases, name) => databases.revoke('database', name)),
     {
       method: 'POST',
@@ -124,7 +129,7 @@ function usageRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
     const query = { ...others, limit: limit === undefined ? undefined : Number(limit) };
     exchange.json(await withDatabases(exchange, deps, (databases) => databases.usage(query)));
   };
-  const stats = async (exchange: Exchange): Promise<void> => {
+  const find = async (exchange: Exchange): Promise<DatabaseUsage> => {
     const { identity, names } = exchange;
     const name = checkedName(names.name ?? '');
     const refusal = sees(identity, name) ? undefined : refusalToRead(identity, nameOfText(name));
@@ -133,11 +138,18 @@ function usageRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
     const [found] = page.databases;
     if (found === undefined)
       throw new HttpError(404, 'NOT_FOUND', `there is no database "${name}"`);
-    exchange.json(found);
+    return found;
+  };
+  const stats = async (exchange: Exchange): Promise<void> => exchange.json(await find(exchange));
+  const usage = async (exchange: Exchange): Promise<void> => {
+    const { totals } = await find(exchange);
+    if (!totals) throw new HttpError(503, 'UNAVAILABLE', errorTable.noUsageMeter.message);
+    exchange.json(totals);
   };
   return [
     { ...place, path: '/v1/namespaces', handle: list },
     { ...place, path: '/v1/namespaces/:name/stats', handle: stats },
+    { ...place, path: '/v1/namespaces/:name/usage', handle: usage },
   ];
 }
 

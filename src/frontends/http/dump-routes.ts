@@ -54,13 +54,18 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
     async query(sql, onRow) {
       await flush();
       size.begin(sql);
-      await session.run(internalHint + sql, noParameters, {
-        take: (batch) =>
-          size.whileSending(batch, async () => {
-            for (const row of batch.rows) await onRow(row);
-          }),
-        restart: () => false,
-      });
+      await session.run(
+        internalHint + sql,
+        noParameters,
+        {
+          take: (batch) =>
+            size.whileSending(batch, async () => {
+              for (const row of batch.rows) await onRow(row);
+            }),
+          restart: () => false,
+        },
+        'server',
+      );
     },
     singleQuoted: () => singleQuotedForDump(source.query),
     isDamage: (error) => error instanceof DqliteError && isCorruptionCode(error.wire),
@@ -75,7 +80,7 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
   };
   try {
     await whileConnected(exchange, session, async () => {
-      await session.run(`${internalHint}BEGIN`, noParameters, noReader);
+      await session.run(`${internalHint}BEGIN`, noParameters, noReader, 'server');
       const damaged = await dumpAsSql(source, {
         tables: [],
         preservesRowids: !/^(false|0)$/i.test(preserve),

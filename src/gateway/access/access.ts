@@ -252,10 +252,14 @@ const needs: {
   inquireMember: 'raft',
   relayFor: 'raft',
   statistics: 'raft',
+  addUsage: 'raft',
+  sendUsage: 'raft',
   page: 'raft',
   changes: 'raft',
   archiveHeartbeat: 'raft',
   logIn: 'nothing',
+  // The answer concerns the session's own drop, which may have revoked its token.
+  finalUsage: 'nothing',
   // A client asks this to decide whether the server may see its credentials.
   clusterName: 'nothing',
   // These requests have no response, so the client would take a refusal for that of its next request.

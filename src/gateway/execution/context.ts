@@ -52,6 +52,8 @@ export interface Requester {
 /** Counters for the current request, mostly for metrics and logs. */
 export interface Tally {
   rowsSent: number;
+  /** How long the request's statements have waited for an SQL thread, or for their turn at a CPU. */
+  queuedMs: number;
   /** True if the request contains a statement that may write. */
   writes: boolean;
   /** True if the request has started a statement other than COMMIT. */

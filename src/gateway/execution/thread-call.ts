@@ -207,7 +207,7 @@ export class ThreadCall {
    * @throws DqliteError the statement's error, or `notLeader`
    */
   *next(honorsInterrupt = true): Steps<Exclude<FromSqlThread, Failed>> {
-    const { clock, conditions, limits, observer, requester } = this.#context;
+    const { clock, conditions, limits, observer, requester, tally } = this.#context;
     const { running } = this;
     // An INTERRUPT may have arrived earlier, while the statement was running on the main thread.
     // Handle it before calling `take`. If the statement is still queued, interrupting it posts its
@@ -222,9 +222,13 @@ export class ThreadCall {
       const runMs = this.timeoutMs ?? this.#context.running.timeoutMs;
       const waitMs = this.timeoutMs ?? limits.statementTimeoutMs;
       const deadline = new ThreadDeadline(clock, runMs, waitMs, running);
+      const since = clock.now();
+      const { pausedMs } = running;
       try {
         yield* requester.task.pause((waiter) => running.wait(waiter), 'notLeader');
       } finally {
+        const unstartedMs = Math.max(0, (running.beganAt ?? clock.now()) - since);
+        tally.queuedMs += unstartedMs + running.pausedMs - pausedMs;
         requester.onInterrupt = undefined;
         deadline.cancel();
       }

@@ -57,6 +57,10 @@ export class ResponseConditions {
     this.#delay = steps;
   }
 
+  get isDelayed(): boolean {
+    return this.#delay !== undefined;
+  }
+
   /** Records that the response reveals data from `version`. */
   dependOn(version: number): void {
     if (version > this.#version) this.#version = version;
@@ -81,7 +85,7 @@ export class ResponseConditions {
    * carries rows or ends the transaction. Returns false if the wait cannot be deferred.
    */
   tryDeferWait(): boolean {
-    if (this.#hasWritten || !this.proven || !this.#deps.proof.mayShow(this.#version)) return false;
+    if (this.isDelayed || this.#hasWritten || !this.proven || !this.#deps.proof.mayShow(this.#version)) return false;
     this.#deferredVersion = Math.max(this.#deferredVersion, this.#version);
     return true;
   }

@@ -218,7 +218,7 @@ export function* transfer(session: Session, { id }: RequestOf<'transfer'>): Step
 
 /** Submits a membership change to Raft and responds to the client. */
 export function* change(session: Session, wanted: Change): Steps {
-  const { cluster, consensus, leases, machine } = session.shared;
+  const { cluster, consensus, leases, machine, usageMeter } = session.shared;
   mustLead(session);
   if (wanted.id === 0n)
     throw DqliteError.of(wanted.kind === 'assign' ? 'serverNotFound' : 'badServerId');
@@ -226,6 +226,8 @@ export function* change(session: Session, wanted: Change): Steps {
   const checked = added && leases?.checkNewMember(added, cluster);
   if (checked !== undefined) yield* resultOf(session.task, checked);
   if (added !== undefined && machine.settings.hasLimits) yield* checkLimitsHold(session, [added]);
+  if (wanted.kind === 'remove' && usageMeter !== undefined)
+    yield* resultOf(session.task, usageMeter.collect());
   // Before adding a server, stop splitting large transactions into several log entries. The new
   // server may support neither those nor deltas, and one could otherwise be logged just as it joins.
   const changed = consensus.change(wanted);

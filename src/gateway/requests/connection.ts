@@ -3,6 +3,7 @@ import type { Index } from '../../base/ids.ts';
 import { largeMessageBytes, openFlag, supportedFlag } from '../../protocol/open-flags.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
+import type { Identity } from '../access/access.ts';
 import { parseGrant } from '../access/grant.ts';
 import type { Session } from '../sessions/session.ts';
 import type { SessionLogin } from '../sessions/session-login.ts';
@@ -22,15 +23,20 @@ export function client(session: Session, { id }: RequestOf<'client'>): undefined
 
 /** Lets another server forward requests on behalf of one of its users, such as an HTTP client. */
 export function actFor(session: Session, { user }: RequestOf<'actFor'>): undefined {
-  loginOf(session).actFor(session.shared.identify(user));
-  session.reply({ kind: 'empty', unused: 0n });
+  forwardFor(session, session.shared.identify(user));
 }
 
 export function actForToken(session: Session, request: RequestOf<'actForToken'>): undefined {
   const grant = parseGrant(request.grant);
   const identity = grant && session.shared.identifyGrant?.(grant);
   if (identity === undefined) throw DqliteError.of('wrongToken', 'its rights cannot be read');
-  loginOf(session).actFor(identity);
+  forwardFor(session, identity);
+}
+
+function forwardFor(session: Session, identity: Identity): void {
+  const login = loginOf(session);
+  login.actFor(identity);
+  login.isServers = true;
   session.reply({ kind: 'empty', unused: 0n });
 }
 

@@ -53,6 +53,7 @@ export function* runStatements(
     if (isOver?.() || source.isDone || isFull) return last;
     // An interrupted query ends without an error, and must not be followed by a COMMIT.
     if (steps && session.input.interrupted) throw DqliteError.of('interrupted');
+    if (open.conditions.isDelayed) yield* open.conditions.untilMet();
     observer?.finishEarly(tally.rowsSent);
     tally.rowsSent = 0;
     if (!last.isSilent) {

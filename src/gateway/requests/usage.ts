@@ -98,6 +98,7 @@ function usageOf({ identity, shared }: Session, name: string, replica: Replica):
     lastWrite: lastWriteMs === 0 ? null : new Date(lastWriteMs).toISOString(),
     ...shared.useOf(replica),
     activity: shared.activityOf(replica),
+    totals: shared.usageMeter?.totalsOf(database.name) ?? null,
     mayManage: manages(identity, database.name),
   };
 }

@@ -52,7 +52,7 @@ export class OpenDatabase {
   readonly conditions: ResponseConditions;
   readonly running: RunningTime;
   readonly commits: Commits;
-  readonly tally: Tally = { rowsSent: 0, writes: false, runsMoreThanCommit: false };
+  readonly tally: Tally = { rowsSent: 0, queuedMs: 0, writes: false, runsMoreThanCommit: false };
   readonly observer: StatementObserver | undefined;
   readonly format: RowFormat;
   /**
@@ -316,6 +316,7 @@ export class OpenDatabase {
     this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
     this.tally.rowsSent = 0;
+    this.tally.queuedMs = 0;
     this.tally.writes = false;
     this.tally.runsMoreThanCommit = false;
     this.transaction.startRequest();

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
-import type { Wait, WaitPhase } from '../../sql/waiter.ts';
+import type { Wait } from '../../sql/waiter.ts';
 import type { PhaseTimes } from '../ports/request-times.ts';
 import type { WaitTrace } from '../waiting/task.ts';
 
@@ -27,8 +27,7 @@ export interface RequestInstants {
 /**
  * Measures how long a session's requests spend in each phase: waiting, running, replicating and
  * sending. Reading the clock can cost up to 5% of a small request's time, so this class reads it
- * only when a statement moves to an SQL thread or the client is slow to read. All other times are
- * derived from timestamps that are taken anyway.
+ * only when a request has to wait. All other times are derived from timestamps that are taken anyway.
  *
  * The end of execution is approximated by SQLite's last call to the progress handler, which happens
  * every thousand steps. A write of fewer steps never triggers the handler, so its execution time is
@@ -37,11 +36,13 @@ export interface RequestInstants {
 export class PhaseClock implements WaitTrace {
   readonly #clock: Clock;
   readonly #trace: WaitTrace | undefined;
-  /** The kind of wait currently being timed, if any. */
-  #measures: WaitPhase | undefined;
+  /** The wait in progress, if any. */
+  #wait: Wait | undefined;
   #since = 0 as Instant;
   #sendingMs = 0;
-  /** When the last timed wait of the current request ended. */
+  /** The request's waits for anything but an SQL thread. */
+  #idleMs = 0;
+  /** When the request's last wait that has a phase ended. */
   #resumedAt: Instant | undefined;
 
   constructor(clock: Clock, trace: WaitTrace | undefined) {
@@ -51,6 +52,7 @@ export class PhaseClock implements WaitTrace {
 
   /** Resets the measurements for a new request. */
   arrived(): void {
+    this.#idleMs = 0;
     if (this.#resumedAt === undefined) return;
     this.#resumedAt = undefined;
     this.#sendingMs = 0;
@@ -58,17 +60,24 @@ export class PhaseClock implements WaitTrace {
 
   waits(wait: Wait): void {
     this.#trace?.waits(wait);
-    if (wait.phase === undefined) return;
-    this.#measures = wait.phase;
+    this.#wait = wait;
     this.#since = this.#clock.now();
   }
 
   resumed(): void {
     this.#trace?.resumed();
-    if (this.#measures === undefined) return;
-    this.#resumedAt = this.#clock.now();
-    if (this.#measures === 'sending') this.#sendingMs += this.#resumedAt - this.#since;
-    this.#measures = undefined;
+    const now = this.#clock.now();
+    const phase = this.#wait?.phase;
+    this.#idleMs = this.idleMsAt(now);
+    this.#wait = undefined;
+    if (phase !== undefined) this.#resumedAt = now;
+    if (phase === 'sending') this.#sendingMs += now - this.#since;
+  }
+
+  /** Returns how long the current request has waited for anything but an SQL thread. */
+  idleMsAt(now: Instant): number {
+    const isIdle = this.#wait !== undefined && this.#wait.phase !== 'running';
+    return isIdle ? this.#idleMs + now - this.#since : this.#idleMs;
   }
 
   /** Returns the phase times of the request that has just completed. */

@@ -1,4 +1,4 @@
-import type { DqliteError } from '../../base/errors.ts';
+import { type DqliteError, errorTable } from '../../base/errors.ts';
 import type { Instant } from '../../base/ids.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { Request } from '../../protocol/requests.ts';
@@ -6,9 +6,13 @@ import type { PhaseTimes, RequestTimes } from '../ports/request-times.ts';
 import type { RunningStatement } from '../ports/session-status.ts';
 import type { SqlRequest } from '../ports/slow-statement.ts';
 import { shortened } from '../statements/shortened.ts';
+import type { Outcome } from '../statements/statement-observer.ts';
 import type { OpenDatabase } from './open-database.ts';
 import type { PhaseClock } from './phase-clock.ts';
+import type { Replies } from './replies.ts';
+import type { Session } from './session.ts';
 import type { RequestTrace } from './request-trace.ts';
+import type { SessionLogin } from './session-login.ts';
 import type { Shared } from './shared.ts';
 
 /**
@@ -18,6 +22,8 @@ import type { Shared } from './shared.ts';
 export class RequestMonitor {
   readonly #shared: Shared;
   readonly #phases: PhaseClock;
+  readonly #login: SessionLogin;
+  readonly #replies: Replies;
   readonly #trace: RequestTrace | undefined;
   #request: SqlRequest | undefined;
   #open: OpenDatabase | undefined;
@@ -27,8 +33,10 @@ export class RequestMonitor {
   /** The error of the current request, once it has failed. */
   #failure: DqliteError | undefined;
 
-  constructor(shared: Shared, phases: PhaseClock, trace: RequestTrace | undefined) {
+  constructor({ login, phases, replies, shared, trace }: Session) {
     this.#shared = shared;
+    this.#login = login;
+    this.#replies = replies;
     this.#trace = trace;
     this.#phases = phases;
   }
@@ -83,15 +91,12 @@ export class RequestMonitor {
 
   /** Called when the session ends. A client that gives up on a statement counts as an error. */
   abandon(): void {
-    if (this.#request === undefined) return;
-    const now = this.#shared.clock.now();
-    this.#open?.observer?.finish(
-      this.#waitingSince ?? now,
-      now,
-      this.#open.tally.rowsSent,
-      'failed',
-    );
+    const open = this.#open;
+    if (this.#request === undefined || open === undefined) return;
     this.#request = undefined;
+    const now = this.#shared.clock.now();
+    open.observer?.finish(this.#waitingSince ?? now, now, open.tally.rowsSent, 'failed');
+    this.#meter(open, this.#waitingSince ?? open.running.beganAt, now);
   }
 
   /**
@@ -116,6 +121,7 @@ export class RequestMonitor {
     const startedAt = this.#waitingSince ?? open.running.beganAt;
     const endedAt = clock.now();
     this.#measure(open, present, startedAt, endedAt);
+    if (!this.#willBeRepeated(request)) this.#meter(open, startedAt, endedAt);
     if (startedAt === undefined) return;
     const durationMs = endedAt - startedAt;
     count(times, open, durationMs);
@@ -143,9 +149,30 @@ export class RequestMonitor {
     // After these errors, the client sends the statement to the leader, which counts it.
     if (code === 'notLeader' || (code === 'interrupted' && !isOpen)) open.observer?.discard();
     else {
-      const outcome = code !== undefined ? 'failed' : isOpen ? 'succeeded' : 'closed';
+      const outcome = outcomeOf(this.#failure, isOpen);
       open.observer?.finish(startedAt ?? endedAt, endedAt, open.tally.rowsSent, outcome);
     }
+  }
+
+  /**
+   * Returns true if the client sends all statements of the request to the next leader. A script
+   * resumes where it stopped, and a front end marks the statements that it replays.
+   */
+  #willBeRepeated({ kind }: SqlRequest): boolean {
+    if (this.#failure?.code !== 'notLeader') return false;
+    return kind !== 'script' && this.#replies.toldState === undefined;
+  }
+
+  /** Adds the request's statements to the usage of their database. */
+  #meter(open: OpenDatabase, startedAt: Instant | undefined, endedAt: Instant): void {
+    const { usageMeter } = this.#shared;
+    if (usageMeter === undefined || open.observer === undefined) return;
+    const { internalSums, sums } = open.observer;
+    if (internalSums.statements > 0 && !this.#login.maySendInternalSql(open.name))
+      usageMeter.add(open, internalSums, 0);
+    else if (sums.statements === 0) return;
+    const waitedMs = this.#phases.idleMsAt(endedAt) + open.tally.queuedMs;
+    usageMeter.add(open, sums, Math.max(0, endedAt - (startedAt ?? endedAt) - waitedMs));
   }
 
   /**
@@ -174,6 +201,12 @@ export class RequestMonitor {
     };
     onSlowStatement(statement, open.lifetime);
   }
+}
+
+function outcomeOf(failure: DqliteError | undefined, isOpen: boolean): Outcome {
+  if (failure === undefined) return isOpen ? 'succeeded' : 'closed';
+  const isBusy = (failure.wire & 0xff) === errorTable.busy.wire;
+  return isBusy || failure.code === 'leadershipLost' ? 'refused' : 'failed';
 }
 
 function count(times: RequestTimes, { tally, use }: OpenDatabase, durationMs: number): void {

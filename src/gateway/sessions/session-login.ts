@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
-import type { AuditEvent, Identity, Login } from '../access/access.ts';
+import { importTargetOf } from '../../protocol/internal-files.ts';
+import { type AuditEvent, type Identity, type Login, manages } from '../access/access.ts';
 import type { Output } from '../ports/output.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
@@ -7,17 +8,20 @@ import type { Shared } from './shared.ts';
 
 /** Holds the identity of a session's client, and handles logins. */
 export class SessionLogin {
+  /** True if a server composes the session's requests, as it does for an HTTP client. */
+  isServers: boolean;
   readonly #shared: Pick<Shared, 'logIn' | 'onAudit'>;
-  readonly #output: Pick<Output, 'client'>;
+  readonly #output: Pick<Output, 'client' | 'isInProcess'>;
   #identity: Identity;
 
   constructor(
     shared: Pick<Shared, 'logIn' | 'onAudit'>,
-    output: Pick<Output, 'client'>,
+    output: Pick<Output, 'client' | 'isInProcess'>,
     identity: Identity,
   ) {
     this.#shared = shared;
     this.#output = output;
+    this.isServers = output.isInProcess === true;
     this.#identity = identity;
   }
 
@@ -32,6 +36,11 @@ export class SessionLogin {
   get userOrHost(): string {
     const { name, proof } = this.#identity;
     return proof === 'nothing' ? this.#output.client.replace(/:\d+$/, '') : name;
+  }
+
+  /** Returns true if `internalHint` is to be believed. A tenant could use it to avoid its bill. */
+  maySendInternalSql(database: string): boolean {
+    return this.isServers || manages(this.#identity, importTargetOf(database) ?? database);
   }
 
   /**

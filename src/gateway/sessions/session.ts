@@ -1,6 +1,7 @@
 import { SessionBug } from '../../base/assert.ts';
 import { DqliteError, type ErrorName, WireError } from '../../base/errors.ts';
 import { settingsDatabase } from '../../protocol/database-settings.ts';
+import type { UsageTotals } from '../../protocol/database-usage.ts';
 import { MessageTooLarge, type ProtocolVersion } from '../../protocol/framer.ts';
 import { importTargetOf } from '../../protocol/internal-files.ts';
 import { textOfName } from '../../protocol/kinds.ts';
@@ -27,7 +28,7 @@ import type { Routing } from '../ports/relay.ts';
 import type { Interruption } from '../ports/session-status.ts';
 import { firstValidSecond, untilIssuedFrom } from '../waiting/revocation-time.ts';
 import { type Steps, Task } from '../waiting/task.ts';
-import { waitFor, waitForTurn } from '../waiting/waits.ts';
+import { resultOf, waitFor, waitForTurn } from '../waiting/waits.ts';
 import { type MemoryHolder, MemoryShare, unsentPollMs } from './client-memory.ts';
 import type { ConnectionUse } from './connection-limits.ts';
 import { Input } from './input.ts';
@@ -83,6 +84,8 @@ export class Session implements MemoryHolder, Requester {
   arriving: NewContent | undefined;
   /** The database that the request in flight is sending without having opened it. */
   streamed: string | undefined;
+  /** The usage totals of the database that the client has dropped last. */
+  finalTotals: UsageTotals | null = null;
   routing: Routing = 'unknown';
   readonly #events: SessionEvents;
   readonly #transactionMonitor: TransactionMonitor;
@@ -210,10 +213,26 @@ export class Session implements MemoryHolder, Requester {
     else if (open !== undefined) this.#expire(open, refusal);
   }
 
+  /**
+   * Returns the error if the client may not drop the database. Otherwise, has the other members send
+   * their usage counts before the client can commit the drop, so that the final totals have them.
+   */
+  #announceDrop(name: string): DqliteError | undefined {
+    const { machine, usageMeter } = this.shared;
+    const open = this.#database;
+    const refusal = refusalToDrop(this.identity, name);
+    const isMetered = usageMeter !== undefined && importTargetOf(name) === undefined;
+    const mayDrop = refusal === undefined && machine.leadingTerm !== undefined;
+    if (isMetered && mayDrop && open?.holdsLock === true && open.fork === undefined)
+      open.conditions.delayBy(resultOf(this.task, usageMeter.collect(name)));
+    return refusal;
+  }
+
   /** Audits a drop, and revokes the database's tokens in a log entry that precedes it. */
   #dropping(name: string): void {
-    const { clock, machine, servesTokens } = this.shared;
-    this.login.audit('database dropped', { database: textOfName(name) });
+    const { clock, machine, servesTokens, usageMeter } = this.shared;
+    this.finalTotals = usageMeter?.latestTotalsOf(name) ?? null;
+    this.login.audit('database dropped', { database: textOfName(name), ...this.finalTotals });
     const mayHaveTokens = servesTokens?.() === true && importTargetOf(name) === undefined;
     if (!mayHaveTokens || name === settingsDatabase) return;
     if (!machine.settings.isReserved(settingsDatabase)) return;
@@ -260,7 +279,7 @@ export class Session implements MemoryHolder, Requester {
       checkWriter: () => this.checkWriter(name),
       isMaintenance: () =>
         administers && !this.isAdHoc && manages(this.identity, importTargetOf(name) ?? name),
-      refusalToDrop: () => refusalToDrop(this.identity, name),
+      refusalToDrop: () => this.#announceDrop(name),
       onDropping: fork ? () => {} : () => this.#dropping(name),
       requester: this,
       trace: this.trace,

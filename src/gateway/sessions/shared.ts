@@ -23,6 +23,7 @@ import { LeaderProof, type ReadProof } from '../reads/leader-proof.ts';
 import { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { MainThreadBudget } from '../statements/main-thread-budget.ts';
 import type { StatementObserver } from '../statements/statement-observer.ts';
+import type { UsageMeter } from '../statements/usage-meter.ts';
 import { LeaderMonitor } from '../waiting/leader-monitor.ts';
 import { MemoryQueue } from '../waiting/memory-queue.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
@@ -44,6 +45,7 @@ export interface SharedDependencies {
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads;
   readonly leases?: WriteLeases;
+  readonly usageMeter?: UsageMeter;
   /** False if not even dqlite drivers may use double-quoted strings by default. */
   readonly driversQuoteStrings?: boolean;
   readonly schemaFingerprintOf?: (database: Replica['database']) => string;
@@ -111,6 +113,7 @@ export class Shared {
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads;
   readonly leases: WriteLeases | undefined;
+  readonly usageMeter: UsageMeter | undefined;
   readonly driversQuoteStrings: boolean;
   readonly schemaFingerprintOf: ((database: Replica['database']) => string) | undefined;
   readonly observe: SharedDependencies['observe'];
@@ -155,6 +158,7 @@ export class Shared {
     this.memoryQueue = new MemoryQueue(clock);
     this.sqlThreads = deps.sqlThreads;
     this.leases = deps.leases;
+    this.usageMeter = deps.usageMeter;
     this.driversQuoteStrings = deps.driversQuoteStrings ?? true;
     this.schemaFingerprintOf = deps.schemaFingerprintOf;
     this.observe = deps.observe;

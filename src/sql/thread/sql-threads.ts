@@ -63,6 +63,8 @@ export interface ThreadStatement {
    * thread.
    */
   readonly beganAt: Instant | undefined;
+  /** How long its statements have stood still so that others could use the CPUs. */
+  readonly pausedMs: number;
   /** The version that the current statement reads. */
   readonly version: Version;
   /**

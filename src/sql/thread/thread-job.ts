@@ -28,6 +28,7 @@ export class ThreadJob implements ThreadStatement {
   version: Version;
   /** When a thread started the current statement. Set by the pool. */
   beganAt: Instant | undefined;
+  pausedMs = 0;
   stoppedBy: ErrorName | undefined;
   /** How long the current statement's SQL took the last time. Set by the pool. */
   history = new Durations();

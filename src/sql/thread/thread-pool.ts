@@ -367,7 +367,12 @@ export class ThreadPool implements SqlThreads {
     if (mayWrite && lane.spill) assignment.changes.spill = lane.spill.file.descriptor;
     Atomics.store(thread.stop, 0, 0);
     this.#servedSessions.add(statement.session);
-    this.#slices.begin(thread.slice, { client, locks: mayWrite || holdsLock, wasShort: isShort });
+    this.#slices.begin(thread.slice, {
+      client,
+      locks: mayWrite || holdsLock,
+      wasShort: isShort,
+      account: job,
+    });
     thread.handle.post(assignment);
   }
 

@@ -57,6 +57,8 @@ export interface SlicedStatement {
   readonly locks: boolean;
   /** True if the statement was short the last time it ran. */
   readonly wasShort: boolean;
+  /** Receives the time for which the statement is paused. */
+  readonly account?: { pausedMs: number };
 }
 
 /** The scheduling state of a thread that shares the CPUs with others. */
@@ -161,7 +163,10 @@ export class TimeSlices {
         // Running reduces the statement's accumulated waiting time, and hence its priority. A full
         // time slice resets it to zero, and a partial slice reduces it in proportion.
         taker.waitedMs *= 1 - Math.min(1, ms / sliceMs);
-      } else taker.waitedMs += ms;
+      } else {
+        taker.waitedMs += ms;
+        if (taker.statement.account !== undefined) taker.statement.account.pausedMs += ms;
+      }
     }
   }
 

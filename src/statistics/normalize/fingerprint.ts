@@ -1,4 +1,4 @@
-import { hasHint, internalHint } from '../../base/sql-hints.ts';
+import { hasHint, internalHint, meteredHint } from '../../base/sql-hints.ts';
 import { SqlLexer } from '../../base/sql-lexer.ts';
 import { nameHash, type StatementFingerprint, uncounted } from '../../sql/statement-fingerprint.ts';
 import { NormalizedText } from './normalized-text.ts';
@@ -48,10 +48,18 @@ function normalize(
   names: readonly number[],
 ): StatementFingerprint {
   const lexer = new SqlLexer(sql);
+  let isHinted = false;
+  let isMetered = false;
   while (lexer.nextOfAnyKind()) {
-    const { kind } = lexer;
-    if (kind === 'comment' && hasHint(sql, lexer.start, internalHint)) return uncounted;
-    if (kind !== 'comment' && kind !== 'blank' && kind !== 'semicolon') break;
+    const { kind, start } = lexer;
+    if (kind === 'comment') {
+      isHinted ||= hasHint(sql, start, internalHint);
+      isMetered ||= hasHint(sql, start, meteredHint);
+    } else if (kind !== 'blank' && kind !== 'semicolon') break;
+  }
+  if (isHinted) {
+    const changesRows = !readOnly && queryWords.some((word) => lexer.is(word));
+    return { ...uncounted, changesRows, isInternal: !isMetered };
   }
   text.length = 0;
   const explains = lexer.is('EXPLAIN');

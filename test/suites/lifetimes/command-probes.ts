@@ -67,6 +67,7 @@ const commands: Record<string, Entry | string> = {
   },
   'database get': asOwner(({ name }) => [name]),
   'database list': plain,
+  'database usage': plain,
   statements: { ...onServer('--limit', '1000', '--json'), shows: 'name' },
   sessions: {
     args: ({ site }) => ['--servers', site.cluster.addresses.join(), '--all', '--json'],

@@ -62,6 +62,8 @@ const requests: Partial<Record<Kind, Entry | string>> = {
   cluster: withFields({ format: 1n }),
   logs: withFields({ format: 1n }),
   usage: withFields({ query: '{}' }),
+  addUsage: 'it adds to totals, and returns no data',
+  sendUsage: forServers,
   flushArchive: withFields({ forwarded: 0n }),
   describeMember: withFields({ id: 1n }),
   inquireMember: { ...withFields({ id: 1n }), ...forServers },

@@ -92,7 +92,7 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
       await runStatement(request, action, response);
       completed = action + 1;
     } else {
-      await session.run(internalHint + action, noParameters, noReader);
+      await session.run(internalHint + action, noParameters, noReader, 'server');
       const wasRead = inReadTransaction;
       inReadTransaction = action === 'BEGIN';
       if (wasRead) return;
@@ -139,7 +139,7 @@ async function planOf({ session, statements }: PlainRequest): Promise<ScriptStep
     isOn ||= rows.length > 0;
   };
   const query = 'SELECT 1 FROM pragma_foreign_keys WHERE foreign_keys';
-  await session.run(internalHint + query, noParameters, { ...noReader, take });
+  await session.run(internalHint + query, noParameters, { ...noReader, take }, 'server');
   return isOn ? plan : inSlices(planScript(statements, () => false));
 }
 
