@@ -409,6 +409,11 @@ export interface ServerSettings {
    */
   readonly maxStatisticsMemory?: number | string;
   /**
+   * How long a server keeps its counts before it adds them to the totals of `dqlited database usage`.
+   * Default: `50 s`
+   */
+  readonly usageInterval?: number | string;
+  /**
    * Maximum TLS handshakes per second from one address, for clients without a valid certificate.
    * Excess handshakes are delayed. Raise the limit if many password clients share one proxy and open a connection for each request.
    * Default: `64`

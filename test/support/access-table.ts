@@ -180,7 +180,10 @@ export const rows: Readonly<Record<string, Row>> = {
   },
   usage: { send: frame(18, Buffer.concat([uint64(0), text('{}')]), 194), allowed: accepted },
   addUsage: { send: frame(18, Buffer.concat([uint64(0), text('{}')]), 200), allowed: ['server'] },
-  sendUsage: { send: frame(18, Buffer.concat([uint64(0), text('shop')]), 201), allowed: ['server'] },
+  sendUsage: {
+    send: frame(18, Buffer.concat([uint64(0), text('shop')]), 201),
+    allowed: ['server'],
+  },
   finalUsage: { send: frame(18, uint64(0), 202), allowed: [...accepted, 'stranger'] },
   weight: { send: request.weight(4), allowed: operators },
   relay: { send: frame(18, uint64(0), 176), allowed: accepted, first: true },

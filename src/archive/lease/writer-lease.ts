@@ -243,6 +243,17 @@ export class WriterLease {
     return this.#holder;
   }
 
+  /** The holder's address, unless it has released the lease or has been silent until its expiry. */
+  get writer(): string | undefined {
+    const holder = this.#holder;
+    if (holder?.released !== false) return undefined;
+    if (this.held || this.#seen === undefined) return holder.address;
+    // Heartbeats show that the holder is alive even while this server cannot read the store.
+    const aliveAt = Math.max(this.#seen.at, this.#heartbeats.latest?.receivedAt ?? this.#seen.at);
+    const silentMs = this.#deps.clock.now() - aliveAt;
+    return silentMs < expiryMs + this.#rivalRestMs() ? holder.address : undefined;
+  }
+
   /**
    * Whether another process with the id of this server, or of another member, has taken the lease,
    * which means that a copy of a data directory is running elsewhere.

@@ -194,7 +194,6 @@ export class ArchiveWriter {
       hasClone,
       health,
       held,
-      holder,
       isCopy,
       outsider,
       restingRival: resting,
@@ -211,7 +210,7 @@ export class ArchiveWriter {
       : undefined;
     const failed = this.#works.find(({ problem }) => problem !== undefined);
     return {
-      writer: holder?.released === false ? holder.address : undefined,
+      writer: this.#lease.writer,
       // `watermark.completeAt` is the instant up to which all acknowledged writes are archived. On an
       // idle cluster it keeps advancing even if the store is down, which would hide the outage. Cap
       // it at `reachableUntil`, the time until which the store is assumed to be reachable.

@@ -31,7 +31,10 @@ export function addUsage(group: Command, terminal: Terminal): void {
         const all = await totalsMatching(options, pattern ?? '*');
         if (all.length === 0 && pattern !== undefined)
           throw new Failure(`no database matches "${pattern}"`);
-        await print(terminal, options.json ? `${toJson(all.map((one) => ({ ...one })))}\n` : tableOf(all));
+        await print(
+          terminal,
+          options.json ? `${toJson(all.map((one) => ({ ...one })))}\n` : tableOf(all),
+        );
       },
     );
 }

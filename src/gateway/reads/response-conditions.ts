@@ -85,7 +85,13 @@ export class ResponseConditions {
    * carries rows or ends the transaction. Returns false if the wait cannot be deferred.
    */
   tryDeferWait(): boolean {
-    if (this.isDelayed || this.#hasWritten || !this.proven || !this.#deps.proof.mayShow(this.#version)) return false;
+    if (
+      this.isDelayed ||
+      this.#hasWritten ||
+      !this.proven ||
+      !this.#deps.proof.mayShow(this.#version)
+    )
+      return false;
     this.#deferredVersion = Math.max(this.#deferredVersion, this.#version);
     return true;
   }

@@ -10,8 +10,8 @@ import type { Outcome } from '../statements/statement-observer.ts';
 import type { OpenDatabase } from './open-database.ts';
 import type { PhaseClock } from './phase-clock.ts';
 import type { Replies } from './replies.ts';
-import type { Session } from './session.ts';
 import type { RequestTrace } from './request-trace.ts';
+import type { Session } from './session.ts';
 import type { SessionLogin } from './session-login.ts';
 import type { Shared } from './shared.ts';
 

@@ -27,6 +27,7 @@ t.test(
     const ann = `ann: { "acme-*": manage, prices: read, password: "${hash}" }`;
     writeFileSync(access, `server: server\nadmin: admin\n${ann}\n`);
     const flags = ['--tls-dir', join(certs, '127.0.0.1'), '--access', access];
+    flags.push('--usage-interval', '100ms');
     const cluster = await TestCluster.empty(t, flags);
     const [leader, follower] = [await cluster.add(), await cluster.add()];
     const asAdmin = (...args: string[]) =>
@@ -72,6 +73,25 @@ t.test(
       await lists('prices');
     });
 
+    await t.test('a database shows its meter, its limits and the room in use', async (t) => {
+      const figure = (name: string) => page.getByText(name, { exact: true }).locator('+ dd');
+      await asAdmin('sql', 'acme-a', 'INSERT INTO t VALUES (zeroblob(400000)), (2)');
+      await asAdmin('sql', 'acme-a', 'DELETE FROM t RETURNING 1');
+      await goTo('databases/acme-a');
+      const limits = { 'max-size': '80kB', 'max-connections': '20', 'statement-timeout': '5s' };
+      for (const [name, value] of Object.entries(limits)) {
+        await page.getByTitle(`Change ${name}`).click();
+        await submit('', value, 'Save');
+        await page.getByRole('row', { name: new RegExp(`^${name} ${value} `) }).waitFor();
+      }
+      await figure('Rows changed').getByText('5', { exact: true }).waitFor();
+      const names = ['Statements', 'Rows returned', 'In use', 'Share of max-size'];
+      const shown = await Promise.all(names.map((name) => figure(name).innerText()));
+      t.strictSame(shown, ['3', '3', '8 kB', '10 % of 80 kB']);
+      await page.screenshot({ path: '/tmp/meter-shot.png', fullPage: true }); // SHOT
+      await goTo('databases');
+    });
+
     await t.test('she creates, configures, copies, revokes and drops her own', async (t) => {
       await submit('New database', 'acme-new', 'Create');
       await page.getByTitle('Change max-size').click();
@@ -93,7 +113,7 @@ t.test(
       await dialog.getByText('That is not its name.').waitFor();
       t.match((await asAdmin('database', 'list')).out, 'acme-copy');
       await submit('', 'acme-copy', 'Drop');
-      await lists('acme-big', 'acme-a', 'prices', 'acme-new');
+      await lists('acme-a', 'acme-big', 'prices', 'acme-new');
     });
 
     await t.test('she can change no other', async (t) => {

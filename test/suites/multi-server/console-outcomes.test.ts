@@ -363,7 +363,8 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
     await page.goto(`http://${survivor.address}/#/backups`);
     await page.getByText(`${writer.address} is writing it`).waitFor();
     await cluster.kill([writer, other]);
-    await page.getByText(`Its last writer was ${writer.address} (not`).waitFor();
+    const isDead = page.getByText(`Its last writer was ${writer.address} (not`);
+    await isDead.or(page.getByText('No server is writing it')).waitFor();
     t.pass();
   });
 });

@@ -1,10 +1,15 @@
 // Plan: long
 
 import { join } from 'node:path';
-import { isDeepStrictEqual } from 'node:util';
 import { setTimeout as pause } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
-import { connect, connectCluster, type UsageTotals } from '../../../packages/client/src/index.ts';
+import {
+  connect,
+  connectCluster,
+  type ReservedSession,
+  type UsageTotals,
+} from '../../../packages/client/src/index.ts';
 import { auditOf } from '../../support/audit.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { LibsqlStream, statement } from '../../support/libsql.ts';
@@ -46,7 +51,7 @@ const countsOf = (reads: number, writes: number, others = 0): Counts => ({
 });
 const audited = (database: string) =>
   cluster.nodes
-    .flatMap(({ process }) => auditOf(process.log, 'database dropped') as (Counts & object)[])
+    .flatMap(({ process }) => auditOf(process.log(), 'database dropped') as (Counts & object)[])
     .filter((record) => 'database' in record && record.database === database);
 
 async function create(name: string): Promise<void> {
@@ -70,7 +75,7 @@ async function follower(): Promise<Node> {
 /** Waits until the meter shows `wanted`, and then returns what it shows. */
 async function settled(name: string, wanted: Counts): Promise<Counts> {
   const isReached = async () => (await metered(name)).statements >= wanted.statements;
-  await until(isReached, () => `${name} reaches ${JSON.stringify(wanted)}`);
+  await until(isReached, () => `${name} reaches ${JSON.stringify(wanted)}`, 0.2);
   await pause(2 * intervalMs);
   return metered(name);
 }
@@ -108,7 +113,7 @@ t.test('a copy and a new name start at zero, and an import changes nothing', asy
   await readEverywhere('first');
   await client.copy('first', 'copy');
   await dqlited(['dump', 'copy', file, '-s', servers.join()]);
-  const load = ['import', file, 'first', '--replace', '--yes', '-s', servers.join()];
+  const load = ['import', 'first', file, '--replace', '-s', servers.join()];
   t.match(await dqlited(load), { code: 0 });
   t.match(await command('rename', 'first', 'second'), { err: 'first: 5 statements, 9 rows' });
   for (const name of ['copy', 'second']) t.match(await client.drop(name), { statements: 0 }, name);
@@ -123,7 +128,7 @@ t.test('execution time leaves out the wait for the lock', async (t) => {
   const waiting = post(await follower(), 'waits', write);
   await pause(heldMs);
   await holder.exec('COMMIT');
-  await holder.release();
+  holder.release();
   await waiting;
   const totals = (await client.drop('waits')) as UsageTotals;
   t.ok(totals.executionMs > 0 && totals.executionMs < heldMs / 2, `${totals.executionMs} ms`);
@@ -132,7 +137,12 @@ t.test('execution time leaves out the wait for the lock', async (t) => {
 t.test('nothing is lost when all servers stop at once', async (t) => {
   await create('app');
   await readEverywhere('app');
-  t.strictSame(await client.usage('app'), { statements: 0, rowsReturned: 0, rowsChanged: 0, executionMs: 0 });
+  t.strictSame(await client.usage('app'), {
+    statements: 0,
+    rowsReturned: 0,
+    rowsChanged: 0,
+    executionMs: 0,
+  });
   await cluster.stop();
   await Promise.all(cluster.nodes.map((node) => cluster.start(node, never)));
   t.strictSame(await metered('app'), countsOf(3, 0));
@@ -207,41 +217,55 @@ t.test('the meter equals the counts of the clients through transfers and restart
   t.match(await direct.query('SELECT value FROM counters'), [{ value: done.writes }]);
 });
 
-t.test('a replayed transaction counts once', async (t) => {
+t.test('a transaction that is replayed after a conflict or a transfer counts once', async (t) => {
   await create('replayed');
-  const node = await follower();
-  const leader = await cluster.leader();
-  const holder = await client.database('replayed').reserve();
-  await holder.exec('BEGIN IMMEDIATE');
-  // The batch has read when it waits for the lock, and loses its transaction to the transfer.
-  const steps = ['BEGIN CONCURRENT', read, write, 'COMMIT'].map((sql) => ({ stmt: statement(sql) }));
-  const stream = new LibsqlStream(`http://${node.address}/replayed`);
-  const sent = stream.send({ type: 'batch', batch: { steps } }, { type: 'close' });
-  const isWaiting = async () => /lock/.test((await dqlited(['sessions', '-d', leader.directory])).out);
-  await until(isWaiting, () => 'the batch waits for the lock');
-  await cluster.members.transfer(BigInt(node.id));
-  t.notMatch(JSON.stringify(await sent), '"code"');
-  await holder.release();
-  const wanted = countsOf(1, 1, 3);
-  t.strictSame(await settled('replayed', wanted), wanted);
+  const steps = ['BEGIN CONCURRENT', read, write, 'COMMIT'].map((sql) => ({
+    stmt: statement(sql),
+  }));
+  /** Calls `disturb` while the batch has run all but its COMMIT, which waits for `holder`. */
+  const replay = async (disturb: (holder: ReservedSession, node: Node) => Promise<unknown>) => {
+    const [leader, node] = [await cluster.leader(), await follower()];
+    const holder = await client.database('replayed').reserve();
+    await holder.exec('BEGIN IMMEDIATE');
+    const stream = new LibsqlStream(`http://${node.address}/replayed`);
+    const sent = stream.send({ type: 'batch', batch: { steps } }, { type: 'close' });
+    let sessions = '';
+    const isWaiting = async (): Promise<boolean> => {
+      sessions = (await dqlited(['sessions', '--json', '--data-dir', leader.directory])).out;
+      return /"waitsFor": ?"the write lock/.test(sessions);
+    };
+    await until(isWaiting, () => `the batch waits for the lock: ${sessions}`, 0.1);
+    await disturb(holder, node);
+    t.notMatch(JSON.stringify(await sent), '"code"');
+    holder.release();
+  };
+  await replay((holder) => holder.exec(`${write}; COMMIT`));
+  t.strictSame(await settled('replayed', countsOf(1, 2, 4)), countsOf(1, 2, 4), 'a conflict');
+  await replay((_, node) => cluster.members.transfer(BigInt(node.id)));
+  t.strictSame(await settled('replayed', countsOf(2, 3, 7)), countsOf(2, 3, 7), 'a transfer');
 });
 
-t.test('the command, the route and the list agree, and an idle cluster writes nothing', async (t) => {
-  const totals = await client.usage('replayed');
-  const { address } = await follower();
-  const route = (name: string) => ask(`http://${address}/v1/namespaces/${name}/usage`);
-  t.strictSame(JSON.parse((await route('replayed')).body), totals);
-  t.equal((await route('absent')).status, 404);
-  const { out } = await command('usage', 'r*ed', '--json');
-  t.strictSame(JSON.parse(out), [{ name: 'replayed', ...totals }]);
-  t.match(await command('usage'), { out: /^NAME +STATEMENTS.*\napp .*\nreplayed +7 +3 +6 .*\n$/ });
-  t.match(await command('usage', 'absent*'), { code: 1, err: 'no database matches' });
-  await t.rejects(client.usage('absent'), /there is no database/);
-  const lastIndex = async () => (await cluster.status(await cluster.leader())).lastIndex;
-  const before = await lastIndex();
-  await pause(5 * intervalMs);
-  t.equal(await lastIndex(), before);
-});
+t.test(
+  'the command, the route and the list agree, and an idle cluster writes nothing',
+  async (t) => {
+    const totals = await client.usage('replayed');
+    const { address } = await follower();
+    const route = (name: string) => ask(`http://${address}/v1/namespaces/${name}/usage`);
+    t.strictSame(JSON.parse((await route('replayed')).body), totals);
+    t.equal((await route('absent')).status, 404);
+    const { out } = await command('usage', 'r*ed', '--json');
+    t.strictSame(JSON.parse(out), [{ name: 'replayed', ...totals }]);
+    t.match(await command('usage'), {
+      out: /^NAME +STATEMENTS.*\napp .*\nreplayed +14 +6 +12 .*\n$/,
+    });
+    t.match(await command('usage', 'absent*'), { code: 1, err: 'no database matches' });
+    await t.rejects(client.usage('absent'), /there is no database/);
+    const lastIndex = async () => (await cluster.status(await cluster.leader())).lastIndex;
+    const before = await lastIndex();
+    await pause(5 * intervalMs);
+    t.equal(await lastIndex(), before);
+  },
+);
 
 t.test('a kill loses only the last interval of that member, and a removal nothing', async (t) => {
   await create('kept');
@@ -252,7 +276,10 @@ t.test('a kill loses only the last interval of that member, and a removal nothin
   await cluster.kill([killed]);
   const after = await settled('kept', countsOf(5, 0));
   const possible = [countsOf(5, 0), countsOf(6, 0)];
-  t.ok(possible.some((counts) => isDeepStrictEqual(counts, after)), JSON.stringify(after));
+  t.ok(
+    possible.some((counts) => isDeepStrictEqual(counts, after)),
+    JSON.stringify(after),
+  );
 
   await cluster.start(killed, never);
   await cluster.untilApplied();

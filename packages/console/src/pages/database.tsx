@@ -87,6 +87,7 @@ export function DatabasePage({ database, status }: DatabasePageProps) {
           <Tables database={database} status={status} />
         )}
       </section>
+      {usage && <Meter totals={usage.totals} />}
       {usage && <DatabaseSettings database={database} mayManage={usage.mayManage} />}
       {usage?.mayManage && <DatabaseActions database={database} />}
       {showsUrls && (
@@ -96,14 +97,23 @@ export function DatabasePage({ database, status }: DatabasePageProps) {
   );
 }
 
-function Usage({ lastWrite, maxSizeBytes, reads, sizeBytes, spentMs, writes }: DatabaseUsage) {
+function Usage({
+  lastWrite,
+  maxSizeBytes,
+  reads,
+  sizeBytes,
+  spentMs,
+  usedBytes,
+  writes,
+}: DatabaseUsage) {
   return (
     <dl class="figures usage">
       <Figure name="Size" value={bytes(sizeBytes)} />
+      <Figure name="In use" value={bytes(usedBytes)} />
       {maxSizeBytes && (
         <Figure
           name="Share of max-size"
-          value={`${number((100 * sizeBytes) / maxSizeBytes)} % of ${bytes(maxSizeBytes)}`}
+          value={`${number((100 * usedBytes) / maxSizeBytes)} % of ${bytes(maxSizeBytes)}`}
         />
       )}
       <Figure name="Reads on the leader" value={number(reads)} />
@@ -111,6 +121,27 @@ function Usage({ lastWrite, maxSizeBytes, reads, sizeBytes, spentMs, writes }: D
       <Figure name="Total time" value={time(spentMs)} />
       <Figure name="Last write" value={lastWrite === null ? '–' : clock(Date.parse(lastWrite))} />
     </dl>
+  );
+}
+
+function Meter({ totals }: Pick<DatabaseUsage, 'totals'>) {
+  return (
+    <section class="panel">
+      <h2>Metered usage</h2>
+      {totals && (
+        <dl class="figures meter">
+          <Figure name="Statements" value={number(totals.statements)} />
+          <Figure name="Rows returned" value={number(totals.rowsReturned)} />
+          <Figure name="Rows changed" value={number(totals.rowsChanged)} />
+          <Figure name="Execution time" value={time(totals.executionMs)} />
+        </dl>
+      )}
+      <p class="quiet">
+        {totals
+          ? 'On all members since the database was created, up to a minute ago.'
+          : 'Usage is metered once all members have been upgraded.'}
+      </p>
+    </section>
   );
 }
 
