@@ -11,7 +11,7 @@ import type { TextRow } from './text-table.ts';
 /** A `database` row has that database's totals, and a `member` row names the member's last batch. */
 type RowKind = 'database' | 'member';
 
-export const usageFormat: KeyedFormat = {
+const usageFormat: KeyedFormat = {
   database: usageDatabase,
   name: 'usage',
   schema: usageSchema,

@@ -73,6 +73,19 @@ function world() {
   return { start, run, restoreTo };
 }
 
+t.test('a dead writer is not reported as writing while nobody can take over', async (t) => {
+  const { run, start } = world();
+  const first = start(1n, [1n, 2n]);
+  await run(15_000);
+  const other = start(2n, [1n, 2n], first.log);
+  other.source.isLeader = false;
+  await run(60_000);
+  t.equal(other.writer.progress.writer, 'server 1');
+  first.client.isAlive = false;
+  await run(20_000);
+  t.equal(other.writer.progress.writer, undefined);
+});
+
 t.test('a server that was left out of a recovery holds the lease', async (t) => {
   const { restoreTo, run, start } = world();
   const old = start(1n, [0n, 1n, 2n]);

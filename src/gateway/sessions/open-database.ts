@@ -298,13 +298,8 @@ export class OpenDatabase {
    */
   startRequest(isPooled: boolean): void {
     const settings = this.#machine.settings.of(this.name);
-    const movesOn = this.isOutdated && !this.inTransaction;
-    if (movesOn) {
-      this.#lifetime = this.replica.lifetime;
-      this.#counters = this.#currentCounters();
-    }
-    if (movesOn || (isPooled && !this.transaction.isOpen))
-      this.connection.foreignKeyMode = settings.foreignKeys;
+    this.followName();
+    if (isPooled && !this.transaction.isOpen) this.connection.foreignKeyMode = settings.foreignKeys;
     this.chooseQuotingRule(settings);
     const { access, maxBytes } = settings;
     this.replica.database.maxPages = maxBytes && Math.floor(maxBytes / pageBytes);
@@ -324,6 +319,14 @@ export class OpenDatabase {
     this.commits.hasProposed = false;
     this.#beganWithLock = this.holdsLock;
     if (this.#beganWithLock) this.#common.locks.lock.waits.holderContinued();
+  }
+
+  /** If the database has been dropped, moves on to the next one of its name, except in a transaction. */
+  followName(): void {
+    if (!this.isOutdated || this.inTransaction) return;
+    this.#lifetime = this.replica.lifetime;
+    this.#counters = this.#currentCounters();
+    this.connection.foreignKeyMode = this.#machine.settings.of(this.name).foreignKeys;
   }
 
   /** Applies the `double-quoted-strings` setting. A transaction keeps the rule that it began with. */

@@ -343,9 +343,10 @@ export class Session implements MemoryHolder, Requester {
     const open = this.#database;
     if (open?.follows === true) {
       yield* open.conditions.untilProven();
-      // The entries that the follower has just applied may have changed the settings, or revoked
-      // the client's token.
+      // The entries that the follower has just applied may have changed the settings, revoked
+      // the client's token, or passed the name on to another database.
       checkDatabase(this.identity, open.name, this.accessTo(open.name));
+      open.followName();
       return open.chooseQuotingRule();
     }
     if (machine.leadershipPending) {

@@ -3,14 +3,18 @@
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { dqlited } from '../../support/command-line.ts';
+import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 
 t.test(
-  'a C server carries the settings of databases, from the log into its snapshots',
+  'a C server carries the settings and usage of databases, from the log into its snapshots',
   { skip: cNodeMissing() ?? false, timeout: 180_000 },
   async (t) => {
-    const cluster = await MixedCluster.create(t, { firstPort: 22780 });
+    const cluster = await MixedCluster.create(t, {
+      firstPort: 22780,
+      flags: ['--usage-interval', '50ms'],
+    });
     const first = await cluster.add('dqlited');
     const c = await cluster.add('C');
     const run = (...args: string[]) => dqlited(['database', ...args, '-s', c.address]);
@@ -21,6 +25,12 @@ t.test(
     const namesC = { code: 1, err: `upgrade ${c.address}` };
     t.match(await run('set', 'app', 'max-size', '1MB'), namesC);
     t.match(await dqlited(['access', 'revoke', '--database', 'app', '-s', c.address]), namesC);
+    const usage = async () => JSON.parse((await run('usage', 'app', '--json')).out);
+    await until(
+      async () => (await usage())[0].statements >= 3,
+      () => 'the transaction is metered',
+    );
+    const metered = await usage();
     await cluster.lead(c);
     await cluster.remove(first);
     t.match(await run('set', 'app', 'changes', 'off'), {
@@ -34,6 +44,7 @@ t.test(
     for (let i = 0; i < 60; i++) await cluster.transaction('app', ['INSERT INTO t VALUES (1)']);
     await cluster.lead(await cluster.add('dqlited'));
     t.match(await run('get', 'app'), { out: /transactions +concurrent\nchanges +on/ });
+    t.strictSame(await usage(), metered);
   },
 );
 

@@ -87,8 +87,7 @@ t.test(
       await figure('Rows changed').getByText('5', { exact: true }).waitFor();
       const names = ['Statements', 'Rows returned', 'In use', 'Share of max-size'];
       const shown = await Promise.all(names.map((name) => figure(name).innerText()));
-      t.strictSame(shown, ['3', '3', '8 kB', '10 % of 80 kB']);
-      await page.screenshot({ path: '/tmp/meter-shot.png', fullPage: true }); // SHOT
+      t.strictSame(shown, ['3', '3', '8.0 kB', '10 % of 80 kB']);
       await goTo('databases');
     });
 

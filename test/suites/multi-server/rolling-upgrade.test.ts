@@ -57,8 +57,14 @@ t.test(
     const [first] = cluster.nodes;
     t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
 
+    await until(
+      async () => (await dqlited(['database', 'usage', '-s', cluster.addresses.join()])).code === 0,
+      () => 'the leader knows that all servers have been upgraded',
+    );
     const leader = await cluster.leader();
     await restart(leader, older);
+    const metered = await meteredStatements(cluster);
+    t.ok(metered > 0, 'usage is metered once all servers have been upgraded');
     // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
     // to be equal would not work, because writes are still in progress.
     const { commitIndex } = await cluster.status(await cluster.leader());
@@ -70,6 +76,8 @@ t.test(
     await restart(leader, undefined);
 
     await load.stop();
+    if ((await cluster.leader()) !== leader) await cluster.members.transfer(BigInt(leader.id));
+    t.ok((await meteredStatements(cluster)) >= metered, 'the older server has carried the totals');
     t.strictSame(await load.check(), allWell, `none of ${load.acknowledged.length} writes is lost`);
     await cluster.untilApplied();
     const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
@@ -89,6 +97,11 @@ async function newCommandsReach(t, cluster, version) {
   const { out } = await dqlited(['cluster', 'list', '--data-dir', directory, '--json']);
   const member = { role: 'voter', lastIndex: Number, lag: Number };
   t.match(JSON.parse(out), [member, member, member]);
+}
+
+async function meteredStatements({ addresses }: TestCluster): Promise<number> {
+  const { out } = await dqlited(['database', 'usage', '--json', '-s', addresses.join()]);
+  return JSON.parse(out).reduce((sum, { statements }) => sum + statements, 0);
 }
 
 /** Polls the upgrade check until it exits with code 0, and returns its result. */

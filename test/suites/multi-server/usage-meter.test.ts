@@ -13,6 +13,7 @@ import {
 import { auditOf } from '../../support/audit.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { LibsqlStream, statement } from '../../support/libsql.ts';
+import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
@@ -107,13 +108,29 @@ t.test('a drop reports and audits what no member has sent yet', async (t) => {
   t.match(audited('raw'), [{ rowsReturned: 3 * rows }], 'a drop in SQL');
 });
 
+t.test('a read that makes a follower catch up counts for the database that it reads', async (t) => {
+  const node = await follower();
+  await create('reused');
+  await post(node, 'reused', read);
+  const stream = await HranaSocket.withStream(`ws://${node.address}/reused`);
+  await stream.value(read);
+  suspend(node.process.processId);
+  const answer = stream.value(read);
+  await client.drop('reused');
+  await create('reused');
+  process.kill(node.process.processId, 'SIGCONT');
+  t.equal(await answer, '1');
+  stream.socket.close();
+  t.match(await client.drop('reused'), countsOf(1, 0));
+});
+
 t.test('a copy and a new name start at zero, and an import changes nothing', async (t) => {
   const file = join(cluster.base, 'copy.db');
   await create('first');
   await readEverywhere('first');
   await client.copy('first', 'copy');
   await dqlited(['dump', 'copy', file, '-s', servers.join()]);
-  const load = ['import', 'first', file, '--replace', '-s', servers.join()];
+  const load = ['import', 'first', file, '--yes', '-s', servers.join()];
   t.match(await dqlited(load), { code: 0 });
   t.match(await command('rename', 'first', 'second'), { err: 'first: 5 statements, 9 rows' });
   for (const name of ['copy', 'second']) t.match(await client.drop(name), { statements: 0 }, name);
@@ -159,11 +176,11 @@ t.test('the meter equals the counts of the clients through transfers and restart
   };
   const steps = ['BEGIN', read, write, 'COMMIT'].map((sql) => ({ stmt: statement(sql) }));
   /** Each of these reads once and writes once, and returns the number of its other statements. */
-  const visits: ((node: Node) => Promise<number | void>)[] = [
+  const visits: ((node: Node) => Promise<number | undefined>)[] = [
     async () => void (await Promise.all([direct.query(read), direct.exec(write)])),
     async () => void (await Promise.all([spread.query(read), spread.exec(write)])),
     async (node) => void (await Promise.all([read, write].map((sql) => post(node, 'app', sql)))),
-    (node) => post(node, 'app', `${read}; ${write}`),
+    async (node) => void (await post(node, 'app', `${read}; ${write}`)),
     async ({ address }) => {
       const stream = new LibsqlStream(`http://${address}/app`);
       expectOk(await stream.send({ type: 'batch', batch: { steps } }, { type: 'close' }));
