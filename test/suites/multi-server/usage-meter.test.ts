@@ -175,10 +175,12 @@ t.test('the meter equals the counts of the clients through transfers and restart
     if (/"code"|"closed"/.test(JSON.stringify(outcome))) throw new Error(JSON.stringify(outcome));
   };
   const steps = ['BEGIN', read, write, 'COMMIT'].map((sql) => ({ stmt: statement(sql) }));
+  // With a signal, a read is not pipelined. The client sends a pipelined read again if it is slow.
+  const alone = { signal: new AbortController().signal };
   /** Each of these reads once and writes once, and returns the number of its other statements. */
   const visits: ((node: Node) => Promise<number | undefined>)[] = [
-    async () => void (await Promise.all([direct.query(read), direct.exec(write)])),
-    async () => void (await Promise.all([spread.query(read), spread.exec(write)])),
+    async () => void (await Promise.all([direct.query(read, [], alone), direct.exec(write)])),
+    async () => void (await Promise.all([spread.query(read, [], alone), spread.exec(write)])),
     async (node) => void (await Promise.all([read, write].map((sql) => post(node, 'app', sql)))),
     async (node) => void (await post(node, 'app', `${read}; ${write}`)),
     async ({ address }) => {
