@@ -2,11 +2,12 @@ import { randomInt } from 'node:crypto';
 import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../admin/leader-access.ts';
 import { LeaderLog } from '../admin/leader-log.ts';
-import { Failure } from '../base/errors.ts';
+import { errorTable, Failure } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import type { SqlValue } from '../changes/diff/change.ts';
 import { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import { SqlError } from '../wire/client-error.ts';
 import type { DropGuard } from './drop-guard.ts';
 import { begin, type ScriptOptions } from './undo-script.ts';
 import type { Write } from './upload.ts';
@@ -91,7 +92,12 @@ export class UndoSession {
           await sql.exec(`PRAGMA schema_version = ${cookieAfter}`);
           doubt = { result, cookieBefore: sql.cookieAtBegin, cookieAfter };
         }
-        await sql.exec(result.commits ? 'COMMIT' : 'ROLLBACK');
+        await sql.exec(result.commits ? 'COMMIT' : 'ROLLBACK').catch((error: unknown) => {
+          // A commit that exceeds a size limit stores nothing.
+          if (error instanceof SqlError && error.wire === errorTable.overMaxSize.wire)
+            doubt = undefined;
+          throw error;
+        });
         return result;
       });
     } catch (error) {

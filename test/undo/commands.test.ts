@@ -53,6 +53,17 @@ t.test('a dropped table comes back with its double-quoted strings', async (t) =>
   t.strictSame(await contentOf('quoted'), before);
 });
 
+t.test('an undo that would exceed max-size is refused, and one that fits is not', async (t) => {
+  const setup = 'CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(200000))';
+  const id = await mistaken('limited', setup, 'DELETE FROM t');
+  const limit = (size) =>
+    dqlited(['database', 'set', 'limited', 'max-size', size, '-s', site.daemon.address]);
+  await limit('196kB');
+  t.match(await undo('limited', id, '--yes'), { code: 1, err: /^dqlited: the database is full/m });
+  await limit('200kB');
+  t.match(await undo('limited', id, '--yes'), { code: 0 });
+});
+
 t.test('history lists, filters and shows commits', async (t) => {
   const id = await mistaken('listed', shop, 'DELETE FROM users WHERE id < 3');
   const [, end] = (await site.period(async () => {})).slice(2);
