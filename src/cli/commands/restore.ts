@@ -6,6 +6,7 @@ import { isLocal } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { encryptionText, noKey } from '../../protocol/backup.ts';
+import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { settings, variableOf } from '../../settings/options.ts';
 import {
   type ArchiveOptions,
@@ -25,6 +26,9 @@ import { parsePointInTime } from '../point-in-time.ts';
 import { warnOfSchema } from '../schema-warnings.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
 import { importTimeoutMs } from './import.ts';
+
+/** A restore discards buffers quickly, and V8 would let 64 MiB of them pile up. */
+const maxGarbageBytes = 16 * 1024 ** 2;
 
 interface RestoreOptions extends ArchiveOptions, ServersOptions {
   readonly address: string;
@@ -109,7 +113,7 @@ async function restoreOne(
   await confirmReplacingFiles(terminal, options, [path]);
   const { restoreToFile } = await import('../../admin/offline/restoration.ts');
   const request = requestOf(options, terminal);
-  return endingOnInterrupt(() => restoreToFile(request, database, path));
+  return restoring(() => restoreToFile(request, database, path));
 }
 
 /** Restores all databases into the data directory of a new server. */
@@ -121,7 +125,7 @@ async function restoreAll(
   const { restoreToDirectory } = await import('../../admin/offline/restoration.ts');
   const { address } = options;
   const request = requestOf(options, terminal);
-  const restored = await endingOnInterrupt(() => restoreToDirectory(request, path, address));
+  const restored = await restoring(() => restoreToDirectory(request, path, address));
   report(terminal, `wrote ${path}`, restored);
   if (restored.databaseCount === 0) {
     const { earliestMs } = restored;
@@ -183,7 +187,7 @@ async function restoreAs(
   const replaces = await confirmReplacingDatabase(terminal, options, name, declined);
   const { withRestoredFile } = await import('../../admin/offline/restoration.ts');
   const { loadRestored } = await import('../load-restored.ts');
-  const restored = await endingOnInterrupt(() =>
+  const restored = await restoring(() =>
     withRestoredFile(requestOf(options, terminal), database, (file) =>
       // A user who names two databases has chosen to move data from one to the other.
       loadRestored(
@@ -195,6 +199,10 @@ async function restoreAs(
     ),
   );
   report(terminal, `restored ${database} as ${name}`, restored);
+}
+
+function restoring<T>(work: () => Promise<T>): Promise<T> {
+  return endingOnInterrupt(work).finally(collectEarly(maxGarbageBytes));
 }
 
 function report(terminal: Terminal, outcome: string, restored: Restored): void {

@@ -32,10 +32,13 @@ export function keepYoungHeapSmallWithThreads(): void {
  * @param maxNewBytes the growth in buffer memory that triggers a collection. V8's own threshold is
  * 64 MiB per thread
  * @param after called after each collection
+ * @returns a function that ends this
  */
-export function collectEarly(maxNewBytes: number, after?: () => void): void {
+export function collectEarly(maxNewBytes: number, after?: () => void): () => void {
+  let isStopped = false;
   let minBytes = Number.POSITIVE_INFINITY;
   const checkGrowth = async (): Promise<void> => {
+    if (isStopped) return;
     const bytes = getHeapStatistics().external_memory;
     minBytes = Math.min(minBytes, bytes);
     if (bytes - minBytes > maxNewBytes) {
@@ -46,4 +49,7 @@ export function collectEarly(maxNewBytes: number, after?: () => void): void {
     passiveClock.after(checkIntervalMs, () => void checkGrowth());
   };
   void checkGrowth();
+  return () => {
+    isStopped = true;
+  };
 }
