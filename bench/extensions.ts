@@ -9,6 +9,10 @@
  *   node --import=tsx bench/extensions.ts inserts --before COMMIT|CHECKOUT
  *
  * compares the latency of small INSERTs that call a JavaScript function on two servers.
+ *
+ *   node --import=tsx bench/extensions.ts trips
+ *
+ * measures a server's CPU time for short queries that an extension sends to an SQL thread.
  */
 import { deepStrictEqual } from 'node:assert';
 import { execFileSync } from 'node:child_process';
@@ -24,10 +28,11 @@ import { scratchDatabase } from '../src/sql/schema-queries.ts';
 import { definitionsOf } from '../src/sql-extensions/user/definitions.ts';
 import { type EngineName, loadEngine, withForeignCode } from '../src/sql-loader/engine-loader.ts';
 import { nodePackages, shippedNode, type Tool } from '../test/suites/interop/tools.ts';
-import { directoryUntilExit } from '../test/support/daemon.ts';
+import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';
 import { spreadOf } from './comparison/report.ts';
 import { number, table } from './comparison/table.ts';
+import { preciseCpuTimeUs } from './machine/processes.ts';
 import { checkoutOf } from './systems/kinds.ts';
 
 const { positionals, values } = parseArgs({
@@ -40,6 +45,7 @@ const { positionals, values } = parseArgs({
 });
 const [rows, rounds] = [Number(values.rows), Number(values.rounds)];
 const dimensions = 384;
+const extension = join(import.meta.dirname, '../test/suites/extensions/application.mjs');
 
 type Run = (sql: string) => readonly object[];
 
@@ -143,8 +149,7 @@ function measure(sql: string, subject: Run, baseline: Run): Round[] {
 
 /** Starts a server with a JavaScript function, from this checkout or another. */
 async function insertingServer(checkout?: string) {
-  const module = join(import.meta.dirname, '../test/suites/extensions/application.mjs');
-  const cluster = TestCluster.in(directoryUntilExit(), ['--extension', module]);
+  const cluster = TestCluster.in(directoryUntilExit(), ['--extension', extension]);
   cluster.command = checkout && join(checkout, 'bin/dqlited');
   await cluster.populate(1);
   const options = { servers: [(await cluster.leader()).address], database: 'd', connections: 1 };
@@ -170,9 +175,6 @@ async function insertingServer(checkout?: string) {
 }
 
 async function compareInserts(before: string): Promise<string[][]> {
-  // The servers take `node` from the PATH.
-  const { env } = process;
-  env.PATH = `${dirname(process.execPath)}${delimiter}${env.PATH}`;
   const servers = [await insertingServer(), await insertingServer(checkoutOf(before))] as const;
   const sides = [
     ['subject', servers[0]],
@@ -193,6 +195,51 @@ async function compareInserts(before: string): Promise<string[][]> {
   }
   await Promise.all(servers.map((server) => server.stop()));
   return results;
+}
+
+/** Compares the server's CPU time for a query that needs an SQL thread with one that does not. */
+async function compareTrips(): Promise<string[][]> {
+  const flags = ['--extension', extension, '--engine', 'sqlite-full', '--busy-poll', '0'];
+  const server = await startDaemon({ directory: directoryUntilExit(), flags });
+  const client = await connect({ servers: [server.address], database: 'd', connections: 8 });
+  const cpuMsOf = async (sql: string): Promise<number> => {
+    const [count, beforeUs] = [2000, preciseCpuTimeUs(server.processId)];
+    let sent = 0;
+    const queryAll = async (): Promise<void> => {
+      while (sent < count) await client.query(sql, [`word${sent++ % 1000}`]);
+    };
+    await Promise.all(Array.from({ length: 8 }, queryAll));
+    return (preciseCpuTimeUs(server.processId) - beforeUs) / 1000 / count;
+  };
+  const compare = async (sql: string, baseline: string): Promise<Round[]> => {
+    const measured: Round[] = [];
+    while (measured.length <= rounds) {
+      const times = { baseline: await cpuMsOf(baseline), subject: await cpuMsOf(sql) };
+      measured.push({ ...times, control: await cpuMsOf(baseline) });
+    }
+    // The first round warms the server up.
+    return measured.slice(1);
+  };
+  try {
+    for (const table of ['TABLE t (v PRIMARY KEY)', ...[4, 5].map(ftsTable)])
+      await client.run(`CREATE ${table}`);
+    for (const name of ['t', 'f4', 'f5'])
+      await client.run(`${counting(1000)} INSERT INTO ${name} SELECT 'word' || (x - 1) FROM c`);
+    const lookup = (call: string): string => `SELECT rowid FROM t WHERE v = ${call}(?)`;
+    const match = (name: string): string => `SELECT rowid FROM ${name} WHERE ${name} MATCH ?`;
+    const calling = await compare(lookup('slug'), lookup('trim'));
+    return [
+      rowOf('a lookup with a JavaScript function', '`trim()`', calling),
+      rowOf('an FTS4 match', 'FTS5', await compare(match('f4'), match('f5'))),
+    ];
+  } finally {
+    await client.close();
+    await server.kill();
+  }
+}
+
+function ftsTable(version: number): string {
+  return `VIRTUAL TABLE f${version} USING fts${version}(v)`;
 }
 
 /** Sums may differ in their last digits between versions of SQLite. */
@@ -228,6 +275,7 @@ const goals: Readonly<Record<string, () => Promise<string[][]>>> = {
     const measured = measure(search, await ours('sqlite-full', vectors), native(vectors));
     return [rowOf('the ten nearest vectors', 'native sqlite-vec', measured)];
   },
+  trips: compareTrips,
   inserts: async () => (values.before === undefined ? [] : compareInserts(values.before)),
 };
 
@@ -236,6 +284,9 @@ if (process.getBuiltinModule('node:sqlite') === undefined) {
     stdio: 'inherit',
   });
 } else {
+  // The servers take `node` from the PATH.
+  const { env } = process;
+  env.PATH = `${dirname(process.execPath)}${delimiter}${env.PATH}`;
   const results = [['workload', 'time', 'baseline', 'relative time', 'control']];
   for (const name of positionals.length > 0 ? positionals : Object.keys(goals)) {
     const goal = goals[name];
