@@ -75,6 +75,7 @@ t.test(
         beforeMistake = (await type('date -u +%FT%T.%3NZ')).trim();
         await type('dqlited sql tenant-acme "DELETE FROM notes"');
       },
+      'Bill tenants': (output) => t.match(output, /^tenant-acme( [\d.]+){4}\n.*\ntenant-acme /),
       'Restore one tenant': async () => t.match(await type(notes), /Welcome/),
       'Export and delete': async () => {
         t.ok(readFileSync(join(directory, 'acme.db')).includes('Welcome'));
