@@ -30,6 +30,8 @@ const parts: Readonly<Record<string, () => Promise<void>>> = {
   cluster: () => measureCluster(Number(values.tenants), Number(values.few), rounds),
 };
 
+// Exiting kills the servers and removes their files.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
 const { env } = process;
 env.PATH = `${dirname(process.execPath)}${delimiter}${env.PATH}`;
 for (const name of positionals.length > 0 ? positionals : Object.keys(parts)) {

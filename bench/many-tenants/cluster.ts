@@ -42,7 +42,8 @@ export async function measureCluster(tenants: number, few: number, rounds: numbe
   };
   const command = (...args: string[]): Promise<unknown> => {
     const addresses = servers.running.map(({ address }) => address).join();
-    return promisify(execFile)(program, [...args, '-s', addresses], { maxBuffer: 1 << 30 });
+    const flags = ['-s', addresses, '--timeout', String(patienceMs)];
+    return promisify(execFile)(program, [...args, ...flags], { maxBuffer: 1 << 30 });
   };
 
   try {
@@ -121,8 +122,8 @@ async function firstWrite({ servers }: Site): Promise<void> {
   const client = await connectCluster({ servers: servers.addresses, timeoutMs: patienceMs });
   const write = () => client.database('tenant-0').exec('UPDATE notes SET due = random()');
   try {
-    // The first leader may not last.
-    await write().catch(write);
+    // The first leader may not last, and its writers may have to wait for a checkpoint.
+    await patiently(async () => void (await write()));
   } finally {
     client.close();
   }

@@ -1,9 +1,10 @@
 import { backoffMs } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
-import { nextTurn } from '../base/next-turn.ts';
+import { nextTurn, TurnQuota } from '../base/next-turn.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import type { CheckpointSource, PageFile } from '../vfs/backing/checkpoint-source.ts';
+import { slotsPerGroup } from '../vfs/backing/slot-table.ts';
 import type {
   HeldCheckpoint,
   NewLocations,
@@ -64,6 +65,8 @@ const backoff = { firstMs: 500, maxMs: 8000 };
 export const pagesPerTurn = 2048;
 /** The same for work that only glances at each database. */
 const databasesPerTurn = 2048;
+/** The number of small databases restored from a checkpoint per turn. */
+const smallRestoresPerTurn = 64;
 
 /**
  * Allows pages to be evicted from memory and read back from the newest checkpoint. The buffer pool
@@ -246,6 +249,7 @@ export class Checkpointing {
     open: (name: string) => Database,
   ): Promise<Set<Database>> {
     const databases = new Set<Database>();
+    const quota = new TurnQuota(this.#deps.clock, smallRestoresPerTurn);
     for (const content of held.databases) {
       const database = open(content.name);
       databases.add(database);
@@ -254,7 +258,8 @@ export class Checkpointing {
       // pages would otherwise survive the restore.
       database.applyRemote([{ number: 1, content: deletedDatabasePage() }]);
       const steps = publishCheckpointed(database, content, checkpoint);
-      while (steps.next().done !== true) await nextTurn(this.#deps.clock);
+      const work = content.pageCount < slotsPerGroup ? 1 : smallRestoresPerTurn;
+      while (steps.next().done !== true) await quota.spend(work);
       database.commitOldest();
     }
     return databases;
@@ -314,10 +319,11 @@ export class Checkpointing {
       if (byName.size % databasesPerTurn === 0) await nextTurn(clock);
     }
     if (memory.checkpoint !== checkpoint) return changes.release();
+    let placed = 0;
     for (const { name, pages } of changes.databases) {
       const database = byName.get(name);
       for (let at = 0; at < pages.length && database !== undefined; at += 3) {
-        if (at % (3 * pagesPerTurn) === 0) await nextTurn(clock);
+        if (placed++ % pagesPerTurn === 0) await nextTurn(clock);
         // A snapshot from the leader has replaced all databases in the meantime.
         if (memory.checkpoint !== checkpoint) return changes.release();
         const slot = database.slotOf(pages[at] ?? 0, cut.versionOf(database));

@@ -77,19 +77,20 @@ export function changeRows(
       if (cells.length === 0 && number !== rootPage) cells.push([bound, leafCell(bound, [null])]);
       return leavesOf(cells, bound);
     }
-    const before = page.children(bound);
-    const after: ChildPointer[] = [];
-    let next = 0;
-    for (const child of before) {
+    // Only a split needs the other children, so they are not decoded before that.
+    const splits = new Map<number, ChildPointer[]>();
+    for (let next = 0; next < own.length; ) {
       const first = next;
-      while ((own[next]?.[0] ?? Number.POSITIVE_INFINITY) <= child.lastRowid) next++;
-      const pieces =
-        next === first ? [] : replace(child.number, child.lastRowid, own.slice(first, next));
-      if (pieces.length === 0) after.push(child);
-      for (const [at, piece] of pieces.entries())
-        after.push(place(piece, at === 0 ? child.number : undefined));
+      const child = page.pointerAt(page.search(own[first]?.[0] ?? 0), bound);
+      do next++;
+      while ((own[next]?.[0] ?? Number.POSITIVE_INFINITY) <= child.lastRowid);
+      const placed = replace(child.number, child.lastRowid, own.slice(first, next)).map(
+        (piece, at) => place(piece, at === 0 ? child.number : undefined),
+      );
+      if (placed.length > 1) splits.set(child.number, placed);
     }
-    return after.length === before.length ? [] : interiorPagesOf(after);
+    if (splits.size === 0) return [];
+    return interiorPagesOf(page.children(bound).flatMap((one) => splits.get(one.number) ?? [one]));
   };
 
   const sorted = [...changes].sort(([one], [other]) => one - other);
@@ -172,10 +173,11 @@ class TreePage {
   }
 
   children(bound: number): ChildPointer[] {
-    return Array.from({ length: this.cellCount + 1 }, (_, at) => ({
-      number: this.childAt(at),
-      lastRowid: at < this.cellCount ? this.rowidAt(at) : bound,
-    }));
+    return Array.from({ length: this.cellCount + 1 }, (_, at) => this.pointerAt(at, bound));
+  }
+
+  pointerAt(at: number, bound: number): ChildPointer {
+    return { number: this.childAt(at), lastRowid: at < this.cellCount ? this.rowidAt(at) : bound };
   }
 
   /** Returns undefined for a placeholder. */

@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
-import { nextTurn } from '../base/next-turn.ts';
+import { TurnQuota } from '../base/next-turn.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { snapshotBytes } from '../protocol/snapshot-content.ts';
 import type { SnapshotData } from '../raft/types.ts';
@@ -19,6 +19,11 @@ export const pagesPerSlice = 16;
  * thread copies them. That costs this thread less, so the number is larger than `pagesPerSlice`.
  */
 export const sharedPagesPerSlice = 128;
+/**
+ * Slices of fewer than `pagesPerSlice` pages share a turn, until they and their pages add up to this
+ * number. That takes a few milliseconds.
+ */
+export const smallWorkPerTurn = 256;
 
 /** The optional inputs of a snapshot, other than its databases. */
 export interface SnapshotExtras {
@@ -60,6 +65,7 @@ export function snapshotOf(
       await ready;
       check();
       const before = marks.versionsAt(earlier);
+      const quota = new TurnQuota(clock, smallWorkPerTurn);
       for (const database of databases) {
         const since = before?.get(database);
         const image = cut.imageOf(database);
@@ -67,7 +73,8 @@ export function snapshotOf(
         versions?.set(database, image.version);
         for await (const slice of slicesOf(database.name, image, since)) {
           yield slice;
-          await nextTurn(clock);
+          const { length } = slice.numbers;
+          await quota.spend(length < pagesPerSlice ? 1 + length : smallWorkPerTurn);
           check();
         }
         image.release();

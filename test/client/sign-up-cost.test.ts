@@ -70,6 +70,9 @@ t.test('managing a tenant takes no more work among many than among few', async (
 
   const [before, after] = [await workAmong(few), await workAmong(many)];
   for (const [at, name] of Object.keys(operations).entries())
-    t.ok(after[at] < 1.5 * before[at] + lookupBlocks, `${name}: ${before[at]} blocks, and then ${after[at]}`);
+    t.ok(
+      after[at] < 1.5 * before[at] + lookupBlocks,
+      `${name}: ${before[at]} blocks, and then ${after[at]}`,
+    );
   t.match(await cluster.configure('tenant-0'), { 'max-size': '100MB' });
 });

@@ -5,6 +5,7 @@ import {
   pagesPerSlice,
   sharedPagesPerSlice,
   sliceOf,
+  smallWorkPerTurn,
   snapshotOf,
   unreadableSnapshot,
 } from '../../src/replica/snapshot-writer.ts';
@@ -79,21 +80,27 @@ t.test('a snapshot yields the pages changed since a known one, or else all pages
   }
 });
 
-t.test('each turn hands over one slice, which is smaller if its pages are copied', async (t) => {
-  for (const [isCopied, sizes] of [
-    [false, [sharedPagesPerSlice, 1]],
-    [true, [pagesPerSlice, pagesPerSlice]],
-    [true, [pagesPerSlice, 1]],
+t.test('each full slice ends a turn, and is smaller if its pages are copied', async (t) => {
+  for (const [isCopied, sizes, turns] of [
+    [false, [sharedPagesPerSlice, 1], 1],
+    [true, [pagesPerSlice, pagesPerSlice], 2],
+    [true, [pagesPerSlice, 1], 1],
   ]) {
     const pageCount = sizes[0] + sizes[1];
     const { clock, database, read } = setUp(pageCount);
     if (isCopied) allowEviction(database);
     const slices = await read(snapshotOf([database], clock));
-    t.strictSame([slices.map(({ numbers }) => numbers.length), clock.turns], [sizes, 2]);
+    t.strictSame([slices.map(({ numbers }) => numbers.length), clock.turns], [sizes, turns]);
     t.strictSame(marksIn(Buffer.concat(slices.map(bytesOfSlice))), [
       ...Buffer.from(upTo(pageCount)),
     ]);
   }
+});
+
+t.test('small databases share a turn', async (t) => {
+  const { clock, database, read } = setUp(3);
+  const slices = await read(snapshotOf(Array(smallWorkPerTurn).fill(database), clock));
+  t.strictSame([slices.length, clock.turns], [smallWorkPerTurn, 4]);
 });
 
 t.test('a snapshot is read only after it is ready, and before it is released', async (t) => {

@@ -161,7 +161,7 @@ t.test(
     );
     snapshot.release();
     t.strictSame(sizes.slice(2), [...Array(12).fill(pagesPerSlice), 1]);
-    t.equal(turns, 13);
+    t.equal(turns, 12);
   },
 );
 

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
-import { nextTurn } from '../../base/next-turn.ts';
+import { TurnQuota } from '../../base/next-turn.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Image } from '../../vfs/versions/image.ts';
@@ -18,6 +18,7 @@ const pagesPerTurn = 128;
 export class DatabaseDigests {
   readonly #machine: SqlStateMachine;
   readonly #clock: Clock;
+  readonly #quota: TurnQuota;
   readonly #signal: AbortSignal;
   #lastAt: Instant;
 
@@ -25,6 +26,7 @@ export class DatabaseDigests {
   constructor(machine: SqlStateMachine, clock: Clock, signal: AbortSignal) {
     this.#machine = machine;
     this.#clock = clock;
+    this.#quota = new TurnQuota(clock, pagesPerTurn);
     this.#signal = signal;
     this.#lastAt = clock.now();
   }
@@ -68,7 +70,7 @@ export class DatabaseDigests {
         0,
       );
       yield chunk.subarray(0, length * pageBytes);
-      await nextTurn(this.#clock);
+      await this.#quota.spend(length);
     }
   }
 }

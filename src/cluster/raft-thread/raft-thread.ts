@@ -46,6 +46,9 @@ export interface RaftThreadDependencies {
   readonly fatal: (error: Error) => void;
 }
 
+/** Keeps the main thread's turns short while it applies a long log. See `Channel`. */
+const maxBatchMs = 20;
+
 /**
  * How long requests wait for a database page that is unreadable on the local disk to be fetched
  * from another server.
@@ -99,7 +102,7 @@ export class RaftThread {
     const lease = new SharedLeaderLease(nodeClock);
     const data = { ...options, handover: this.#descriptors.address, lease: lease.memory };
     this.#worker = runRaftProgram(data, options.log === undefined ? [] : [options.log]);
-    const channel = new Channel(this.#worker, nodeClock);
+    const channel = new Channel(this.#worker, nodeClock, maxBatchMs);
     this.#channel = channel;
     this.#thread = channel.remote(services.raftThread);
     const requests = new ThreadRequests(channel, lease);

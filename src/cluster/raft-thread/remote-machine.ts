@@ -15,9 +15,9 @@ import { type MachineService, services } from './services.ts';
 
 /**
  * The maximum size of one batch. When a long log is replayed at startup, this lets the main thread
- * apply one batch while this thread copies the next.
+ * apply one batch while this thread copies the next, and keeps its turns short.
  */
-const maxBatchBytes = 8 * 1024 * 1024;
+const maxBatchBytes = 2 * 1024 * 1024;
 
 /**
  * Entries that no client is waiting for are batched up to this age or size, because waking the main

@@ -41,6 +41,8 @@ interface Pending {
   readonly reader?: StreamReader;
 }
 
+type Batch = readonly Message[];
+
 /**
  * One end of an RPC channel between two threads. Each end serves or lends objects, and uses those
  * of the other end through `Remote`.
@@ -53,22 +55,46 @@ export class Channel {
   readonly #objects = new Map<string | number, object>();
   readonly #pending = new Map<number, Pending>();
   readonly #senders = new Map<number, StreamSender>();
+  readonly #clock: Clock;
+  readonly #maxBatchMs: number;
+  /** The batches that wait for the next turn. Undefined if a batch may be handled at once. */
+  #backlog: Batch[] | undefined;
   #lastId = 0;
   #closedBy: Error | undefined;
 
   /**
    * The caller must register all its services (see `serve`) in the same event loop turn in which it
    * creates the channel, because the other thread may already have sent requests.
+   * @param maxBatchMs after a batch of messages that took longer, the next one waits for another turn.
+   * Node.js would otherwise deliver a long backlog in a single turn
    */
-  constructor(port: Port, clock: Clock) {
+  constructor(port: Port, clock: Clock, maxBatchMs = Number.POSITIVE_INFINITY) {
+    this.#clock = clock;
+    this.#maxBatchMs = maxBatchMs;
     this.#outbox = new Outbox((batch, moves) => {
       if (this.isOpen) port.postMessage(batch, moves);
     }, clock);
     port.on('message', (batch) => {
-      for (const message of batch as readonly Message[]) {
-        if (this.isOpen) this.#receive(message);
-      }
+      if (this.#backlog === undefined) this.#receiveBatches([batch as Batch]);
+      else this.#backlog.push(batch as Batch);
     });
+  }
+
+  #receiveBatches(batches: Batch[]): void {
+    const endsAt = this.#clock.now() + this.#maxBatchMs;
+    for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
+      for (const message of batch) if (this.isOpen) this.#receive(message);
+      if (this.#clock.now() <= endsAt) continue;
+      this.#backlog = batches;
+      this.#clock.nextTurn(() => this.#receiveBacklog());
+      return;
+    }
+  }
+
+  #receiveBacklog(): void {
+    const batches = this.#backlog ?? [];
+    this.#backlog = undefined;
+    this.#receiveBatches(batches);
   }
 
   get isOpen(): boolean {
@@ -132,6 +158,8 @@ export class Channel {
    * `reason`, and all objects lent to that thread are released. Idempotent.
    */
   close(reason: Error): void {
+    // These messages arrived before the cause, and may settle calls.
+    while (this.#backlog !== undefined) this.#receiveBacklog();
     if (!this.isOpen) return;
     this.#closedBy = reason;
     this.#outbox.flush();

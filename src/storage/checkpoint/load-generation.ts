@@ -22,6 +22,8 @@ import type { Generation, StoredDatabase, Table } from './generation.ts';
 
 /** The maximum number of concurrent reads. */
 const readsAtOnce = 8;
+/** A small database needs a single read, which costs more waiting than work. */
+const databasesAtOnce = 32;
 /**
  * Page tables that are close together are read in one call, in runs of up to this many blocks (512
  * KiB).
@@ -63,8 +65,14 @@ export async function loadGeneration(from: LoadedFrom, blocks?: Blocks): Promise
   const databases = new Map<string, StoredDatabase>();
   // The blocks between the tables of a run are read into this buffer and discarded.
   const gap = Buffer.allocUnsafeSlow(maxGap * checkpointBlockBytes);
-  for (const entry of directory.databases)
-    databases.set(entry.name, await readTables(from, entry, gap));
+  for (let at = 0; at < directory.databases.length; at += databasesAtOnce) {
+    const entries = directory.databases.slice(at, at + databasesAtOnce);
+    // No read may outlast a failure, after which the file is closed.
+    for (const read of await Promise.allSettled(entries.map((one) => readTables(from, one, gap)))) {
+      if (read.status === 'rejected') throw read.reason;
+      databases.set(read.value.name, read.value);
+    }
+  }
   const length = Math.ceil(root.directoryBytes / checkpointBlockBytes);
   const directoryBlocks = Array.from({ length }, (_, i) => root.directory.block + i);
   const { meta } = directory;

@@ -79,13 +79,13 @@ function bench() {
 
 t.test('the entries of a long log travel at once, in parts and in their order', async (t) => {
   const { machine, applied, handedOut } = bench();
-  const entries = Array.from({ length: 20 }, (_, at) => entryOf(at + 5, mebibyte));
+  const entries = Array.from({ length: 5 }, (_, at) => entryOf(at + 5, mebibyte));
   machine.apply(entries);
   t.same(
     applied.map(({ entry }) => [entry.index, entry.data[0], entry.data.length]),
     entries.map(({ entry }) => [entry.index, entry.data[0], mebibyte]),
   );
-  t.same(handedOut, [8 * mebibyte, 8 * mebibyte, 4 * mebibyte]);
+  t.same(handedOut, [2 * mebibyte, 2 * mebibyte, mebibyte]);
 });
 
 t.test('small entries of another leader travel together', async (t) => {

@@ -214,3 +214,32 @@ t.test('a stream ends when the thread of its reader does', async (t) => {
   await turn();
   t.same([shop.hasEnded, shop.made], [true, 5]);
 });
+
+t.test('a backlog of slow batches is spread over turns, in order, and survives a close', (t) => {
+  let nowMs = 0;
+  const turns: (() => void)[] = [];
+  const clock = { now: () => nowMs, nextTurn: (run: () => void) => turns.push(run) };
+  let deliver: (batch: unknown) => void;
+  const port = {
+    postMessage() {},
+    on(_: string, receive: typeof deliver) {
+      deliver = receive;
+    },
+  };
+  const channel = new Channel(port, clock, 20);
+  const heard: number[] = [];
+  channel.serve('ear', {
+    hear(ms: number) {
+      heard.push(ms);
+      nowMs += ms;
+    },
+  });
+  for (const ms of [1, 30, 15, 16, 40, 2])
+    deliver([{ kind: 'tell', to: 'ear', method: 'hear', args: [ms] }]);
+  t.strictSame(heard, [1, 30]);
+  turns.shift()();
+  t.strictSame(heard, [1, 30, 15, 16]);
+  channel.close(new Error('the thread has exited'));
+  t.strictSame(heard, [1, 30, 15, 16, 40, 2]);
+  t.end();
+});

@@ -1,11 +1,12 @@
 import { crc32 } from 'node:zlib';
 import type { Clock } from '../../../base/clock.ts';
 import { DqliteError } from '../../../base/errors.ts';
-import { inTurns, nextTurn } from '../../../base/next-turn.ts';
+import { inTurns, TurnQuota } from '../../../base/next-turn.ts';
 import { sortInSteps } from '../../../base/sort-in-steps.ts';
 import { type DataFingerprint, dataFingerprintStep } from '../../../protocol/report.ts';
-import type { Cut } from '../../../vfs/versions/cut.ts';
-import type { Database } from '../../../vfs/versions/database.ts';
+import type { SqlStateMachine } from '../../../replica/state-machine.ts';
+
+type Cut = ReturnType<SqlStateMachine['cut']>;
 
 export interface DataFingerprintDependencies {
   /** The interval between fingerprints. 0 disables them. */
@@ -33,11 +34,13 @@ export class DataFingerprints {
   last: DataFingerprint | undefined;
   readonly #deps: DataFingerprintDependencies;
   readonly #buffer = Buffer.alloc(pagesATurn * pageBytes);
+  readonly #quota: TurnQuota;
   #interval: number;
   #isTaking = false;
 
   constructor(deps: DataFingerprintDependencies) {
     this.#deps = deps;
+    this.#quota = new TurnQuota(deps.clock, pagesATurn);
     this.#interval = this.#present();
   }
 
@@ -81,7 +84,7 @@ export class DataFingerprints {
   }
 
   /** Returns the checksum `before`, continued over a database's name, size and pages. */
-  async #add(cut: Cut, database: Database, before: number): Promise<number> {
+  async #add(cut: Cut, database: Cut['databases'][number], before: number): Promise<number> {
     const image = cut.imageOf(database);
     try {
       let sum = crc32(`${database.name} ${image.pageCount}`, before);
@@ -89,7 +92,7 @@ export class DataFingerprints {
         const count = Math.min(pagesATurn, image.pageCount - first + 1);
         for (let i = 0; i < count; i++) image.copyPage(first + i, this.#buffer, i * pageBytes);
         sum = crc32(this.#buffer.subarray(0, count * pageBytes), sum);
-        await nextTurn(this.#deps.clock);
+        await this.#quota.spend(count);
       }
       return sum;
     } finally {
