@@ -51,8 +51,8 @@ export class StatementMeter implements Call, StatementObserver {
     this.slowestSql = undefined;
     this.#slowestMs = 0;
     this.lockWaitMs = 0;
-    reset(this.sums);
-    reset(this.internalSums);
+    resetSums(this.sums);
+    resetSums(this.internalSums);
   }
 
   waitedForLock(waitedMs: number): void {
@@ -159,7 +159,7 @@ function isFailure(outcome: Outcome): boolean {
   return outcome === 'failed' || outcome === 'refused';
 }
 
-function reset(sums: StatementSums): void {
+function resetSums(sums: StatementSums): void {
   sums.statements = 0;
   sums.rowsReturned = 0;
   sums.rowsChanged = 0;
