@@ -71,7 +71,9 @@ function reportShare({ nodes }: Profiler.Profile): void {
   };
   const [meter, requests] = [samplesIn(nodes[0], meterFunctions), samplesIn(nodes[0], ['#work'])];
   const share = ((100 * meter) / requests).toFixed(1);
-  console.log(`point reads: the meter has ${meter} of ${requests} samples in requests, ${share} %`);
+  process.stdout.write(
+    `point reads: the meter has ${meter} of ${requests} samples in requests, ${share} %\n`,
+  );
 }
 
 async function reportBatches(): Promise<void> {
@@ -87,7 +89,8 @@ async function reportBatches(): Promise<void> {
   // With few active databases among many, each changes a page of its own.
   for (const everyNth of [1, 1, 100]) {
     const active = names.filter((_, at) => at % everyNth === 0);
-    for (const name of active) unsent.add({ name, lifetime: machine.open(name).lifetime }, sums, 50);
+    for (const name of active)
+      unsent.add({ name, lifetime: machine.open(name).lifetime }, sums, 50);
     const timesMs: number[] = [];
     let since = cpuMs();
     await sender.sendAll((batch) => {
@@ -103,7 +106,9 @@ async function reportBatches(): Promise<void> {
       ms?.toFixed(1),
     );
     const each = `a median of ${median} ms and at most ${max} ms`;
-    console.log(`${active.length} active: ${timesMs.length} batches in ${all} ms of CPU, ${each}`);
+    process.stdout.write(
+      `${active.length} active: ${timesMs.length} batches in ${all} ms of CPU, ${each}\n`,
+    );
   }
 }
 

@@ -5,6 +5,7 @@ import { type ResultFormat, resultFormats } from '../../../changes/live/result-l
 import type { Subscriptions } from '../../../changes/live/subscriptions.ts';
 import { type Bound, noNames, parametersOf } from '../../forwarding/bound-statement.ts';
 import { ClientSession } from '../../forwarding/client-session.ts';
+import { meteringHintFor } from '../../forwarding/metering-hint.ts';
 import type { Sessions } from '../../forwarding/sessions.ts';
 import { sqlText } from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';
@@ -50,7 +51,8 @@ async function serveLive(exchange: Exchange, deps: LiveRoutesDependencies): Prom
   await subscribe(exchange, deps.subscriptions, { kind: 'live', database, sql }, async (stream) => {
     const session = new ClientSession(deps.sessions, opening);
     const parameters = await parametersOf(session, statement).finally(() => session.close());
-    const query = deps.queries.queryFor({ database, format, parameters, sql });
+    const text = meteringHintFor(opening, sql) + sql;
+    const query = deps.queries.queryFor({ database, format, parameters, sql: text });
     const timer = setInterval(() => {
       if (query.isCurrent) stream.heartbeat();
     }, heartbeatMs);
