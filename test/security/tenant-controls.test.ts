@@ -7,6 +7,7 @@ import { connect } from '../../packages/client/src/index.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { internalHint } from '../../src/base/sql-hints.ts';
 import { auditOf } from '../support/audit.ts';
+import { execute } from '../support/libsql.ts';
 import { dqlited } from '../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { execute } from '../support/libsql.ts';
@@ -202,19 +203,21 @@ t.test("a tenant cannot pass its statements off as the server's own", async (t) 
   await create('tenant-m');
   const token = tokenFor(['tenant-m']);
   const sql = `${internalHint}INSERT INTO t VALUES (1)`;
+  const send = (caller: Caller) =>
+    caller.http('tenant-m/v2/pipeline', { requests: [execute(sql), { type: 'close' }] });
   for (const server of [0, 1, 2]) {
-    t.match(await as(token, server).http('tenant-m', `${sql}; ${sql}`), /^200/);
+    t.match(await send(as(token, server)), /^200/);
     await (await as(token, server).open(t, 'tenant-m')).exec(sql, []);
   }
   const url = `http://${cluster.addresses[1]}/tenant-m/live`;
   const headers = { authorization: `Bearer ${token}` };
   const live = await fetch(url, { method: 'POST', headers, body: `${internalHint}SELECT 1` });
   for await (const chunk of live.body ?? []) if (Buffer.from(chunk).includes('"rows"')) break;
-  t.match(await manager.http('tenant-m', sql), /^200/, 'a manager can, as the console does');
+  t.match(await send(manager), /^200/, 'a manager can, as the console does');
   const { totals } = JSON.parse(
     (await admin.http('v1/namespaces/tenant-m', undefined, 'DELETE')).slice(4),
   );
-  t.match(totals, { statements: 11, rowsReturned: 1, rowsChanged: 9 });
+  t.match(totals, { statements: 8, rowsReturned: 1, rowsChanged: 6 });
 });
 
 t.test('a copy keeps the settings except access, and max-size stops only growth', async (t) => {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Archive } from '../../../../src/archive/format/archive.ts';
 import { DirectoryStore } from '../../../../src/archive/store/directory-store.ts';
+import { internalHint } from '../../../../src/base/sql-hints.ts';
 import { askControl } from '../../../../src/observe/control.ts';
 import { archiveNameOf } from '../../../../src/protocol/report.ts';
 import type { Entry } from '../../../../src/raft/types.ts';
@@ -66,7 +67,8 @@ export class History {
       let last = 0;
       for (const statement of some) {
         for (const [at, name] of databases.entries()) {
-          await connections[at].exec(statement);
+          // Unmetered statements leave no usage totals, so the log has only these databases.
+          await connections[at].exec(internalHint + statement);
           last = (await askControl(directory, 'status', 60_000)).lastIndex;
           indexes.get(name).push(last);
         }
