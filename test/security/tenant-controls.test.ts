@@ -7,7 +7,6 @@ import { connect } from '../../packages/client/src/index.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { internalHint } from '../../src/base/sql-hints.ts';
 import { auditOf } from '../support/audit.ts';
-import { execute } from '../support/libsql.ts';
 import { dqlited } from '../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { execute } from '../support/libsql.ts';
