@@ -97,7 +97,7 @@ const imports = {
   'cluster/members/joining':
     'protocol raft storage gateway/ports gateway/access settings runtime/process cluster/raft-thread cluster/members/view wire wire/queries',
   'cluster/members/integrity':
-    'protocol raft storage replica settings runtime/process cluster/raft-thread cluster/members/identity wire wire/queries',
+    'protocol raft storage vfs replica settings runtime/process cluster/raft-thread cluster/members/identity wire wire/queries',
   'cluster/members/leading':
     'protocol raft gateway/ports gateway/access settings runtime/process cluster/consensus cluster/raft-thread cluster/members/integrity cluster/members/view wire wire/queries',
   console: 'protocol statistics/explain formats observe',

@@ -36,7 +36,7 @@ const holdsLock = ({ session }: Client): boolean => session.status.holdsWriteLoc
 for (const moving of ['none', 'long'] as const) {
   const test = (name: string, run: (t, ...clients: Client[]) => Promise<void>): void => {
     t.test(`${name} (moving: ${moving})`, async (t) => {
-      const clients = await three({ moving });
+      const clients = await three({ moving, limits: { connectionCacheBytes: 0 } });
       await run(t, ...clients);
       t.equal(await clients[2].query('PRAGMA integrity_check'), 'ok');
       for (const client of clients) client.session.close();

@@ -204,7 +204,7 @@ const slow =
 for (const options of [{ moving: 'none' }, { moving: 'long', otherEngine: true }] as const) {
   const test = (name: string, run: (t: Test, ...clients: Client[]) => Promise<void>): void => {
     t.test(`${name} (moving: ${options.moving})`, async (t) => {
-      const clients = await clientsOf(schema, options);
+      const clients = await clientsOf(schema, { ...options, limits: { connectionCacheBytes: 0 } });
       const { harness } = clients[0];
       const replica = harness.machine.replicas.get('test.db');
       await run(t, ...clients);

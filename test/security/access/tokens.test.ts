@@ -119,7 +119,7 @@ t.test('every route answers each kind of token as it should', async (t) => {
         wanted = /401,401,401,no data,403,no data/;
       else if (/^\/api\/(explain|statements)$/.test(path))
         wanted = /401,401,401,no data,no data,no data/;
-      else if (method !== 'GET' || /log|settings|stats/.test(path))
+      else if (method !== 'GET' || /log|settings|stats|usage/.test(path))
         wanted = /401,401,401,403,403,403/;
       t.match(got.join(), wanted, `${method} ${path}`);
     }
