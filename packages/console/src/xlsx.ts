@@ -42,8 +42,10 @@ function textCell(text: string) {
     /(?![\t\n])[\p{Cc}\ufffd-\uffff]|_(?=x[\dA-Fa-f]{4}_)/gu,
     (character) => `_x${character.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}_`,
   );
-  // The text also serves as a property name. The NUL keeps it distinct, and is not written.
-  return { value: escaped in Object.prototype ? `${escaped}\0` : escaped, format: '@' };
+  // The library takes empty text for a missing value, and uses any other as a property name. A NUL,
+  // which it does not write, keeps the text distinct from both.
+  const isMistaken = escaped === '' || escaped in Object.prototype;
+  return { value: isMistaken ? `${escaped}\0` : escaped, format: '@' };
 }
 
 function tooLarge(limit: string): Error {

@@ -158,7 +158,7 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
   });
 
   await t.test('in the first download, text is text', async (t) => {
-    const texts = ['=1+1', '10:30 AM', '1-Mar', '007', 'constructor'];
+    const texts = ['=1+1', '10:30 AM', '1-Mar', '007', 'constructor', ''];
     const values = [
       ...texts.map((text) => `'${text}'`),
       "char(1) || '_x0041_'",
@@ -171,11 +171,11 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
     await run(
       page,
       `SELECT column1 AS "=v" FROM (VALUES (${values.join('), (')})) UNION ALL ${many}`,
-      '5,009 rows',
+      '5,010 rows',
     );
     const first = await page.locator('.result .buttons button').first().innerText();
     const sheet = cellsOfWorkbook(await downloadedFile(page, first));
-    t.strictSame(sheet.slice(0, 10), [
+    t.strictSame(sheet.slice(0, 11), [
       '=v',
       ...texts,
       '_x0001__x005F_x0041_',
