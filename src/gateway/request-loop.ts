@@ -42,6 +42,8 @@ export class RequestLoop {
   #transactionNumber = 0;
   /** When the first pages of the latest import arrived. */
   #importSince = 0;
+  /** The last request that brought pages of an import. */
+  #importNumber = 0;
   #working = false;
   /**
    * While true, no new request starts until the next event loop turn, or until the client has read
@@ -98,8 +100,10 @@ export class RequestLoop {
   }
 
   #activityBetweenStatements(): SessionStatus['doing'] {
-    const { arriving, open, routing } = this.session;
-    if (arriving !== undefined) return 'import';
+    const { arriving, open, routing, task } = this.session;
+    // An import's last request stays in flight until the commit, for which other writers wait too.
+    const isLoading = task.busy && this.#requestNumber === this.#importNumber;
+    if (arriving !== undefined || isLoading) return 'import';
     if (open?.inTransaction === true || open?.holdsLock === true) return 'transaction';
     return routing === 'relaying' ? 'relay' : 'nothing';
   }
@@ -199,8 +203,10 @@ export class RequestLoop {
     let failed = false;
     try {
       const request = decodeRequest(frame);
-      if (request?.kind === 'load' && request.first === 1)
-        this.#importSince = session.shared.clock.now();
+      if (request.kind === 'load') {
+        this.#importNumber = this.#requestNumber;
+        if (request.first === 1) this.#importSince = session.shared.clock.now();
+      }
       if (request.kind === 'unrecognized') throw DqliteError.of(request.error);
       // Close first, so that a request behind a refused OPEN cannot reach the previous database.
       if (request.kind === 'open' && (request.flags & openFlag.replaces) !== 0n)

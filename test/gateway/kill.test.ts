@@ -1,5 +1,6 @@
 import t from 'tap';
-import { request } from '../support/wire.ts';
+import { extensionSchema } from '../../src/protocol/table.ts';
+import { blob, frame, request, uint64 } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 
 const idOf = (harness: Harness, sql: string): number =>
@@ -41,6 +42,23 @@ t.test('but no statement whose outcome is decided already', async (t) => {
   t.equal(harness.gateway.interrupt(idOf(harness, insert)), 'commit');
   harness.consensus.commit();
   t.equal((await client.expect('result')).rowsAffected, 1n);
+});
+
+t.test('nor an import, which is listed until it has committed', async (t) => {
+  const harness = new Harness();
+  const client = await harness.open();
+  await client.exec('CREATE TABLE t (x)');
+  client.send(request.dump('test.db'));
+  const [{ content }] = (await client.expect('files')).files;
+  const load = [uint64(0), uint64(1), uint64(content.length / 4096), blob(content)];
+  harness.consensus.committing = false;
+  client.send(frame(15, Buffer.concat(load), extensionSchema));
+  await harness.advance(50);
+  t.match(harness.gateway.sessions(), [{ doing: 'import', forMs: 50, waitsFor: 'the commit' }]);
+  t.equal(harness.gateway.interrupt(1), 'commit');
+  harness.consensus.commit();
+  await client.expect('empty');
+  t.match(harness.gateway.sessions(), [{ doing: 'nothing' }]);
 });
 
 t.test('and a query whose client does not read', async (t) => {
