@@ -8,13 +8,18 @@ import {
   pageType,
   RecordReader,
   readRowid,
+  readVarint,
   varintBytes,
 } from '../base/btree-format.ts';
+import { pageBytes } from '../protocol/commands.ts';
 
 export const maxRowid = 2n ** 63n - 1n;
 
 /** SQLite treats a deeper b-tree as corrupt. */
 const maxDepth = 20;
+
+/** The byte of the file's header that says how many bytes at the end of each page are unused. */
+const reservedBytesAt = 20;
 
 /** Returns a page, which is valid until the next call, or undefined if it was never written. */
 export type ReadPage = (page: number) => Uint8Array | undefined;
@@ -22,13 +27,14 @@ export type ReadPage = (page: number) => Uint8Array | undefined;
 /**
  * Calls `visit` for each row of a table, in rowid order, with a reader of its record. Overflow pages
  * are not followed, so a long record is incomplete. A corrupt table produces wrong rows rather than
- * an error.
+ * an error. `visit` also receives the offset of the row's cell.
+ * @returns the pages of the table's b-tree
  */
 export function visitRecords(
   read: ReadPage,
   root: number,
-  visit: (record: RecordReader) => void,
-): void {
+  visit: (record: RecordReader, cell: number) => void,
+): Set<number> {
   // Visit each page once, and remember only pages that exist, so that the file's size bounds the work.
   const visited = new Set<number>();
   const pending = [root];
@@ -42,7 +48,7 @@ export function visitRecords(
       // A cell consists of its payload size, its rowid, and then the record.
       for (const cell of cellsOf(page, start, true)) {
         const rowidAt = cell + varintBytes(page, cell);
-        visit(new RecordReader(page, rowidAt + varintBytes(page, rowidAt)));
+        visit(new RecordReader(page, rowidAt + varintBytes(page, rowidAt)), cell);
       }
     } else if (page[start] === pageType.interiorTable) {
       pending.push(page.readUInt32BE(start + pageField.lastChild));
@@ -50,6 +56,43 @@ export function visitRecords(
         pending.push(page.readUInt32BE(cell));
     }
   }
+  return visited;
+}
+
+/**
+ * Like `visitRecords`, but returns the table's overflow pages too.
+ * @throws RangeError if the table is corrupt
+ */
+export function visitPages(
+  read: ReadPage,
+  root: number,
+  visit?: (record: RecordReader) => void,
+): number[] {
+  const usableBytes = pageBytes - (read(1)?.[reservedBytesAt] ?? 0);
+  const chains: number[] = [];
+  const pages = visitRecords(read, root, (record, cell) => {
+    chains.push(firstOverflowPage(record.bytes, cell, usableBytes));
+    visit?.(record);
+  });
+  for (let number = chains.pop(); number !== undefined; number = chains.pop()) {
+    const bytes = number === 0 || pages.has(number) ? undefined : read(number);
+    if (bytes === undefined) continue;
+    pages.add(number);
+    chains.push(new DataView(bytes.buffer, bytes.byteOffset).getUint32(0));
+  }
+  return [...pages];
+}
+
+/** Returns 0 if a leaf's cell holds its whole record. The formulas are those of SQLite's file format. */
+function firstOverflowPage(page: Buffer, cell: number, usableBytes: number): number {
+  const sizeBytes = varintBytes(page, cell);
+  const size = readVarint(page, cell, sizeBytes);
+  const maxLocal = usableBytes - 35;
+  if (size <= maxLocal) return 0;
+  const minLocal = Math.floor(((usableBytes - 12) * 32) / 255) - 23;
+  const local = minLocal + ((size - minLocal) % (usableBytes - 4));
+  const recordAt = cell + sizeBytes + varintBytes(page, cell + sizeBytes);
+  return page.readUInt32BE(recordAt + (local <= maxLocal ? local : minLocal));
 }
 
 /**

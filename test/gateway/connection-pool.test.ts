@@ -160,6 +160,50 @@ for (const moving of ['none', 'all'] as const) {
   });
 }
 
+const edit = (from: string, to: string) =>
+  `PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, '${from}', '${to}')`;
+const manyTables = Array.from({ length: 200 }, (_, i) => `CREATE TABLE t${i} (a);`).join('');
+const view = (padding: number) => `CREATE VIEW v AS SELECT /*${' '.repeat(padding)}*/ 'old' AS a`;
+
+for (const [name, schema, change, query, expected] of [
+  ['an edit of page 1', view(0), edit('old', 'new'), 'SELECT a FROM v', /new/],
+  ['an edit of a leaf', manyTables + view(0), edit('old', 'new'), 'SELECT a FROM v', /new/],
+  ['an edit of an overflow page', view(9000), edit('old', 'new'), 'SELECT a FROM v', /new/],
+  [
+    'new statistics',
+    `CREATE TABLE t (a, b); CREATE INDEX i ON t (a); INSERT INTO t VALUES (1, 0), (1, 0), (1, 0);
+      ANALYZE; WITH n(i) AS (SELECT 2 UNION ALL SELECT i + 1 FROM n LIMIT 97)
+      INSERT INTO t SELECT i, 0 FROM n`,
+    'ANALYZE',
+    'EXPLAIN QUERY PLAN SELECT b FROM t WHERE a = 7',
+    /SEARCH t/,
+  ],
+] as const) {
+  for (const readsBeforeReadConnection of [0, 1000]) {
+    t.test(`a follower's next session sees ${name} (${readsBeforeReadConnection})`, async (t) => {
+      const leader = new Harness({ moving: 'none' });
+      const limits = { readsBeforeReadConnection };
+      const follower = new Harness({ moving: 'none', following: true, limits });
+      follower.consensus.loseLeadership();
+      follower.askLeader = async () => leader.machine.newestEntry;
+      let sent = 0;
+      const readAfter = async (sql: string) => {
+        await inSession(leader, 'a', sql);
+        const { proposed } = leader.consensus;
+        for (const command of proposed.slice(sent)) follower.consensus.commitForeign(command);
+        sent = proposed.length;
+        const client = await follower.open('a', openFlag.readsAnywhere);
+        const response = await client.query(query);
+        client.session.close();
+        return response;
+      };
+      t.match(await readAfter(`${tables[0]} ${schema}`), /old|SCAN t/);
+      t.match(await readAfter(insert), /old|SCAN t/);
+      t.match(await readAfter(change), expected);
+    });
+  }
+}
+
 t.test('sqlite_stmt does not show the statements of earlier sessions', async (t) => {
   const harness = new Harness();
   await inSession(harness, 'a', tables.join(''));

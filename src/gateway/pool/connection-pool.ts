@@ -1,17 +1,11 @@
 import { LRUCache } from 'lru-cache';
-import type { Clock } from '../../base/clock.ts';
 import type { Lifetime } from '../../base/lifetime.ts';
 import { Fork } from '../../replica/fork.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { Connection, ConnectionUse, Engine } from '../../sql/engine.ts';
 import { RepeatedStatements } from '../../sql/repeated-statements.ts';
 import { StatementCache, type StatementCaches } from '../../sql/statement-cache.ts';
-
-/**
- * An ANALYZE on another server does not change the schema, so no connection here notices it. A
- * reused connection therefore reloads the planner's statistics if they may be older than this.
- */
-const maxStatisticsAgeMs = 300_000;
+import { SchemaPages } from '../../vfs/versions/schema-pages.ts';
 
 /** An SQL connection with its compiled statements. Both can outlast the session that opened them. */
 export class PooledConnection {
@@ -22,20 +16,22 @@ export class PooledConnection {
   /** The statements that clients sent as SQL text. */
   readonly texts: StatementCache;
   readonly repeated: RepeatedStatements;
-  #statistics: { readonly loadedAt: number; readonly version: number };
+  readonly #database: Replica['database'];
+  #schemaPages: SchemaPages;
 
   constructor(
     engine: Engine,
     { database, lifetime }: Replica,
     use: ConnectionUse,
-    { caches, clock }: PoolDependencies,
+    { caches }: PoolDependencies,
   ) {
     this.connection = engine.connect(database, use);
     this.use = use;
     this.lifetime = lifetime;
     this.texts = new StatementCache(caches);
     this.repeated = new RepeatedStatements(caches);
-    this.#statistics = { loadedAt: clock.now(), version: database.committed.number };
+    this.#database = database;
+    this.#schemaPages = new SchemaPages(database);
   }
 
   /** See `Connection.recycle`. */
@@ -44,11 +40,10 @@ export class PooledConnection {
     return this.connection.recycle([texts, repeated]);
   }
 
-  expireOldStatistics(now: number): void {
-    const version = this.connection.database.committed.number;
-    const { loadedAt, version: loadedFrom } = this.#statistics;
-    if (version === loadedFrom || now - loadedAt < maxStatisticsAgeMs) return;
-    this.#statistics = { loadedAt: now, version };
+  /** Makes the connection reload its schema if a new connection might load a different one. */
+  expireOldSchema(): void {
+    if (!this.#schemaPages.haveChanged) return;
+    this.#schemaPages = new SchemaPages(this.#database);
     this.connection.expireStatistics();
   }
 
@@ -67,7 +62,6 @@ export class PooledConnection {
 
 export interface PoolDependencies {
   readonly caches: StatementCaches;
-  readonly clock: Clock;
   /** See `SessionLimits.connectionCacheBytes`. */
   readonly maxBytes: number;
 }
@@ -109,7 +103,7 @@ export class ConnectionPool {
       pooled.close();
       return this.take(replica, use);
     }
-    pooled.expireOldStatistics(this.#deps.clock.now());
+    pooled.expireOldSchema();
     return pooled;
   }
 

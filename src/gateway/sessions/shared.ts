@@ -188,7 +188,6 @@ export class Shared {
     this.statementCaches = new StatementCaches(limits.statementCacheBytes);
     this.connectionPool = new ConnectionPool({
       caches: this.statementCaches,
-      clock,
       maxBytes: limits.connectionCacheBytes,
     });
     this.readConnectionBudget = new ReadConnectionBudget(limits, this.connectionPool);
