@@ -1,9 +1,11 @@
 // Plan: long
 
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { pack } from '../../src/archive/format/packing.ts';
 import { DatabaseFiles } from '../../src/archive/restore/database-files.ts';
 import { restore } from '../../src/archive/restore/restore.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -11,8 +13,9 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
-import { ErasureStore, type Objects } from './erasure-store.ts';
+import { ErasureStore, filesIn, type Objects } from './erasure-store.ts';
 import { untilArchived } from './key-files.ts';
+import { sqlite3 } from './restored.ts';
 
 t.setTimeout(300_000);
 
@@ -89,4 +92,37 @@ t.test("a restore of one database skips the others' log", async (t) => {
     code: 0,
   });
   t.match(await copy.run('backup', 'verify'), { code: 1, err: /is damaged/ });
+});
+
+t.test('summaries in format 2 are read', async (t) => {
+  // Never change this fixture. It has no snapshot, and `small` was written before and after `other`.
+  const fixture = join(import.meta.dirname, '../fixtures/archive/summaries-2.tar.gz');
+  const directory = await temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', fixture, '--no-same-owner', '-C', directory]);
+  const objects = filesIn(join(directory, 'archive'));
+  const store = await ErasureStore.create(t, false);
+  const restored = async (from: Objects) => {
+    let pieces = 0;
+    const archive = store.archiveOf(from, (name) => {
+      if (name.includes('/log/')) pieces++;
+    });
+    const files = new DatabaseFiles(await temporaryDirectory(t), { only: 'small' });
+    const { index, timeMs } = await restore(archive, {}, files, hurriedClock);
+    const [{ path }] = files.existing.values();
+    const ids = sqlite3(path, 'SELECT group_concat(id) FROM t');
+    const state = { ids, index, others: files.skipped.sort(), timeMs };
+    files.clear();
+    return { pieces, state };
+  };
+  const skipping = await restored(objects);
+  t.equal(skipping.state.ids, '1,2');
+  t.ok(skipping.state.others.includes('other'));
+
+  const name = [...objects.keys()].find((one) => one.includes('/summaries/'));
+  const stored = JSON.parse(String((await store.contents(objects)).get(name)));
+  t.equal(stored.format, 2);
+  const later = await pack([Buffer.from(JSON.stringify({ ...stored, format: 99 }))], undefined);
+  const reading = await restored(new Map(objects).set(name, later));
+  t.strictSame(reading.state, skipping.state, 'summaries in a later format are ignored');
+  t.ok(skipping.pieces < reading.pieces, `${skipping.pieces} pieces instead of ${reading.pieces}`);
 });
