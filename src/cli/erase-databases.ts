@@ -5,6 +5,7 @@ import {
   findDatabases,
   type State,
 } from '../archive/erasure/archived-databases.ts';
+import { untilCaughtUp } from '../archive/erasure/catch-up.ts';
 import { finishErasures, pendingErasures } from '../archive/erasure/erasure-pass.ts';
 import type { Archive } from '../archive/format/archive.ts';
 import type { StoredErasure } from '../archive/format/erasure.ts';
@@ -22,7 +23,7 @@ import { nodeClock } from '../runtime/process/node-clock.ts';
 import { textOfId } from '../undo/commit-id.ts';
 import { type ArchiveOptions, archiveLocationOf } from './archive-options.ts';
 import { type ConfirmOptions, confirm, wouldAsk } from './confirm.ts';
-import { type NotifyOptions, notifyWriter } from './notify-writer.ts';
+import { flushWriter, type NotifyOptions, notifyWriter } from './notify-writer.ts';
 import { StepProgress } from './output/step-progress.ts';
 import { textTable } from './output/table.ts';
 import { print, say, type Terminal } from './output/terminal.ts';
@@ -59,11 +60,24 @@ export async function eraseDatabases(
   const names = [...new Set(given.map(nameOfText))];
   const progress = new StepProgress(terminal);
   try {
+    const beforeMs = Date.now();
+    let isWarned = false;
+    progress.show('waiting for the latest writes to be archived');
+    await untilCaughtUp(archive, beforeMs, nodeClock, async (holder) => {
+      const problem = await flushWriter(holder, options);
+      if (problem === undefined || isWarned) return;
+      isWarned = true;
+      progress.clear();
+      say(
+        terminal,
+        `warning: the cluster was not asked to archive its latest writes (${problem}), so this may wait for its --backup-interval: to avoid that, pass --servers and your credentials`,
+      );
+    });
     progress.show('reading the archive');
     // A timeline that has lost its record would pass for an abandoned one, and be removed.
     for (const one of await archive.unpublishedTimelines())
       await one.repairStart(Date.now()).catch(unlessInaccessible);
-    const { listed, timelines } = await listAfterLatestDrops(archive, names);
+    const { listed, timelines } = await listAfterLatestDrops(archive, names, beforeMs);
     progress.end();
     if (listed.length > 0) await print(terminal, tableOf(listed, await pendingErasures(archive)));
     const chosen = choose(names, listed, options);
@@ -115,8 +129,8 @@ export async function eraseDatabases(
 async function listAfterLatestDrops(
   archive: Archive,
   names: readonly string[],
+  beforeMs: number,
 ): Promise<{ listed: Listed[]; timelines: Timeline[] }> {
-  const beforeMs = Date.now();
   const list = async (): Promise<{ listed: Listed[]; timelines: Timeline[] }> => {
     const timelines = await archive.timelines();
     const databases = await findDatabases(timelines, names, nodeClock);

@@ -1,5 +1,5 @@
 import type { Archive } from '../archive/format/archive.ts';
-import { holderOf } from '../archive/format/holder.ts';
+import { type Holder, holderOf } from '../archive/format/holder.ts';
 import { askServer } from '../wire/queries/cluster.ts';
 import type { ServersOptions } from './shared-options.ts';
 
@@ -11,10 +11,18 @@ export type NotifyOptions = Partial<ServersOptions> & Pick<ServersOptions, 'time
  */
 export async function notifyWriter(
   archive: Archive,
-  { dial, servers, timeout }: NotifyOptions,
+  options: NotifyOptions,
 ): Promise<string | undefined> {
   const holder = archive.store.isFree ? undefined : await holderOf(archive);
   if (holder === undefined || holder.released) return undefined;
+  return flushWriter(holder, options);
+}
+
+/** Makes the writer archive the log now, and look for erasures. Returns why that has failed, if it has. */
+export function flushWriter(
+  holder: Holder,
+  { dial, servers, timeout }: NotifyOptions,
+): Promise<string | undefined> {
   const request = { kind: 'flushArchive', format: 0n, filename: '', forwarded: 0n } as const;
   const ask = async (address: string): Promise<void> => {
     const signal = AbortSignal.timeout(timeout);

@@ -331,11 +331,18 @@ t.test('in a bucket', async (t) => {
 
 t.test("the guide's procedure does not wait for --backup-interval", async (t) => {
   const { create, drop, must, store } = await siteFor(t, false, '--backup-interval', '5min');
+  const erase = (...args: string[]) => store.run('backup', 'erase', 'app', '--yes', ...args);
   const { marker } = await create('app');
   await drop('app');
   await must('cluster', 'compact');
-  t.match(await store.run('backup', 'erase', 'app', '--yes'), { code: 0 });
+  // The archive shows nothing of the name's second database yet.
+  const second = await create('app');
+  await drop('app');
+  t.match(await erase(), { code: 2, err: /has had 2 databases/ });
+  t.not((await store.holdersOf(second.marker)).length, 0);
+  t.match(await erase('--all-dropped'), { code: 0, err: /erased 2 databases/ });
   t.strictSame(await store.holdersOf(marker), []);
+  t.strictSame(await store.holdersOf(second.marker), []);
 });
 
 t.test('an archive in format 3 opens', async (t) => {

@@ -11,7 +11,7 @@ import { renewalMs } from '../lease/writer-lease.ts';
 import type { FoundTenure } from './archived-databases.ts';
 
 /** By this time after a lease's last renewal or the end of its rest, a member would have taken it. */
-const takeoverMs = 30_000;
+export const takeoverMs = 30_000;
 const pollMs = 500;
 
 /**

@@ -74,6 +74,8 @@ export interface Holder {
   readonly health?: ArchiveHealth;
   /** Set if the writer respects erasures. Unlike `health`, an older writer does not inherit it. */
   readonly erases?: true;
+  /** The writer's --backup-interval. Releases before 0.9.0 omit it. */
+  readonly intervalMs?: number;
   /**
    * The built-in functions and collations that the writer's extensions replace, so that a
    * verification does not check indexes against them. See `labelOf`. Releases before 0.8.0 omit it.

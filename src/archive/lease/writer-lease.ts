@@ -81,6 +81,8 @@ export interface WriterLeaseDependencies {
   readonly archive: Archive;
   /** The identity under which this server appears in the lease. */
   readonly self: Pick<Holder, 'server' | 'address' | 'cluster' | 'replaced'>;
+  /** How long a committed write may wait before it is archived. */
+  readonly intervalMs: number;
   /** Returns the addresses of the other members. */
   readonly otherAddresses: () => Promise<readonly string[]>;
   /** Checks whether the server that was at an address is known to be gone. */
@@ -559,6 +561,7 @@ export class WriterLease {
       begun: this.begun,
       health: { ...this.health },
       erases: true,
+      intervalMs: this.#deps.intervalMs,
     };
     const isFresh = ageMs !== undefined && ageMs < renewalMs + renewalSlackMs;
     const isIdle = isFresh && commitIndex <= (watermark?.index ?? 0);

@@ -30,7 +30,7 @@ export function addEraseCommand(backup: Command, terminal: Terminal): void {
       `
 A live database is never erased, and all other databases keep every restore point. The command needs the archive's
 credentials and keys, but no running server. It succeeds once a final check finds nothing left. If it is interrupted,
-run it again. --servers, the cluster's credentials and --timeout apply only to notifying a cluster that uses a bucket.
+run it again. --servers, the cluster's credentials and --timeout apply only to notifying a running cluster.
 
 Example:
   dqlited backup erase tenant-acme --from s3://bucket/path`,
