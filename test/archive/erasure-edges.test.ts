@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { pendingErasures } from '../../src/archive/erasure/erasure-pass.ts';
 import { holderOf } from '../../src/archive/format/holder.ts';
@@ -249,6 +250,8 @@ t.test('in a bucket', async (t) => {
     });
     let isHeld = false;
     bucket.intercept = async ({ key, method }) => {
+      // Give the writer's checks time to see a manifest whose parts are gone.
+      if (method === 'DELETE' && key.includes('/snapshots/')) await sleep(1500);
       if (method !== 'PUT' || !key.includes(directory)) return;
       isHeld = true;
       await erased;

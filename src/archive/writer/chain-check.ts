@@ -8,14 +8,15 @@ import type { TimelinePlan } from './timeline-planner.ts';
  * Checks, from listings and manifests alone, that the log of a timeline leads from its snapshots to
  * entry `last`. Returns a description of the break, or undefined if there is none.
  * @param known a snapshot that has been in the timeline. It expires only in favor of a later one.
+ * @param newest the last snapshot in a listing that began after `known` was uploaded
  */
 export async function findBreak(
   plan: TimelinePlan,
   last: Index,
   known: SnapshotName | undefined,
+  newest: SnapshotName | undefined,
 ): Promise<string | undefined> {
   const { timeline } = plan;
-  const newest = (await timeline.snapshots()).at(-1);
   if (known !== undefined && (newest === undefined || precedes(newest, known))) {
     return missingSnapshot(known);
   }

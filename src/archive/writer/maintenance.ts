@@ -177,8 +177,14 @@ export class Maintenance {
     const isOvertaken = (await archive.newestTimeline()).name > name;
     let damage: string | undefined;
     if (!isOvertaken) {
+      const known = timelineWriter.newestSnapshot;
       damage = hasRecord
-        ? await findBreak(timelineWriter.plan, last, timelineWriter.newestSnapshot)
+        ? await findBreak(
+            timelineWriter.plan,
+            last,
+            known,
+            (await this.#snapshots(timeline)).at(-1),
+          )
         : 'the record of the timeline is missing';
     }
     if (isOvertaken || damage !== undefined) this.#host.abandon(timelineWriter, damage);
@@ -189,6 +195,14 @@ export class Maintenance {
     if (listed === undefined || this.#isExpiryDue()) await this.#expire(timeline);
     else this.#kept = { timeline, snapshots: listed };
     return true;
+  }
+
+  /** Lists a timeline's snapshots, except for one that the writer may yet withdraw. */
+  async #snapshots(timeline: Timeline): Promise<SnapshotName[]> {
+    const listed = await timeline.snapshots();
+    const timelineWriter = this.#host.timelineWriter();
+    if (timelineWriter?.plan.timeline.name !== timeline.name) return listed;
+    return listed.filter((snapshot) => !timelineWriter.isUnconfirmed(snapshot));
   }
 
   #isExpiryDue(): boolean {
@@ -204,7 +218,7 @@ export class Maintenance {
     const { health } = this.#host.lease;
     const [beganAt, nowMs] = [clock.now(), this.#host.cautiousNowMs()];
     await removeExpired(archive, timeline.name, nowMs - keepMs, nowMs);
-    this.#kept = { timeline, snapshots: await timeline.snapshots() };
+    this.#kept = { timeline, snapshots: await this.#snapshots(timeline) };
     if (health.createdMs !== undefined && health.createdMs < nowMs - keepMs)
       health.createdMs = undefined;
     if (health.createdMs !== undefined) {
@@ -248,7 +262,7 @@ export class Maintenance {
   async #reportLostSnapshots(current: Timeline): Promise<SnapshotName[] | undefined> {
     const kept = this.#kept;
     if (kept === undefined) return undefined;
-    const listed = await kept.timeline.snapshots();
+    const listed = await this.#snapshots(kept.timeline);
     const listedIds = new Set(listed.map(({ id }) => id));
     const lost = kept.snapshots.find(({ id }) => !listedIds.has(id));
     this.#kept = undefined;
@@ -292,7 +306,7 @@ export class Maintenance {
           health.hasUnencrypted = hasUnencrypted;
         },
       })
-        .run()
+        .run(await this.#snapshots(timeline))
         .catch(this.#unlessLocked(timeline));
       if (timeline.holdsErasedData) this.#host.eraseAgain();
     }

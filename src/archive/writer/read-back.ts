@@ -43,13 +43,12 @@ export class ReadBack {
   }
 
   /** Starts with what the newest state needs. Objects that are added meanwhile are left out. */
-  async run(): Promise<void> {
+  async run(snapshots: readonly SnapshotName[]): Promise<void> {
     const timeline = this.#timeline;
-    const snapshots = await timeline.snapshots();
     const marks = await timeline.digestMarks();
     const pieces: LogName[] = [];
     for await (const piece of timeline.log(0 as Index)) pieces.push(piece);
-    for (const snapshot of [...snapshots.reverse(), undefined]) {
+    for (const snapshot of [...snapshots.toReversed(), undefined]) {
       const after = snapshot?.index ?? (0 as Index);
       const chain = snapshot && (await this.#readSnapshot(snapshot));
       const following = pieces.splice(pieces.findLastIndex(({ last }) => last <= after) + 1);

@@ -4,7 +4,13 @@ import { sleep } from '../../base/sleep.ts';
 import type { Snapshot } from '../../raft/types.ts';
 import type { Archive } from '../format/archive.ts';
 import type { Chain } from '../format/chain.ts';
-import { firstTimeline, type SnapshotName, uploadTimeOf, writerName } from '../format/names.ts';
+import {
+  firstTimeline,
+  precedes,
+  type SnapshotName,
+  uploadTimeOf,
+  writerName,
+} from '../format/names.ts';
 import { MissingObject } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
 import { findAnchor } from './continuity.ts';
@@ -102,6 +108,8 @@ export class SnapshotUpload {
    * the gap can be restored until a snapshot at or after this index has been uploaded.
    */
   #gapEnd: Index | undefined;
+  /** The log index of the last snapshot whose upload has begun. */
+  #begunIndex = 0;
 
   /** Creates the uploader when this server starts writing to a timeline. */
   static async begin(
@@ -131,6 +139,15 @@ export class SnapshotUpload {
   /** Whether the archived log is restorable up to its end. */
   get complete(): boolean {
     return this.#gapEnd === undefined;
+  }
+
+  /**
+   * Returns true for a snapshot whose upload has not succeeded yet. An erasure may have removed its
+   * parts, in which case its manifest is visible until the upload withdraws it.
+   */
+  isUnconfirmed(snapshot: SnapshotName): boolean {
+    const { newest } = this;
+    return snapshot.index <= this.#begunIndex && (!newest || precedes(newest, snapshot));
   }
 
   /** Records that a log piece has been uploaded. */
@@ -285,6 +302,7 @@ export class SnapshotUpload {
   async #store({ data, meta }: Snapshot, readsBack: boolean, origin: Timeline): Promise<void> {
     const { source, wallClockMs } = this.#deps;
     this.progress = { doneBytes: 0, totalBytes: data.sizeBytes };
+    this.#begunIndex = meta.index;
     const { anchor, timeMs = wallClockMs() } = (await findAnchor(source, meta.index)) ?? {};
     const before = this.#logBytes;
     const at = { index: meta.index, timeMs, anchor, chain: await this.#chainAt(meta.index) };

@@ -120,6 +120,11 @@ export class TimelineWriter {
     return this.#snapshots.newest;
   }
 
+  /** See `SnapshotUpload.isUnconfirmed`. */
+  isUnconfirmed(snapshot: SnapshotName): boolean {
+    return this.#snapshots.isUnconfirmed(snapshot);
+  }
+
   /** The entry that a restore must be able to reach. Undefined while the timeline is incomplete. */
   get restorableIndex(): Index | undefined {
     return this.#isPublished && this.#snapshots.complete && this.#stored > 0
