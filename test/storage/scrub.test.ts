@@ -1,5 +1,6 @@
 // Plan: long
 
+import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
@@ -24,6 +25,8 @@ async function stopped(): Promise<{ disk: MemoryDisk; content: string }> {
     await server.write(life.next());
     if (step % 8 === 7) await server.snapshot();
   }
+  // Stopping would abort the snapshot, which is written in the background.
+  while (server.store.isWritingSnapshot) await setImmediate();
   const content = text(server.content());
   await server.stop();
   return { disk: server.disk, content };
