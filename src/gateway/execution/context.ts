@@ -71,6 +71,8 @@ export interface ExecutionContext {
   readonly sqlThreads: SqlThreads;
   /** Identifies the client to the SQL thread pool. See `LongStatement.client`. */
   readonly client: string;
+  /** Identifies the session to the SQL thread pool. Its connection cannot, because that is reused. */
+  readonly session: object;
   readonly format: RowFormat;
   readonly database: Database;
   /** The session's own SQL connection. */

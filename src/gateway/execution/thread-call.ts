@@ -62,13 +62,14 @@ export function* submit(
 
 /** @param state undefined if the thread already has the session's state */
 export function longStatement(
-  { client, connection, database, format, limits, transaction, writeAccess }: ExecutionContext,
+  context: ExecutionContext,
   text: BoundText,
   version: Version | 'head',
   mode: JobMode,
   stopped?: Stopped,
   state?: ConnectionState,
 ): LongStatement {
+  const { client, connection, database, format, limits, session, transaction } = context;
   const { counts = connection.counts(), seed } = stopped?.preconditions ?? {};
   const job: Job = {
     // Copy the SQL and the parameters, because the main thread reuses request buffers.
@@ -83,9 +84,9 @@ export function longStatement(
   if (mode.kind === 'read' && stopped?.sentRows !== undefined) job.sent = stopped.sentRows;
   // Only a result that is compared with another run's needs the same time and random numbers.
   if (seed !== undefined && (job.sent || transaction.open?.place === 'main')) job.seed = seed;
-  const { holdsLock } = writeAccess;
+  const { holdsLock } = context.writeAccess;
   const isForeign = connection.hasReachedForeignCode;
-  return { job, client, session: connection, database, version, holdsLock, isForeign };
+  return { job, client, session, database, version, holdsLock, isForeign };
 }
 
 /**

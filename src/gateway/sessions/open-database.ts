@@ -179,6 +179,7 @@ export class OpenDatabase {
       limits,
       sqlThreads,
       client,
+      session: this,
       format,
       database,
       connection,
@@ -343,7 +344,7 @@ export class OpenDatabase {
 
   /** Called after each response, when the session begins to wait for its client. */
   responded(): void {
-    this.#sqlThreads.endRequest(this.connection);
+    this.#sqlThreads.endRequest(this);
     if (!this.holdsLock) return;
     const remedy = this.#writeAccess.holdsLock ? this.executor.lockRemedy : 'none';
     this.#common.locks.lock.waits.holderPaused(remedy);
@@ -413,7 +414,7 @@ export class OpenDatabase {
     this.#common.leave();
     this.external?.close();
     this.transaction.close();
-    this.#sqlThreads.endSession(this.connection);
+    this.#sqlThreads.endSession(this);
     (this.fork ?? this.#machine).close(this.replica);
   }
 }
