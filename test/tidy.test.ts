@@ -26,7 +26,7 @@ const imports = {
   'gateway/ports': 'protocol raft gateway/access',
   'gateway/statements': 'protocol sql gateway/ports gateway/access',
   'gateway/waiting': 'sql gateway/ports gateway/access',
-  'gateway/pool': 'sql replica',
+  'gateway/pool': 'vfs sql replica',
   'gateway/reads':
     'vfs sql replica gateway/pool gateway/ports gateway/access gateway/statements gateway/waiting',
   'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/access gateway/waiting',

@@ -85,6 +85,7 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   await check('database set', ['app', 'ids', 'reserved', '--yes']);
   await check('database get', ['app', 'ids'], 'reserved');
   await check('database list', [], /app.*\nrenamed/);
+  await check('database usage', [], /app.*\nrenamed/);
   const insert = "INSERT INTO t VALUES ('second'); SELECT group_concat(v) FROM t";
   await check(
     'run',
@@ -136,6 +137,7 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   );
   await check('undo', ['app', String(id), '--from', archive, '--yes']);
   await check('sql', ['app', '.dump'], "'first'");
+  await check('backup erase', ['created', '--from', archive, '--yes'], /^(?!.*warning)/s);
 
   const endless =
     'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x FROM s) SELECT max(x) FROM s';
