@@ -1,6 +1,6 @@
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import { ClientSession } from '../../frontends/forwarding/client-session.ts';
-import type { OpenLink } from '../../frontends/forwarding/link.ts';
+import { IdleSessions, type SessionTarget } from '../../frontends/forwarding/idle-sessions.ts';
 import type { Links } from '../../frontends/forwarding/links.ts';
 import type { LocalLink } from '../../frontends/forwarding/local-link.ts';
 import { hasLostDatabase, isInDoubt, isRefusal } from '../../frontends/forwarding/outcomes.ts';
@@ -32,6 +32,8 @@ export interface QueryRunnerDependencies {
  */
 export class QueryRunner {
   readonly #deps: QueryRunnerDependencies;
+  readonly #idle = new IdleSessions();
+  readonly #links = new WeakMap<WireSession, LocalLink>();
 
   constructor(deps: QueryRunnerDependencies) {
     this.#deps = deps;
@@ -48,17 +50,14 @@ export class QueryRunner {
     stop: AbortSignal,
   ): Promise<ReadPages | undefined> {
     if (this.#isSpare()) return undefined;
+    const opening = { database: select.database, identity: readerOf(select.database) };
     let session: WireSession | undefined;
-    let link: LocalLink | undefined;
     const close = (): void => session?.close();
     stop.addEventListener('abort', close);
     try {
-      session = await this.#open(select.database, (user) => {
-        link = this.#deps.links.toLocal(readerOf(select.database))(user);
-        return link;
-      });
+      session = this.#takeIdle(opening) ?? (await this.#open(opening));
       stop.throwIfAborted();
-      const pages = link?.session.open?.trackPages();
+      const pages = this.#links.get(session)?.session.open?.trackPages();
       await session.run(select.sql, select.parameters, reader);
       return pages;
     } catch (error) {
@@ -67,12 +66,13 @@ export class QueryRunner {
       // told apart.
       const isInterrupt =
         error instanceof DqliteError && error.wire === errorTable.interrupted.wire;
-      const isLoss = isInterrupt && session !== undefined && link?.session.open === undefined;
+      const isLoss = isInterrupt && session !== undefined && !this.#isOpen(session);
       if (!(isLoss || isRefusal(error) || isInDoubt(error) || hasLostDatabase(error))) throw error;
+      close();
       return undefined;
     } finally {
       stop.removeEventListener('abort', close);
-      close();
+      if (session !== undefined) this.#idle.giveBack(opening, session);
     }
   }
 
@@ -102,15 +102,41 @@ export class QueryRunner {
     return servers.some(({ id, role }) => id === server.id && role === 'spare');
   }
 
-  async #open(database: string, openLink: OpenLink): Promise<WireSession> {
-    const { shared } = this.#deps;
+  /**
+   * Returns true if the session still has its database open. The database is closed when this
+   * server gains or loses leadership.
+   */
+  #isOpen(session: WireSession): boolean {
+    return this.#links.get(session)?.session.open !== undefined;
+  }
+
+  #takeIdle(opening: SessionTarget): WireSession | undefined {
+    for (;;) {
+      const session = this.#idle.take(opening);
+      if (session === undefined || this.#isOpen(session)) return session;
+      session.close();
+    }
+  }
+
+  async #open({ database, identity }: SessionTarget): Promise<WireSession> {
+    const { links, shared } = this.#deps;
     if (shared.machine.restoring) throw DqliteError.of('notLeader');
     // Open the database's replica first, which creates an empty one if it doesn't exist yet.
     // Followers and read-only clients can only open existing databases, but a live query must be
     // able to wait for a database's first write.
     const replica = shared.machine.open(nameOfText(database));
     try {
-      return await WireSession.open(openLink, database, openFlag.readsAnywhere);
+      let link: LocalLink | undefined;
+      const session = await WireSession.open(
+        (user) => {
+          link = links.toLocal(identity)(user);
+          return link;
+        },
+        database,
+        openFlag.readsAnywhere,
+      );
+      if (link !== undefined) this.#links.set(session, link);
+      return session;
     } finally {
       shared.machine.close(replica);
     }

@@ -452,8 +452,10 @@ export class ClientSession {
 
   #giveBack(): void {
     const session = this.#session;
+    const reader = this.#reader;
     this.#session = undefined;
-    this.#closeReader();
+    this.#reader = undefined;
+    if (reader !== undefined) this.#sessions.follower.giveBack(this.#opening, reader);
     if (session !== undefined) this.#sessions.leader.giveBack(this.#opening, session);
   }
 

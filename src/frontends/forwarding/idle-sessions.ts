@@ -24,9 +24,9 @@ interface Idle {
 }
 
 /**
- * Keeps connections to the leader open for the next request from the same client to the same
- * database. On the leader itself, `ConnectionPool` keeps the databases warm, and only the latest
- * session is kept, which saves a run of reads on one database a fifth of its time.
+ * Keeps sessions open for the next request from the same client to the same database. For sessions
+ * on this server, `ConnectionPool` keeps the databases warm, so only those of the latest client and
+ * database are kept. That saves a run of their reads a fifth of its time.
  */
 export class IdleSessions {
   /**
@@ -51,8 +51,8 @@ export class IdleSessions {
       session.close();
       return;
     }
-    if (!session.isRemote) this.forget();
     const key = keyOf(opening);
+    if (!session.isRemote && !this.#idle.has(key)) this.forget();
     const idle = this.#idle.get(key) ?? [];
     this.#idle.set(key, idle);
     session.park();

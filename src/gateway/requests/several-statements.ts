@@ -76,8 +76,8 @@ function* runNext(session: Session, open: OpenDatabase, source: StatementSource)
   }
   const { cursor, sql } = source;
   const before = connection.counts();
-  const request = { kind: 'querySql', schema: 1, database: 0n, sql } as const;
-  const running = query(session, { ...request, parameters: cursor.rest });
+  const parameters = cursor.rest;
+  const running = query(session, { kind: 'querySql', schema: 1, database: 0n, sql, parameters });
   if (running !== undefined) yield* running;
   source.advance(sql.length);
   return { isSilent: false, rowsAffected: rowsAffectedBy(sql, before, connection.counts()) };
