@@ -24,6 +24,8 @@ export interface Link {
    * so the server can stop counting them.
    */
   taken?(): void;
+  /** Has the effect of the request `park`, without the cost of a message. */
+  park?(): void;
   close(): void;
 }
 

@@ -42,6 +42,10 @@ export class LocalLink implements Link, Output {
     this.#requests.session.updateMemory();
   }
 
+  park(): void {
+    this.#requests.session.setParked(true);
+  }
+
   write(bytes: Uint8Array): boolean {
     this.#user.received(
       Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length),

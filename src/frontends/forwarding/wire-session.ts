@@ -298,7 +298,9 @@ export class WireSession implements LinkUser {
 
   /** Lets the server end this session before its next request, if a client needs the place. */
   park(): void {
-    if (this.#canPark && !this.#ended) this.#send({ kind: 'park', unused: 0n });
+    if (!this.#canPark || this.#ended) return;
+    if (this.#link?.park) this.#link.park();
+    else this.#send({ kind: 'park', unused: 0n });
   }
 
   /** Closes the session. An open transaction is rolled back. */
