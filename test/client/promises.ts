@@ -70,7 +70,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
   'The client never retries a request that may have been executed': (open) =>
     writing(open, 'singles', (database, insert, number) => database.exec(insert, [number])),
 
-  'or an `exec` with several statements': (open) =>
+  'Nor does it retry an `exec` with several statements': (open) =>
     writing(open, 'several', (database, insert, number) =>
       database.exec(`BEGIN; ${insert.replace('?', `${number}`)}; COMMIT`),
     ),
@@ -119,7 +119,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
       { each: 2 },
     ),
 
-  'the client makes that check itself, so no write is left in doubt': (open) =>
+  'the client makes that check for you': (open) =>
     writing(
       open,
       'exact',
@@ -161,7 +161,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
     });
   },
 
-  'A query still sees every write that was acknowledged before it': async (open) => {
+  'a query sees every write that was acknowledged before the query began': async (open) => {
     const writer = await open({ exactlyOnce: true });
     const reader = await open({ readFrom: 'all' });
     await writer.exec('CREATE TABLE seen (number)');
@@ -181,7 +181,7 @@ export const promises: { readonly [sentence: string]: (open: Open) => Promise<Wo
     });
   },
 
-  'A transaction that loses its leader fails with an error whose `retryable` property is true': (
+  "If the leader is lost before a transaction's COMMIT, the error's `retryable` property is true": (
     open,
   ) =>
     writing(open, 'drizzles', async (database, insert, number) => {
