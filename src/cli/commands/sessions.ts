@@ -44,8 +44,8 @@ export function addSessionCommands(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-LOCK shows whether the client holds the write lock, which blocks other writers of the database.
-With --servers, it lists the clients of all those servers. An id is unique only within its server.
+The LOCK column shows whether a client holds the write lock, which blocks the database's other writers.
+With --servers, the command lists the clients of all those servers. Clients of different servers can have the same id.
 
 Examples:
   dqlited sessions
