@@ -231,6 +231,9 @@ def job_control():
 say = lambda *words: os.write(1, f"{words}\\n".encode())
 signal.signal(signal.SIGWINCH, lambda *_: say(tuple(os.get_terminal_size(0))))
 signal.signal(signal.SIGINT, signal.SIG_DFL)
+# Python defers the handler of a signal that arrives just before a read, until the read is interrupted.
+signal.signal(signal.SIGALRM, lambda *_: None)
+signal.setitimer(signal.ITIMER_REAL, 0.1, 0.1)
 say(os.tcgetpgrp(0) == os.getpgrp())
 while True:
     say(str(eval(os.read(0, 1000)))[:1])"""
