@@ -3,7 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect, connectCluster } from '../../packages/client/src/index.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { internalHint } from '../../src/base/sql-hints.ts';
 import { auditOf } from '../support/audit.ts';
@@ -158,6 +158,48 @@ t.test('a suspension lets through only what ends a transaction', async (t) => {
     await set('tenant-paused', 'access', 'read-write');
     t.match(await client.exec('DELETE FROM t', [], undefined), { rowsAffected: 0n });
   }
+});
+
+t.test('a follower uses a new setting as soon as the change is acknowledged', async (t) => {
+  const name = 'tenant-resumed';
+  await admin.http(name, 'CREATE TABLE t (v); INSERT INTO t VALUES (1)');
+  await set(name, 'changes', 'on');
+  const token = tokenFor([name]);
+  const leader = await cluster.leader();
+  const follower = cluster.addresses.find((address) => address !== leader.address);
+  const tenant = new Caller(follower, token);
+  const operator = await connectCluster(`dqlite://${ops}@${leader.address}`);
+  t.teardown(() => operator.close());
+  // A follower of an idle cluster learns of a commit only with the next heartbeat.
+  const change = async (setting, from, to) => {
+    await operator.configure(name, { [setting]: from });
+    await cluster.untilApplied();
+    await operator.configure(name, { [setting]: to });
+  };
+  const subscribe = (path) => () => tenant.http(`db/${name}/${path}`, undefined, 'HEAD');
+  const client = await connect(`dqlite://${follower}/${name}?readFrom=all`, { authToken: token });
+  t.teardown(() => client.close());
+  const requests = {
+    'a new session': () => tenant.http(name, 'SELECT * FROM t'),
+    'a pooled session': () => tenant.http(name, 'SELECT * FROM t'),
+    libSQL: () => tenant.http(`${name}/v3/pipeline`, { requests: [execute('SELECT * FROM t')] }),
+    'the client': () => client.query('SELECT * FROM t').then(() => '200 ', String),
+    'a live query': subscribe('live?sql=SELECT+v+FROM+t'),
+    'the feed': subscribe('changes'),
+    'a followed file': subscribe('pages'),
+  };
+  for (const [kind, request] of Object.entries(requests)) {
+    await change('access', 'none', 'read-write');
+    t.match(await request(), /^200 (?!.*"error")/, kind);
+  }
+  await change('access', 'read-write', 'none');
+  for (const [kind, request] of Object.entries(requests))
+    t.match(await request(), /^403|is suspended/, `${kind}, while suspended`);
+
+  await operator.configure(name, { access: 'read-write' });
+  await change('statement-timeout', '1ms', '1m');
+  const long = forever.replace('FROM c)', 'FROM c LIMIT 500000)');
+  t.match(await tenant.http(name, long), /^200.*500000/s, 'a longer timeout');
 });
 
 t.test(

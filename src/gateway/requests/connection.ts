@@ -71,13 +71,16 @@ export function connect(session: Session, request: RequestOf<'connect'>): undefi
 
 export function* open(session: Session, { filename, flags }: RequestOf<'open'>): Steps {
   const { machine } = session.shared;
-  // If this server does not have the database, it cannot serve follower reads, because only the
-  // leader knows whether the database exists.
-  const mayFollow = machine.follows && machine.replicas.has(filename);
+  const administers = (flags & openFlag.administers) !== 0n;
+  // A follower may lag, so only the leader can say that a database is missing or suspended.
+  const mayFollow =
+    machine.follows &&
+    machine.replicas.has(filename) &&
+    session.accessTo(filename, administers) !== 'none';
   const follows = mayFollow && (flags & openFlag.readsAnywhere) !== 0n;
   if (!follows && !session.ready) yield* session.untilReady();
   const format = formatOf(flags, session.replies.isPythonDriver);
-  session.openDatabase(filename, { follows, format }, (flags & openFlag.administers) !== 0n);
+  session.openDatabase(filename, { follows, format }, administers);
   session.isAdHoc = (flags & openFlag.adHoc) !== 0n;
   const isDescribed = format === 'described';
   const reportsState = isDescribed && (flags & openFlag.toldState) !== 0n;

@@ -301,12 +301,10 @@ export class OpenDatabase {
     const settings = this.#machine.settings.of(this.name);
     this.followName();
     if (isPooled && !this.transaction.isOpen) this.connection.foreignKeyMode = settings.foreignKeys;
-    this.chooseQuotingRule(settings);
+    this.connection.isMaintenance = this.#isMaintenance();
+    this.applyStatementSettings(settings);
     const { access, maxBytes } = settings;
     this.replica.database.maxPages = maxBytes && Math.floor(maxBytes / pageBytes);
-    const isMaintenance = this.#isMaintenance();
-    this.connection.isMaintenance = isMaintenance;
-    this.running.databaseTimeoutMs = isMaintenance ? undefined : settings.statementTimeoutMs;
     if (access !== 'read-write') this.isRestricted = true;
     this.connection.history.statisticsEpoch = this.#common.readers.statisticsEpoch;
     this.conditions.reset(this.transaction.hasSnapshot);
@@ -330,10 +328,15 @@ export class OpenDatabase {
     this.connection.foreignKeyMode = this.#machine.settings.of(this.name).foreignKeys;
   }
 
-  /** Applies the `double-quoted-strings` setting. A transaction keeps the rule that it began with. */
-  chooseQuotingRule({ quotedStrings } = this.#machine.settings.of(this.name)): void {
-    if (this.transaction.isOpen) return;
+  /**
+   * Applies `statement-timeout` and `double-quoted-strings`. A transaction keeps the rule for quotes
+   * that it began with.
+   */
+  applyStatementSettings(settings = this.#machine.settings.of(this.name)): void {
+    const { quotedStrings, statementTimeoutMs } = settings;
     const { connection, format } = this;
+    this.running.databaseTimeoutMs = connection.isMaintenance ? undefined : statementTimeoutMs;
+    if (this.transaction.isOpen) return;
     // Programs such as LXD rely on C dqlite's rule. Their drivers ask for none of our row formats.
     const isDqliteDriver = format === 'declared' || format === 'nullable';
     connection.allowsQuotedStrings =

@@ -87,9 +87,9 @@ export function errorOf(
   engines: EngineInUse,
 ): DqliteError {
   if (failure instanceof DqliteError) {
-    // A write failed because this session is on a follower, where sessions are read-only. Report
-    // `notLeader`, so that the client retries on the leader, which may allow the write.
-    if (open?.follows === true && failure.code === 'mayOnlyRead')
+    // The leader may allow what a follower refuses: its sessions can write, and it is the first to
+    // know that a suspension has ended. `notLeader` makes the client retry there.
+    if (open?.follows === true && (failure.code === 'mayOnlyRead' || failure.code === 'suspended'))
       return DqliteError.of('notLeader');
     return open?.running.explain(failure) ?? failure;
   }

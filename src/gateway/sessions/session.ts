@@ -347,7 +347,7 @@ export class Session implements MemoryHolder, Requester {
       // the client's token, or passed the name on to another database.
       checkDatabase(this.identity, open.name, this.accessTo(open.name));
       open.followName();
-      return open.chooseQuotingRule();
+      return open.applyStatementSettings();
     }
     if (machine.leadershipPending) {
       yield* this.task.pause((waiter) => readyQueue.wait(waiter), undefined);

@@ -94,6 +94,8 @@ export async function subscribe(
   response.once('close', leave);
   memory.onEviction = () => stream.end(memoryUsedUp());
   try {
+    // A follower may not know yet that a suspension has ended.
+    if (stream.refusal?.code === 'suspended') await subscriptions.shared.provesCurrent();
     if (response.destroyed) return;
     stream.open();
     await produce(stream);
@@ -142,6 +144,14 @@ class HttpSubscription implements Stream, Subscription {
 
   get isOutdated(): boolean {
     return this.#lifetime?.endedBy !== undefined;
+  }
+
+  /** The error for a client that may not read the database, as far as this server knows. */
+  get refusal(): DqliteError | undefined {
+    const { identity } = this.#exchange;
+    const database = this.#name;
+    const access = this.#subscriptions.shared.machine.settings.accessOf(database);
+    return refusalToRead(identity, database, accessFor(identity, { database, access }));
   }
 
   get waitsForClient(): boolean {
@@ -238,9 +248,7 @@ class HttpSubscription implements Stream, Subscription {
   #checkRights(): void {
     const { identity } = this.#exchange;
     const { name, proof } = identity;
-    const database = this.#name;
-    const access = this.#subscriptions.shared.machine.settings.accessOf(database);
-    const refusal = refusalToRead(identity, database, accessFor(identity, { database, access }));
+    const { refusal } = this;
     if (refusal === undefined || this.signal.aborted) return;
     const error = hasNoAccess(identity)
       ? new HttpError(401, 'LOGIN_NEEDED', accessDeniedError(identity).message)
