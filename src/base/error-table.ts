@@ -20,7 +20,7 @@ const errorsOfC = {
   leadershipLost: {
     wire: 10506,
     message: 'leadership lost',
-    doc: 'The transaction may or may not have been committed, so check before you retry. This error is also returned when some statements of a multi-statement request were committed and the server cannot run the rest.',
+    doc: 'The transaction may or may not have been committed, so check before you retry. A request with several statements may have been committed in part.',
   },
   busy: {
     wire: 5,
@@ -60,7 +60,7 @@ const errorsOfC = {
   executeFailed: {
     wire: 10,
     message: 'leader exec failed',
-    doc: 'The database requested by DUMP is too large to fit in one message.',
+    doc: 'The database requested by DUMP exceeds 32 GiB, the most that one message can hold.',
   },
   unrecognizedType: {
     wire: 1005,
@@ -125,7 +125,7 @@ const errorsOfC = {
   badServerRole: {
     wire: 1,
     message: 'server role is not valid',
-    doc: 'An ASSIGN request named an unknown role or the role that the member already has, or a TRANSFER request named a witness.',
+    doc: 'An ASSIGN request named an unknown role or the role that the member already has, or a TRANSFER request named a server that runs with --witness.',
   },
   serverNotFound: {
     wire: 1,
@@ -152,7 +152,7 @@ const ownErrors = {
   diskFull: {
     wire: 13,
     message: 'no space left on the disks of the cluster',
-    doc: 'Too many voters have full disks to commit a write, so nothing was executed. Reads still work, unless a new leader needs one of those voters to catch up. Free some space; `dqlited cluster list` shows which servers are affected.',
+    doc: 'Too many voters have full disks to commit a write, so nothing was executed. Reads normally still work. Free some space; `dqlited cluster list` shows which servers are affected.',
   },
   databaseFull: {
     wire: 13,
@@ -162,17 +162,17 @@ const ownErrors = {
   overMaxSize: {
     wire: 13,
     message: 'the database is full: see its max-size setting',
-    doc: 'The message gives the sizes. The statement changed nothing, and its transaction is usually rolled back. Reads, deletes and VACUUM [still work](../operations/databases.md#quotas).',
+    doc: 'The statement changed nothing, and its transaction is usually rolled back. Reads, deletes and VACUUM [still work](../operations/databases.md#quotas).',
   },
   memoryFull: {
     wire: 13,
     message: 'the memory for changed pages is full: see --memory',
-    doc: 'Too many pages have changed since the last checkpoint. None of the transaction was stored. Retry after a few seconds, split the transaction, or raise the limit.',
+    doc: 'Clients are changing pages faster than the server can write them from its page cache to disk. None of the transaction was stored. Retry after a few seconds, split the transaction, or raise --memory.',
   },
   dropAffectsRows: {
     wire: 1,
     message: 'DROP TABLE would delete or change rows of other tables',
-    doc: 'Under `foreign-keys auto`, a drop outside an explicit transaction may be a step of a [rebuild](compatibility.md#tables-that-are-being-rebuilt), so nothing was dropped. On the same connection, or in the same HTTP script, first run `PRAGMA foreign_keys=OFF` to keep the rows, or `PRAGMA foreign_keys=ON` to go ahead.',
+    doc: 'Other tables have foreign keys to this table, so [nothing was dropped](compatibility.md#tables-that-are-being-rebuilt). On the same connection, run `PRAGMA foreign_keys=OFF` to drop the table and keep their rows, or `PRAGMA foreign_keys=ON` to drop it and run their ON DELETE actions.',
   },
   notADatabase: {
     wire: 26,
@@ -192,33 +192,33 @@ const ownErrors = {
   databaseExists: {
     wire: 19,
     message: 'the database exists already',
-    doc: 'A LOAD request with `onlyNew` named a database that it may not replace.',
+    doc: 'An import, copy or restore was not allowed to replace an existing database. Choose another name.',
   },
   droppedMeanwhile: {
     wire: 19,
     message:
       'the database has been dropped meanwhile, so nothing was loaded: check who has its name now, and try again',
-    doc: 'A LOAD request completed after a drop of the database that its connection had opened.',
+    doc: 'Another client dropped the target database during an import, copy or restore, and may have created a new one with the same name.',
   },
   noPageAccess: {
     wire: 1,
     message: 'dqlited run needs dqlited on every member',
-    doc: 'The member that the message names runs C dqlite. Upgrade or remove it.',
+    doc: 'The member that the message names is a C server. Switch it to dqlited, or remove it.',
   },
   leased: {
     wire: 8,
     message: '"DATABASE" is leased to NAME, so other clients may only read it',
-    doc: 'A program under [`dqlited run --exclusive`](run.md#one-active-instance) is the only writer. The statement was not executed. Write through that program, or through `dqlited run` on its machine, or stop it and its standbys.',
+    doc: 'A program under `dqlited run --exclusive` has the sole right to write, so the statement was not executed. Stop all instances of that program, or [share its lease](run.md#one-active-instance).',
   },
   leaseEnded: {
     wire: 8,
     message: 'the lease under which this program was writing has ended',
-    doc: 'Another instance may have taken over. Nothing was stored.',
+    doc: 'A program under `dqlited run --exclusive` has lost its sole right to write, and may have been replaced by another instance. Nothing was stored.',
   },
   leaderTooOld: {
     wire: 1,
     message: 'cannot relay, because the leader runs C dqlite',
-    doc: 'Upgrade the leader, transfer leadership, or connect to the leader directly.',
+    doc: 'The server cannot forward this connection to a leader that is a C server. Connect to the leader directly, or transfer leadership.',
   },
   clone: {
     wire: 1,
@@ -234,17 +234,17 @@ const ownErrors = {
   noLeases: {
     wire: 1,
     message: 'dqlited run --exclusive needs dqlited on every member',
-    doc: 'A C server would not enforce the lease as the leader. Upgrade or remove it. It cannot be added while a database is leased.',
+    doc: 'A C server would not enforce exclusive writes, so it cannot be a member while `--exclusive` is in use. Switch it to dqlited, or remove it.',
   },
   leasesUnconfirmed: {
     wire: 5,
     message: 'a member must respond once, or be removed, before a lease can be granted',
-    doc: 'The leader has never reached the member that the message names, and so cannot tell whether it would enforce the lease. `dqlited run` keeps waiting.',
+    doc: '`dqlited run --exclusive` waits until the leader has confirmed that every member supports it.',
   },
   tooManyLeases: {
     wire: 13,
     message: 'too many databases are claimed by dqlited run --exclusive',
-    doc: 'All holders and standbys together may map 2000 databases.',
+    doc: 'All running and waiting instances of `dqlited run --exclusive` together may use 2000 databases. Stop some of them.',
   },
   pageLost: {
     wire: 11,
@@ -259,12 +259,12 @@ const ownErrors = {
   onlySqlOnFork: {
     wire: 1,
     message: 'a fork takes only SQL: open the database again',
-    doc: 'A request that transfers pages was sent after FORK.',
+    doc: 'After FORK, which opens a private trial copy of a database, the client sent a request that transfers pages.',
   },
   wrongParameters: {
     wire: 25,
     message: 'wrong parameters',
-    doc: 'There are too many or too few parameters, or one cannot be decoded. The message says how many the statement expects. The statement was not executed.',
+    doc: 'There are too many or too few parameters, or one cannot be decoded. The statement was not executed.',
   },
   textWithNul: {
     wire: 1,
@@ -280,7 +280,7 @@ const ownErrors = {
     wire: 14,
     message:
       'this name is reserved for the settings of databases or the commit ledger, or for leases or usage',
-    doc: 'An OPEN request named one of the internal databases, `.dqlited-settings`, `.dqlited-commits`, `.dqlited-leases` or `.dqlited-usage`.',
+    doc: 'The reserved names are `.dqlited-settings`, `.dqlited-commits`, `.dqlited-leases` and `.dqlited-usage`.',
   },
   badUsageBatch: {
     wire: 1,
@@ -290,17 +290,17 @@ const ownErrors = {
   noUsageMeter: {
     wire: 1,
     message: 'usage is not metered while a member runs a release before 0.9.0',
-    doc: 'Such a member would list the totals as a database. The others keep their counts in memory until it has been upgraded.',
+    doc: 'Upgrade that member. Until then, the other members keep the counts for `dqlited database usage` in memory.',
   },
   noLimits: {
     wire: 1,
     message: 'a member runs a release that would ignore revocations, max-size and access',
-    doc: 'C dqlite does not enforce them, so a failover would lift them. The message names the members. Once they are in use, no such server can be added.',
+    doc: 'Revoking tokens and setting `max-size` or `access` require that every member enforces them. Upgrade the members that the message names. While these features are in use, adding an older server fails too.',
   },
   badUsageQuery: {
     wire: 1,
     message: 'cannot list the databases',
-    doc: 'The query of a USAGE request is malformed. The message says how.',
+    doc: 'The query of a USAGE request is malformed.',
   },
   badSetting: {
     wire: 1,
@@ -310,7 +310,7 @@ const ownErrors = {
   databaseNameTooLong: {
     wire: 14,
     message: 'a database name cannot be longer than 504 bytes',
-    doc: 'An OPEN request used a longer name, which C servers would not be able to store.',
+    doc: 'Choose a shorter name.',
   },
   tlsNeeded: {
     wire: 23,
@@ -320,7 +320,7 @@ const ownErrors = {
   certificateNeeded: {
     wire: 23,
     message: 'this server needs a certificate from its clients',
-    doc: 'The client presented no certificate signed by a CA in --tls-ca, or an expired one; the message says which. The server closes the connection.',
+    doc: 'The client presented no certificate signed by a CA in --tls-ca, or an expired one. The server closes the connection.',
   },
   mayNotEnter: {
     wire: 23,
@@ -330,27 +330,27 @@ const ownErrors = {
   passwordEnded: {
     wire: 23,
     message: 'the password of NAME was changed: log in again',
-    doc: 'The password in the access file has changed since this connection logged in. The server closes the connection.',
+    doc: 'The server closes the connection.',
   },
   wrongLogin: {
     wire: 23,
     message: 'wrong name or password',
-    doc: 'The access file has no user with this name and password. The response is delayed by one second.',
+    doc: 'The access file has no user with this name and password.',
   },
   wrongToken: {
     wire: 23,
     message: 'the token was rejected',
-    doc: 'The token was not signed by a key in --jwt-key-file, has expired, or has a malformed claim. The message says which.',
+    doc: 'The token was not signed by a key in --jwt-key-file, has expired, or has a malformed claim.',
   },
   tokenEnded: {
     wire: 23,
     message: 'the token has expired, or its key was removed',
-    doc: 'The token was valid at login but no longer is. The server closes the connection and rolls back its transaction.',
+    doc: 'The server closes the connection and rolls back its transaction.',
   },
   tokenRevoked: {
     wire: 23,
     message: 'the token was revoked',
-    doc: 'The token was issued before a [revocation](security.md#revocation) of its holder or of the database, or before the database was dropped. Its transaction is rolled back.',
+    doc: 'After the token was issued, the tokens of its holder or database were [revoked](security.md#revocation), or the database was dropped. An open transaction is rolled back.',
   },
   suspended: {
     wire: 23,
@@ -370,7 +370,7 @@ const ownErrors = {
   mayOnlyRead: {
     wire: 8,
     message: 'NAME may only read "DATABASE"',
-    doc: 'The user has read-only access, and either SQLite does not classify the statement as read-only or the database does not exist yet. Nothing was executed. A transaction whose write permission is revoked is rolled back.',
+    doc: 'The user has read-only access, and the statement writes or the database does not exist yet. Nothing was executed. A transaction whose write permission is revoked is rolled back.',
   },
   mayNotCommitPages: {
     wire: 8,
@@ -385,12 +385,12 @@ const ownErrors = {
   mayNotChangeSettings: {
     wire: 23,
     message: 'NAME may not change the settings of a database: only administrators may',
-    doc: 'CHANGE_SETTING of a default requires `admin` or `server` rights in the access file.',
+    doc: 'Changing a default for all databases requires `admin` or `server` rights in the access file.',
   },
   mayNotManage: {
     wire: 23,
     message: 'NAME may not manage "DATABASE"',
-    doc: 'Dropping a database, changing its settings, revoking its tokens and rehearsing its migrations require the permission `manage`, as do creating and copying through the API.',
+    doc: 'The request needs the permission `manage` on the database. Examples are dropping it, changing its settings and revoking its tokens.',
   },
   mayNotRevokeHolders: {
     wire: 23,
@@ -406,27 +406,27 @@ const ownErrors = {
     wire: 23,
     message:
       'this server requires logins, so it admits no member without a certificate: give all servers certificates (`dqlited cert init`), or start them with --insecure',
-    doc: 'A member receives all data. Under `--tls optional`, the request must come with a credential.',
+    doc: 'An ADD or JOIN request was refused, because a member receives all data. Under `--tls optional`, send the request with a certificate or a password.',
   },
   noDescriptors: {
     wire: 14,
     message: 'too many connections: the server is at its limit on open files',
-    doc: 'The OPEN request was rejected. Connect again later, or raise `LimitNOFILE`.',
+    doc: 'Connect again later, or raise `LimitNOFILE`.',
   },
   tooManyConnections: {
     wire: 14,
     message: 'too many connections: see --max-connections',
-    doc: 'The OPEN request was rejected. Close other connections, or raise the limit.',
+    doc: 'Close other connections, or raise the limit.',
   },
   connectionsReserved: {
     wire: 14,
     message: 'too many connections: the rest of --max-connections is reserved for other databases',
-    doc: 'The OPEN request was rejected. Close connections to this database, or raise the limit.',
+    doc: 'Close connections to this database, or raise the limit.',
   },
   tooManyToDatabase: {
     wire: 14,
     message: 'too many connections: see the database setting max-connections',
-    doc: 'The OPEN request was rejected. Close connections to this database, or raise the setting.',
+    doc: 'Close connections to this database, or raise the setting.',
   },
   tooManyDatabases: {
     wire: 14,
@@ -436,7 +436,7 @@ const ownErrors = {
   messageTooLarge: {
     wire: 18,
     message: 'the message is too large',
-    doc: 'The limit is --max-message-size, or 4096 bytes until a database is open. The error gives the size and the limit. Nothing was executed, and the server closes the connection.',
+    doc: 'The limit is --max-message-size, or 4096 bytes until a database is open. Nothing was executed, and the server closes the connection.',
   },
   clientMemoryFull: {
     wire: 7,
@@ -463,21 +463,21 @@ const ownErrors = {
   notRepeated: {
     wire: 516,
     message: 'rolled back on the way to an SQL thread, run it again',
-    doc: 'The transaction had to be [replayed on an SQL thread](compatibility.md#statements-that-run-again), and the replay failed or produced different results; the message says why. None of the transaction was stored, and every statement fails with this error until the client ends it. The next transaction on this connection starts on a thread, so a retry needs no replay.',
+    doc: 'The server moved a long transaction to a worker thread by [running it again](compatibility.md#statements-that-run-again), and the second run failed or gave different results. Nothing was stored. Send ROLLBACK and retry on the same connection, where the next transaction needs no move.',
   },
   // This error uses code 1 (SQLITE_ERROR) rather than 516 (SQLITE_ABORT_ROLLBACK), because some
   // drivers assume that 516 ends the transaction and would then skip the COMMIT or ROLLBACK.
   transactionAborted: {
     wire: 1,
     message: 'the transaction was rolled back after an error, end it with ROLLBACK',
-    doc: 'An earlier statement hit a limit or was interrupted, which rolled back the transaction. The message repeats that error. The current statement was not executed.',
+    doc: 'An earlier statement hit a limit or was interrupted, which rolled back the transaction. The current statement was not executed.',
   },
   // go-dqlite discards a connection on code 12, and `database/sql` retries on another.
   transactionAbandoned: {
     wire: 12,
     message:
       'the transaction was rolled back when its COMMIT or script failed, end it with ROLLBACK',
-    doc: 'Sent [only to go-dqlite](transactions.md#what-drivers-need), whose pool then runs the statement on another connection. The message repeats the earlier error. The current statement was not executed.',
+    doc: "A go-dqlite connection was reused while still in a failed transaction, so the statement was not executed. Go's `database/sql` [handles this error](transactions.md#what-drivers-need) by retrying on another pooled connection.",
   },
   outcomeUnknown: {
     wire: 10,
@@ -488,18 +488,18 @@ const ownErrors = {
     wire: 9,
     message:
       'query abandoned because its rows were not read for too long: see --query-stall-timeout',
-    doc: 'The server aborts a query whose client stops reading, because an open query pins old pages in memory.',
+    doc: 'Read the rows sooner, or raise the limit.',
   },
   tooDeep: {
     wire: 1,
     message: 'the statement is nested too deeply',
-    doc: 'The message says what is nested too deeply. If SQLite detects this only at run time, it may have rolled back the open transaction.',
+    doc: 'SQLite may have rolled back the open transaction.',
   },
   returningTooLarge: {
     wire: 18,
     message:
       'the result of RETURNING is too large, and nothing was changed: see --max-returning-size',
-    doc: 'The server has to buffer the returned rows until the write is committed. Return fewer rows, or raise the limit.',
+    doc: 'Return fewer rows, or raise the limit.',
   },
   statementTooLong: {
     wire: 18,
@@ -525,7 +525,7 @@ const ownErrors = {
   memoryLimit: {
     wire: 7,
     message: 'out of memory: the server is near its limit, see --memory-limit',
-    doc: 'Either the request waited five seconds for memory and was not executed, or its statement needed more memory than was left and failed. SQLite may have rolled back the open transaction. Retry later, use smaller values, or raise the limit.',
+    doc: 'The request was not executed, or its statement failed. SQLite may have rolled back the open transaction. Retry later, use smaller values, or raise the limit.',
   },
   temporaryMemoryFull: {
     wire: 7,
@@ -537,12 +537,12 @@ const ownErrors = {
     wire: 13,
     message:
       'the disk has no room for what this statement needs while it runs: make space in the data directory of the leader',
-    doc: 'Temporary data that does not fit in memory spills to a file, which may grow until a tenth of the free space is left. Only this statement failed, and it changed nothing.',
+    doc: 'Only this statement failed, and it changed nothing.',
   },
   engineFull: {
     wire: 7,
     message: 'out of memory: SQLite can use 2 GiB',
-    doc: 'The databases themselves do not count toward this limit, and no setting raises it. Use smaller values or smaller transactions.',
+    doc: "SQLite's working memory for statements and values is exhausted, and no setting raises the limit. The size of the databases does not matter. Use smaller values or smaller transactions.",
   },
   engineRestarted: {
     wire: 10,
@@ -552,12 +552,12 @@ const ownErrors = {
   sessionFailed: {
     wire: 2,
     message: 'internal error in this session, which the server has closed: its log has the details',
-    doc: 'This is a bug in dqlited; please report it. The request committed nothing, and any open transaction was rolled back. Other clients are not affected.',
+    doc: 'This is a bug in dqlited; please report it. The request committed nothing, and any open transaction was rolled back.',
   },
   stateMachineStopped: {
     wire: 10,
     message: 'this server no longer serves databases: its log says why',
-    doc: 'The server failed to apply a committed entry, or its databases have diverged from those of the others. It is still the leader, because no other server can take over yet.',
+    doc: 'The server failed to apply a committed entry, or its databases have diverged from those of the others.',
   },
   statementTimeout: {
     wire: 9,
@@ -590,7 +590,7 @@ const ownErrors = {
   noMajorityLeft: {
     wire: 1,
     message: 'no majority would be left',
-    doc: 'After this REMOVE or ASSIGN, too few voters would be available to form a quorum. The message lists the unavailable ones. `--force` makes the change anyway.',
+    doc: 'After this REMOVE or ASSIGN, too few voters would be available to form a quorum. `--force` makes the change anyway.',
   },
 } as const satisfies Record<string, ErrorRow>;
 

@@ -14,7 +14,7 @@ export interface ServerSettings {
   readonly listen?: string;
   /**
    * Address of a load balancer or published port that dqlite drivers dial.
-   * The server names it as the leader's address, and relays sessions to the leader.
+   * When a driver asks for the leader, the server answers with this address, and forwards the driver's requests to the leader.
    * Default: none; drivers dial the leader
    */
   readonly clientAddress?: string;
@@ -25,14 +25,14 @@ export interface ServerSettings {
    */
   readonly http?: string;
   /**
-   * Whether the main port serves HTTP; it does unless you pass --no-http.
+   * Whether the main port serves HTTP.
    * The address given with --http serves HTTP either way.
    * Default: `true`
    */
   readonly httpOnMainPort?: boolean;
   /**
-   * Whether dqlite drivers may write a string as an unknown "identifier"; on by default.
-   * Turn this off on all servers to make a misspelled column name in double quotes an error for every client. Views and triggers that were created with such strings then fail, unless you set `double-quoted-strings on` for their database.
+   * Whether SQL from dqlite drivers may use "abc" as a string if no column has that name; on by default.
+   * Turn this off to make a misspelled column name an error. Views and triggers with such strings then fail, unless you set `double-quoted-strings on` for their database.
    * Default: `true`
    */
   readonly doubleQuotedStrings?: boolean;
@@ -68,7 +68,7 @@ export interface ServerSettings {
   readonly tlsDir?: string;
   /**
    * Certificate chain of this server; enables TLS.
-   * `dqlited cert init` creates the PEM files. The server reloads them when one of them changes, and on SIGHUP.
+   * The server reloads its TLS files when they change, and on SIGHUP.
    * Default: none; connections are not encrypted
    */
   readonly tlsCert?: string;
@@ -97,7 +97,7 @@ export interface ServerSettings {
   readonly access?: string;
   /**
    * Failed logins per second allowed from one address before it is locked out for 10 s.
-   * Cluster members, and addresses that have logged in within the last day, can always connect.
+   * Cluster members are never locked out. Neither is an address that has logged in within the last day, because it may be a shared proxy.
    * Default: `10`
    */
   readonly maxWrongPasswords?: number;
@@ -130,7 +130,7 @@ export interface ServerSettings {
    */
   readonly httpTlsKey?: string;
   /**
-   * Additional host names that the server accepts in plain HTTP requests.
+   * Host names to accept in plain HTTP requests, besides the server's own; other public names get status 421.
    * Default: none
    */
   readonly httpHost?: string | readonly string[];
@@ -146,14 +146,14 @@ export interface ServerSettings {
    */
   readonly trustedProxy?: string | readonly string[];
   /**
-   * Use the first label of the host name as the database if the request names no other.
+   * Take the database from the Host header (shop for shop.example.com) if an HTTP request names none.
    * Default: `false`
    */
   readonly databaseByHost?: boolean;
   /**
    * Addresses of all servers in the cluster, including this one; use the same list everywhere.
    * Servers without data form a new cluster once all of them are reachable, and servers that start later join it. A single DNS name may resolve to all servers. See [starting a cluster](../operations/deploy.md#how-servers-find-each-other).
-   * Default: none; only a server with a local address starts a cluster on its own
+   * Default: none; only a server on loopback or a Unix socket starts a cluster on its own
    */
   readonly cluster?: string | readonly string[];
   /**
@@ -164,19 +164,19 @@ export interface ServerSettings {
   readonly newCluster?: boolean;
   /**
    * Addresses of one or more servers of the cluster to join, or an invitation token.
-   * With a token from `dqlited cluster invite`, the server also obtains its certificate and stores it in --tls-dir. You can leave the setting in place after joining: a member uses it only when addresses have changed.
+   * With a token from `dqlited cluster invite`, the server also obtains its certificate and stores it in --tls-dir. You can leave the setting in place after joining.
    * Default: none
    */
   readonly join?: string | readonly string[];
   /**
-   * Whether an empty server with a local address starts a cluster; on by default.
+   * Whether an empty server on loopback or a Unix socket starts a cluster; on by default.
    * With --no-bootstrap, the server waits until `dqlited cluster add` adds it to a cluster.
    * Default: `true`
    */
   readonly bootstrap?: boolean;
   /**
    * With manual, a data directory needs --confirm-move to run at a new address.
-   * If addresses change at every start, give `auto` to every server, at every start. A [copy](../operations/copies.md#with-automatic-moves) of a stopped member can then take its place.
+   * With `auto`, it needs no confirmation, which suits addresses that change at every start. The risk is that a [copy](../operations/copies.md#with-automatic-moves) of a stopped member's directory can replace that member.
    * Default: `manual`
    */
   readonly moves?: 'auto' | 'manual';
@@ -193,19 +193,19 @@ export interface ServerSettings {
   readonly witness?: boolean;
   /**
    * Upper bound on the usual one-way latency between servers.
-   * If you leave it unset, [failover](../operations/running.md#when-the-leader-changes) is faster and adapts to the network, and only the longest timeouts are derived from the default. If you set it, the election timeout is 15 times this value, the heartbeat interval is 1.5 times this value, and an election starts about 5 times this value after the leader dies.
+   * Leave it unset for the fastest [failover](../operations/running.md#when-the-leader-changes), with timeouts that adapt to the network. Setting it, even to 200, selects fixed timeouts: the election timeout is 15 times this value, and the heartbeat interval 1.5 times.
    * Default: `200`
    */
   readonly networkLatency?: number | string;
   /**
    * How often the servers compare their databases; 0 disables the comparison.
-   * A comparison takes at least 2 s and is abandoned when the next one starts, so the interval must be longer than that.
+   * A comparison needs an interval of more than 2 s.
    * Default: `3600000`
    */
   readonly fingerprintInterval?: number | string;
   /**
    * Target number of voters; must be odd.
-   * A cluster with n voters tolerates the failure of (n-1)/2 of them. Servers that are neither voters nor standbys are spares.
+   * A cluster with n voters tolerates the failure of (n-1)/2 of them.
    * Default: `3`
    */
   readonly voters?: number;
@@ -216,7 +216,7 @@ export interface ServerSettings {
   readonly standbys?: number;
   /**
    * Whether the leader assigns roles automatically; on by default.
-   * With --no-role-management, roles change only through `dqlited cluster assign`. Only the role settings of the current leader apply.
+   * With --no-role-management, roles change only through `dqlited cluster assign`.
    * Default: `true`
    */
   readonly roleManagement?: boolean;
@@ -227,25 +227,25 @@ export interface ServerSettings {
   readonly roleInterval?: number | string;
   /**
    * Remove a member that has been unreachable for this long; 0 disables removal.
-   * A voter is removed only after it has been replaced, so the quorum is never lost. A removed server has to rejoin with an empty data directory. The timer restarts when the leader changes.
+   * A voter is removed only after it has been replaced, so the quorum is never lost. A removed server has to rejoin with an empty data directory.
    * Default: `0`
    */
   readonly forgetAfter?: number | string;
   /**
    * How often to send new entries to followers not needed for the quorum; 0 sends immediately.
-   * Batching saves those followers CPU time and fsyncs. If a follower in the quorum stalls, a write is delayed by up to a fifth of this interval.
+   * Batching saves those followers CPU time and fsyncs.
    * Default: `50`
    */
   readonly followerBatchInterval?: number | string;
   /**
    * Transfer leadership when the disk of the leader has been slow for this long; 0 disables this.
-   * A disk counts as slow when a log append takes at least 5 ms, and at least four times as long as the fastest voter takes to respond. A server does this at most once a minute.
+   * Slow means four times slower than the fastest voter.
    * Default: `5000`
    */
   readonly slowDiskHandover?: number | string;
   /**
    * Number of log entries after which the server takes a snapshot.
-   * The log must also have grown by a quarter of the size of the last snapshot. A lower value makes restarts faster, at the cost of more disk writes.
+   * The log must also have grown by a quarter of the size of the last snapshot. A lower value speeds up restarts, but writes more to disk.
    * Default: `4096`
    */
   readonly snapshotThreshold?: number;
@@ -257,31 +257,31 @@ export interface ServerSettings {
   readonly snapshotTrailing?: number;
   /**
    * Size of the log at which the server takes a snapshot.
-   * A delta counts with the size of its pages. This also limits how much of the old log is retained after a snapshot, except that databases larger than 64 MiB may retain up to their own size. Once the databases reach eight times this value, the server writes a checkpoint after every 1/32 of it, to keep restarts short.
+   * Pages count with their uncompressed size. After a snapshot, the server retains at most this much old log or, if the databases exceed 64 MiB, up to their size.
    * Default: `128MiB`
    */
   readonly maxLogSize?: number | string;
   /**
-   * Whether commits are logged as differences from the previous pages.
-   * The leader writes deltas only while all members have this on.
+   * Whether the log stores a changed page as its difference from the previous version.
+   * The leader does so only while all members have this on. Turn it off before you go back to C dqlite.
    * Default: `on`
    */
   readonly pageDeltas?: 'on' | 'off';
   /**
    * Maximum amount of old log that the leader retains for a server that is catching up.
-   * It lets a server that has received a snapshot continue from the log. A server that falls further behind is sent another snapshot. The leader retains nothing extra while its disk is full.
+   * A server that falls further behind is sent another snapshot.
    * Default: `4GiB`
    */
   readonly maxCatchUpLog?: number | string;
   /**
    * If the log is damaged, move the damaged files aside and start anyway.
-   * By default the server repairs itself from the other members, or refuses to start if it may hold the only copy. In that case this setting may lose acknowledged writes, so use it on a copy of the data directory.
+   * This can lose acknowledged writes, so use it on a copy of the data directory. Without it, the server repairs itself from the other members, or refuses to start if it may hold the only copy.
    * Default: `false`
    */
   readonly autoRecovery?: boolean;
   /**
    * How often to read all data files to detect disk corruption; 0 disables scrubbing.
-   * The first scrub runs an hour after startup. Damage is repaired from memory or from other servers.
+   * Damage is repaired from memory or from other servers.
    * Default: `7 days`
    */
   readonly scrubInterval?: number | string;
@@ -314,7 +314,7 @@ export interface ServerSettings {
   readonly backupKeep?: number | string;
   /**
    * Maximum amount of old log that each server retains until it has been archived.
-   * It bridges storage outages and takeovers. A server never retains more than remains free on its disk. Beyond that, the archive gets a gap.
+   * If the backup storage is down for so long that the log outgrows this limit or the free disk space, you cannot restore to points in that period.
    * Default: `4GiB`
    */
   readonly backupMaxLog?: number | string;
@@ -326,7 +326,6 @@ export interface ServerSettings {
   readonly backupVerifyInterval?: number | string;
   /**
    * Maximum amount of data that a verification reads per second.
-   * Each object counts as at least 64 KiB.
    * Default: `4MiB`
    */
   readonly backupVerifyRate?: number | string;
@@ -370,7 +369,7 @@ export interface ServerSettings {
   readonly explainTimeout?: number | string;
   /**
    * Maximum number of client connections that have a database open.
-   * A full server refuses new clients, keeps its sessions, and stays ready. If there are several databases, the last tenth is [reserved](security.md#fairness) for those that hold few. A session on a follower is a new client of the leader when it first writes, and after a failover. A server accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.
+   * A full server refuses new clients, but still passes its readiness check. The leader also counts the writers that followers forward to it. The last tenth is [reserved](security.md#fairness) for databases with few connections. Set the limit on open files several hundred higher.
    * Default: `20000`
    */
   readonly maxConnections?: number;
@@ -386,30 +385,29 @@ export interface ServerSettings {
   readonly liveInterval?: number | string;
   /**
    * Maximum number of live queries that execute at once; the rest are queued.
-   * At most a quarter of them may be slow or have a large result, so that small queries stay responsive.
    * Default: `32`
    */
   readonly maxLiveRuns?: number;
   /**
    * Total memory for the results of live queries.
-   * When it runs out, the server evicts results that it has already sent. If that is not enough, a query fails with BUSY. A single result may use 7/16 of this limit. The default is raised to four times --max-message-size if that is larger.
+   * When it runs out, a query can fail with BUSY. A single result may use 7/16 of this limit.
    * Default: `256MiB`
    */
   readonly maxLiveMemory?: number | string;
   /**
    * Memory that keeps databases open between sessions, with their schemas parsed; 0 turns this off.
-   * The default holds about 2000 databases of 40 tables. When it is full, the least recently used one is closed.
+   * The default holds about 2000 databases of 40 tables.
    * Default: `256MiB`
    */
   readonly connectionCache?: number | string;
   /**
    * Memory for the statistics that `dqlited statements` shows; 0 turns them off.
-   * The default holds about 4000 statements. When it is full, the statements with the highest total time are kept.
+   * The default holds about 4000 statements.
    * Default: `8MiB`
    */
   readonly maxStatisticsMemory?: number | string;
   /**
-   * How long a server keeps its counts before it adds them to the totals of `dqlited database usage`.
+   * How often a server adds its counts of statements, rows and time to the totals of `dqlited database usage`.
    * Default: `50 s`
    */
   readonly usageInterval?: number | string;
@@ -421,13 +419,13 @@ export interface ServerSettings {
   readonly maxHandshakes?: number;
   /**
    * Maximum size of a client message; a larger one closes the connection.
-   * Importing, copying or restoring a database sends its pages in batches, and needs at least 2MiB.
+   * Importing, copying or restoring a database needs at least 2MiB.
    * Default: `64MiB`
    */
   readonly maxMessageSize?: number | string;
   /**
    * Total memory for the requests, prepared statements and unread responses of all clients.
-   * When it runs out, clients wait (with a memory limit) or the largest one is evicted.
+   * When it runs out, the server fails a request of the client that holds the most, or disconnects that client. With --memory-limit, it first makes clients wait.
    * Default: `512MiB`
    */
   readonly maxClientMemory?: number | string;
@@ -442,8 +440,8 @@ export interface ServerSettings {
    */
   readonly maxValueSize?: number | string;
   /**
-   * Total space for temporary tables, sorting and large values, across all clients.
-   * The space is in memory and spills to disk. A statement that would exceed the limit fails without affecting others. Statements that write to a database may use whatever disk space is free.
+   * Total memory and disk space for temporary tables, sorting and large values, across all clients.
+   * Statements that write to a database are limited by the free disk space instead.
    * Default: `2GiB`
    */
   readonly maxTemporarySize?: number | string;
@@ -454,7 +452,7 @@ export interface ServerSettings {
   readonly maxStatements?: number;
   /**
    * Maximum number of databases.
-   * A database that has been opened but never written to does not count. Each database takes about 20 KB of memory in addition to its content.
+   * Each database takes about 20 KB of memory in addition to its content.
    * Default: `100000`
    */
   readonly maxDatabases?: number;
@@ -466,7 +464,7 @@ export interface ServerSettings {
   readonly memoryLimit?: number | string;
   /**
    * Size of the page cache; pages that do not fit are read from disk on demand.
-   * A small write fails if the pages changed since the last checkpoint would take up twice this amount. To limit the whole process, set --memory-limit instead.
+   * To limit the whole process, set --memory-limit instead.
    * Default: half of the RAM, or a share of the memory limit; 16 MiB on a witness
    */
   readonly memory?: number | string;
@@ -504,7 +502,7 @@ export interface ServerSettings {
   readonly queryStallTimeout?: number | string;
   /**
    * SQLite build that executes statements.
-   * sqlite-full adds FTS3, FTS4, Geopoly and sqlite-vec, and FILE.wasm your own [C extensions](../guides/extensions.md#c-extensions). The wa-sqlite build lacks the declared types of columns, R*Tree, the math functions and all added functions: see [the differences](compatibility.md#sqlites-modules-and-functions).
+   * sqlite-full adds FTS3, FTS4, Geopoly and sqlite-vec, and FILE.wasm your own [C extensions](../guides/extensions.md#c-extensions). The wa-sqlite build lacks the declared types of columns, R*Tree, the math functions and the functions that dqlited adds: see [the differences](compatibility.md#sqlites-modules-and-functions).
    * Default: `sqlite-wasm`
    */
   readonly engine?: 'sqlite-wasm' | 'sqlite-full' | 'wa-sqlite' | `${string}.wasm`;
@@ -530,20 +528,20 @@ export interface ServerSettings {
    */
   readonly stopTimeout?: number | string;
   /**
-   * Maximum number of threads for long statements; 0 uses them only as a last resort.
-   * Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients or databases that are not using any; all connections of one user, or from one host, count as one client. With 0, a statement stays on the main thread for up to 3 s, unless it could not be interrupted there.
+   * Maximum number of worker threads for long statements.
+   * A statement moves to a worker thread after about 3 ms, and waits if all are busy. The value 0 does not disable the threads, but lets a statement block the main thread for up to 3 s first.
    * Default: `32`
    */
   readonly sqlThreads?: number;
   /**
    * How long a commit may wait to be batched with queued transactions; 0 disables the delay.
-   * A commit is delayed only while at least four other sessions are waiting for the write lock of its database. Their transactions then share one disk write, which drains the queue faster.
+   * A commit is delayed only while at least four other sessions are waiting to write to its database.
    * Default: `5`
    */
   readonly commitDelay?: number | string;
   /**
    * How long to poll for the next request after a response, in microseconds; 0 disables polling.
-   * The server polls only while requests keep arriving within this time. Polling spends otherwise idle CPU time to cut the latency of clients that send one request at a time.
+   * Polling spends CPU time to cut the latency of clients that send one request at a time.
    * Default: 100, or 0 on a single CPU
    */
   readonly busyPoll?: number | string;
@@ -561,12 +559,12 @@ export interface ServerSettings {
   readonly trace?: string | readonly string[];
   /**
    * Log a warning for statements that take longer than this; 0 disables the warning.
-   * The time includes waiting. The log shows the beginning of the SQL without its values, or no SQL if --max-statistics-memory is 0.
+   * The time includes waiting. The log shows the SQL without its values.
    * Default: `1000`
    */
   readonly slowStatement?: number | string;
   /**
-   * YAML configuration file; its keys are the flag names without the leading --.
+   * YAML configuration file with one name: value line per setting.
    * Default: none
    */
   readonly config?: string;

@@ -175,13 +175,13 @@ export const commandTable = {
   frames: {
     type: 2,
     schemas: [0],
-    doc: 'The pages that one transaction changed, in the order in which it wrote them. The database is created if it does not exist. `time` is when the leader proposed the transaction, in milliseconds since 1970; C servers write 0 and ignore the field. `truncate` is always 0 and `commit` is always 1.',
+    doc: 'The pages that one or more transactions changed. The database is created if it does not exist. `time` is when the leader proposed the command, in milliseconds since 1970; C servers write 0 and ignore the field. `truncate` is always 0 and `commit` is always 1.',
     fields: { name: nameText, time: uint64, truncate: uint32, commit: commitFlag, pages },
   },
   undo: {
     type: 3,
     schemas: [0],
-    doc: 'Discards the pages of `frames` commands that lack `commit`. It has no effect, because dqlited does not accept such commands.',
+    doc: 'This command has no effect in dqlited.',
     fields: { transaction: uint64 },
   },
   checkpoint: {
@@ -193,13 +193,13 @@ export const commandTable = {
   part: {
     type: 5,
     schemas: [0],
-    doc: 'Some of the pages that a large transaction changed. `number` counts the parts from 0, and `last` is 1 in the final part. None of the transaction is visible before that part. Entries of other databases may come between the parts. If an entry of another term comes before the final part, the transaction is discarded. C servers do not support this command, so a leader uses it only if all members do.',
+    doc: 'Some of the pages that a large transaction changed. `number` counts the parts from 0, and `last` is 1 in the final part. None of the transaction is visible before that part. Entries of other databases may come between the parts. If an entry of another term comes before the final part, the transaction is discarded. It is used only if all members support it.',
     fields: { name: nameText, time: uint64, number: uint32, last: commitFlag, pages },
   },
   delta: {
     type: 6,
     schemas: [0],
-    doc: 'Like `frames`, but the pages are [compressed against their previous contents](reference/archive-format.md#deltas). It never creates or deletes a database. C servers do not support this command, so a leader uses it only if all members do.',
+    doc: 'Like `frames`, but the pages are compressed against their previous contents, in [groups](reference/archive-format.md#deltas). It never creates or deletes a database. It is used only if all members support it.',
     fields: { name: nameText, time: uint64, groups: deltaGroups },
   },
 } as const;

@@ -49,7 +49,7 @@ export const leaseRequestTable = {
   claimLease: {
     type: 18,
     schemas: [firstSchema],
-    doc: 'Asks for the lease on all of `databases`, or else for a place among the standbys. The client repeats the request until the state is `held`. `id` is 32 random hexadecimal digits, and `name` describes the client to operators.',
+    doc: 'Asks for the exclusive right to write to `databases`, or joins the queue for it. The client repeats the request until the state is `held`. `id` is 32 random hexadecimal digits, and `name` describes the client to operators.',
     fields: {
       format: uint64,
       id: text,
@@ -61,13 +61,13 @@ export const leaseRequestTable = {
   renewLease: {
     type: 18,
     schemas: [firstSchema + 1],
-    doc: 'Renews a lease. If the state is `held`, the lease is valid for its duration from when the request was sent. With format 1, which a holder sends while its program stops, the same goes for `revoked`.',
+    doc: 'Renews a lease. If the state is `held`, the lease is valid for its duration from when the request was sent. Format 1 also renews a `revoked` lease, to give its holder time to stop.',
     fields: { format: uint64, id: text },
   },
   leaveLease: {
     type: 18,
     schemas: [firstSchema + 2],
-    doc: 'Gives up a lease, or a place among the standbys.',
+    doc: 'Gives up a lease, or a place in the queue for it.',
     fields: { format: uint64, id: text },
   },
   leaseOf: {
@@ -94,7 +94,7 @@ export const leaseResponseTable = {
   lease: {
     type: 10,
     schemas: [firstSchema],
-    doc: 'Answers the lease requests, except JOIN_LEASE. `state` is `standby`, `draining`, `held`, `revoked` or `none`. `id` and `holder` identify the current holder, or are empty.',
+    doc: 'Answers the lease requests, except JOIN_LEASE. `state` is `standby` (queued), `draining` (granted, but an earlier transaction is still writing), `held`, `revoked` or `none`. `id` and `holder` identify the current holder, or are empty.',
     fields: { state: text, id: text, holder: text },
   },
 } as const;

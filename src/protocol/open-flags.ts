@@ -43,7 +43,7 @@ const openFlagTable = {
   },
   adHoc: {
     bit: 41,
-    doc: 'Narrows `administers` to the `access` setting. `dqlited sql` sets this flag.',
+    doc: 'Together with `administers`, exempts the session only from the `access` setting. `dqlited sql` sets this flag.',
   },
 } as const satisfies Record<string, OpenFlagRow>;
 

@@ -65,7 +65,7 @@ export const pageRequestTable = {
   queueForPages: {
     type: 18,
     schemas: [extensionSchema + 12],
-    doc: 'Queues for the write lock, and fails with error 5 if it is not granted within `waitMs`. For another `holdMs` after the response, the client keeps its place in the queue, or the lock is reserved for its next LOCK_PAGES. Both times are capped at one second.',
+    doc: 'Queues for the write lock. On success, the lock is reserved for `holdMs`, and the client takes it with LOCK_PAGES. After `waitMs`, the request fails with error 5, but the client keeps its place in the queue for `holdMs`. Both times are capped at one second.',
     fields: { database: uint64, waitMs: count64, holdMs: count64 },
   },
   unlockPages: {
@@ -83,7 +83,7 @@ export const pageRequestTable = {
   commitOutcome: {
     type: 18,
     schemas: [extensionSchema + 15],
-    doc: "Asks whether a writer's latest commit happened, and makes sure that it cannot happen later. `ledger` is the value from the response that granted the lock.",
+    doc: "Asks whether a writer's latest commit happened, and makes sure that it cannot happen later. `ledger` comes from `granted`, and limits how far back the leader searches.",
     fields: { database: uint64, writer: uint64, sequence: count64, ledger: count64 },
   },
 } as const;
@@ -105,7 +105,7 @@ export const pageResponseTable = {
   granted: {
     type: 10,
     schemas: [extensionSchema + 9],
-    doc: 'Answers LOCK_PAGES and RESUME_PAGES. The client keeps `ledger` for COMMIT_OUTCOME.',
+    doc: "Answers LOCK_PAGES and RESUME_PAGES. `ledger` is the current position in the leader's record of page commits, which the client keeps for COMMIT_OUTCOME.",
     fields: { ledger: count64 },
   },
   outcome: {

@@ -152,7 +152,7 @@ export const peerTable = {
   requestVote: {
     type: 3,
     schemas: [0],
-    doc: 'A candidate asks for a vote. Flags: 1 = the leader requested this election, 2 = pre-vote, 4 = the term is drawn at random. The upper 32 bits hold the number of a [leader probe](#leader-probes), or 0. Old C servers send no flags.',
+    doc: 'A candidate asks for a vote. Flags: 1 = the leader requested this election, 2 = pre-vote, 4 = the term [skips ahead](design/consensus.md#two-histories) by a random amount, as it does after a restart. The upper 32 bits hold the number of a [leader probe](#leader-probes), or 0. Old C servers send no flags.',
     fields: {
       term: count64,
       candidate: uint64,
@@ -164,13 +164,13 @@ export const peerTable = {
   requestVoteResult: {
     type: 4,
     schemas: [0],
-    doc: 'Answers RequestVote. `granted` is 1 or 0. Flags: 1 = this answers a pre-vote, 2 = an outdated server consents, and the upper 32 bits hold its admission nonce. Otherwise, if the sender is not the leader, the upper 32 bits echo the number of the leader probe. C servers send 0 there.',
+    doc: 'Answers RequestVote. `granted` is 1 or 0. Flags: 1 = this answers a pre-vote, 2 = the sender would grant its vote but awaits [admission](#promises-and-admission), and the upper 32 bits hold its nonce. Otherwise, if the sender is not the leader, the upper 32 bits echo the number of the leader probe. C servers send 0 there.',
     fields: { term: count64, granted: uint64, flags: optional(uint64) },
   },
   appendEntries: {
     type: 1,
     schemas: [0],
-    doc: 'The leader sends entries, whose data follows the header. A message without entries is a heartbeat. `tail` holds the [round](#rounds); C servers leave arbitrary bytes in it. `admits` is [negotiated](#promises-and-admission).',
+    doc: 'The leader sends entries, whose data follows the header. A message without entries is a heartbeat. `tail` holds the [round](#rounds); C servers send arbitrary bytes. `admits` is [negotiated](#promises-and-admission).',
     fields: {
       term: count64,
       prevIndex: count64,
@@ -210,14 +210,14 @@ export const peerTable = {
   timeoutNow: {
     type: 6,
     schemas: [0],
-    doc: 'The leader asks a follower to start an election at once, so that this follower becomes the next leader.',
+    doc: 'The leader asks a follower to start an election at once, to transfer leadership.',
     fields: { term: count64, lastIndex: count64, lastTerm: count64 },
   },
   ...snapshotRows,
   memory: {
     type: 106,
     schemas: [0],
-    doc: "Updates the `memory` of CONNECT, with all members' milestones. It is sent only to a server whose own CONNECT had one.",
+    doc: "Updates the `memory` field of CONNECT with how far each member's log has come. It is sent only to a server whose own CONNECT had one.",
     fields: { memory: text },
   },
 } as const;

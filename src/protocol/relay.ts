@@ -35,13 +35,13 @@ export const relayRequestTable = {
   relay: {
     type: 18,
     schemas: [firstSchema],
-    doc: 'Sent before OPEN by a client that cannot reach the leader. The response is a `route`, after which the connection leads to that leader. The format is 0, as in INQUIRE.',
+    doc: 'Sent before OPEN by a client that cannot reach the leader. The response is a `route`, after which the connection leads to that leader.',
     fields: { format: uint64 },
   },
   relayFor: {
     type: 18,
     schemas: [firstSchema + 1],
-    doc: 'Sent by the server `relay` to `leader`. The requests that follow come from `client`, whom that server has authenticated, and are never relayed again. The format is 0, as in INQUIRE.',
+    doc: 'Sent by the server `relay` to `leader`. The requests that follow come from `client`, and are never relayed again. `proof` says how the relay authenticated the client, such as `certificate`, `password` or `token`.',
     fields: {
       format: uint64,
       cluster: text,
@@ -78,7 +78,7 @@ export const relayRequestTable = {
   clusterName: {
     type: 18,
     schemas: [firstSchema + 6],
-    doc: 'Asks for the name of the cluster, before the client sends its credentials. The response is a `route` with only `cluster` and `lineage`. The format is 0, as in INQUIRE.',
+    doc: 'Asks for the name of the cluster, before the client sends its credentials. The response is a `route` with only `cluster` and `lineage`.',
     fields: { format: uint64 },
   },
 } as const;
@@ -87,7 +87,7 @@ export const relayResponseTable = {
   route: {
     type: 1,
     schemas: [extensionSchema + 1],
-    doc: "Like `server`, but always has the leader's own address. `self` is the id of the responding server, and `cluster` is the name of its cluster, which may be empty. `lineage` is a name that survives `dqlited recover`.",
+    doc: "Like `server`, but gives the leader's own address even under `--client-address`. `self` is the responding server's id. `cluster` is its cluster's name, or empty. `lineage` is a second name for the cluster, which `dqlited recover` does not change.",
     fields: { id: uint64, address: text, self: uint64, cluster: text, lineage: text },
   },
 } as const;

@@ -137,7 +137,7 @@ export const requestTable = {
   leader: {
     type: 0,
     schemas: [0],
-    doc: 'Asks which server is the leader. Two values of `unused` ask for a `route` instead of a `server`: see `src/protocol/relay.ts`.',
+    doc: 'Asks which server is the leader. Send 0. With `0x64716c6974656401` (wait for an election to end) or `0x64716c6974656402` (do not wait), the response is a `route`.',
     fields: { unused: uint64 },
   },
   newestEntry: {
@@ -156,7 +156,7 @@ export const requestTable = {
   actForToken: {
     type: 1,
     schemas: [loginSchema + 1],
-    doc: "Like `actFor`, but for a client with a signed token. `grant` is JSON with the client's rights and their expiry. C servers reject this request, so the client has no rights there.",
+    doc: "Like `actFor`, but for a client with a signed token. `grant` is JSON with the client's rights and their expiry.",
     fields: { grant: text },
   },
   logIn: {
@@ -180,19 +180,19 @@ export const requestTable = {
   setCounts: {
     type: 3,
     schemas: [extensionSchema + 1],
-    doc: 'Sets the values that `changes()`, `total_changes()` and `last_insert_rowid()` return. A server sends it when it reuses a session for another client.',
+    doc: 'Sets the values that `changes()`, `total_changes()` and `last_insert_rowid()` return.',
     fields: { changes: int64, totalChanges: int64, lastInsertRowid: int64 },
   },
   park: {
     type: 3,
     schemas: [extensionSchema + 3],
-    doc: 'Says that the session is idle in a pool until its next request, and has no response. If a client needs its place meanwhile, the server sends error 10250 and closes the connection.',
+    doc: 'Marks the connection as idle in a pool until its next request. There is no response. If the server needs the connection slot for another client, it sends error 10250 and closes this connection.',
     fields: { unused: uint64 },
   },
   fork: {
     type: 3,
     schemas: [extensionSchema + 2],
-    doc: 'Replaces the session by a new one on a private fork of the open database, or on the same fork if it has one. What it commits there is not logged, and is discarded when the database is closed. The response is `empty`. The format is 0.',
+    doc: 'Starts a new session on a *fork*, a private copy of the open database for trying out migrations. Repeating the request keeps the fork. Writes to a fork are not replicated, and are discarded when the database is closed. The response is `empty`.',
     fields: { format: uint64 },
   },
   prepare: {
@@ -271,7 +271,7 @@ export const requestTable = {
   connect: {
     type: 11,
     schemas: [0],
-    doc: 'Sent by another server, with its own id and address. From then on, the connection carries messages between servers. dqlited appends the name of its cluster, the id of the intended recipient, a bit mask of abilities (1: it compares the pages of snapshots; 2: it is a witness), and its [memory](design/membership.md#outdated-disks) of itself and the recipient, as JSON with the keys `lineage`, `milestones` and `committed`. C servers ignore these four fields.',
+    doc: "Sent by another server, with its own id and address. From then on, the connection carries messages between servers. C servers ignore the optional group `meant`: the cluster's name, the intended recipient's id, the sender's abilities (1: compares snapshot pages; 2: is a witness, which serves no clients), and JSON for [detecting rolled-back disks](design/membership.md#outdated-disks) (`Memory` in `src/protocol/milestones.ts`).",
     fields: { id: uint64, address: text, meant: optional(connectTarget) },
   },
   add: {
@@ -319,7 +319,7 @@ export const requestTable = {
   load: {
     type: 15,
     schemas: [extensionSchema],
-    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists, and if it is 2, if the database has tables. It always fails if the database has been dropped since it was opened. A new database gets the `settings` in `template`, or else those of the database that it names, except `access`.',
+    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists, and if it is 2, if the database has tables. It always fails if the database has been dropped since it was opened. A new database gets the listed `settings`. Without that list, it copies the settings of the database `name`, except the setting `access`.',
     fields: {
       database: uint64,
       first: count64,
@@ -348,7 +348,7 @@ export const requestTable = {
   list: {
     type: 15,
     schemas: [listSchema],
-    doc: 'Lists the databases on this server that the client may read. Format 2 includes the number of tables in each, and format 1 does not. Format 3 adds a fingerprint of each schema, and format 4 also the size without free pages.',
+    doc: 'Lists the databases on this server that the client may read. The format, 1 to 4, selects the response.',
     fields: { format: uint64 },
   },
   cluster: {
@@ -372,25 +372,25 @@ export const requestTable = {
   describe: {
     type: 18,
     schemas: [0],
-    doc: 'Asks for the failure domain and the weight of this server. The format is 0.',
+    doc: 'Asks for the failure domain and the weight of this server.',
     fields: { format: uint64 },
   },
   inquire: {
     type: 18,
     schemas: [extensionSchema],
-    doc: 'Asks a server for its identity and the cluster that it belongs to. The format is 0, so that a C server that ignores the schema treats the request as DESCRIBE. Format 1 means the same. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
+    doc: 'Asks a server for its identity and the cluster that it belongs to. Formats 0 and 1 mean the same. `proposal` is either empty or a proposal to found a cluster: see `src/protocol/report.ts`.',
     fields: { format: uint64, proposal: text },
   },
   statistics: {
     type: 18,
     schemas: [statisticsSchema],
-    doc: "Asks for this server's statement statistics on one database, or on all if the name is empty, or resets them. The format is 0, as in INQUIRE. The response is a `report` with one line of JSON for each statement: see `src/protocol/statement-statistics.ts`.",
+    doc: "Asks for this server's statement statistics on one database, or on all if the name is empty. A nonzero `resets` clears them instead. The response is a `report` with one line of JSON for each statement: see `src/protocol/statement-statistics.ts`.",
     fields: { format: uint64, filename: nameText, resets: uint64 },
   },
   page: {
     type: 18,
     schemas: [pageSchema],
-    doc: "Asks for the server's current copy of a page. The sender's own copy is damaged, and it recognizes the right content by its checksum. The format is 0, as in INQUIRE.",
+    doc: "Asks for the server's copy of a page, to repair the sender's damaged copy.",
     fields: { format: uint64, filename: nameText, number: count64 },
   },
   settings: {
@@ -408,43 +408,43 @@ export const requestTable = {
   manage: {
     type: 18,
     schemas: [manageSchema],
-    doc: 'Has the leader `create` or `drop` the database `filename`, or make it a `copy` of `source`. The response is `empty`. The format is 0, as in INQUIRE.',
+    doc: 'Has the leader `create` or `drop` the database `filename`, or make it a `copy` of `source`. The response is `empty`.',
     fields: { format: uint64, action: text, filename: openedName, source: openedName },
   },
   revoke: {
     type: 18,
     schemas: [manageSchema + 1],
-    doc: 'Has the leader revoke the tokens that have been issued so far for a `database` or to a `holder`, as `scope` says. The response is `empty`. The format is 0, as in INQUIRE.',
+    doc: 'Has the leader revoke the tokens that have been issued so far for a `database` or to a `holder`, as `scope` says. The response is `empty`.',
     fields: { format: uint64, scope: text, name: openedName },
   },
   usage: {
     type: 18,
     schemas: [manageSchema + 2],
-    doc: 'Asks the leader for a page of the databases that the client may see. The query and the `report` response are JSON: see `src/protocol/database-usage.ts`. The format is 0, as in INQUIRE.',
+    doc: 'Asks the leader for databases with their *usage*: statements, rows and execution time. The query and the `report` response are JSON: see `src/protocol/database-usage.ts`.',
     fields: { format: uint64, query: text },
   },
   addUsage: {
     type: 18,
     schemas: [manageSchema + 8],
-    doc: 'Sent by a member to the leader, which adds a batch of counts to the usage totals unless it has done so before. The batch is JSON: see `src/protocol/usage-batch.ts`. The response is `empty`, once that is committed. The format is 0, as in INQUIRE.',
+    doc: "Sent by a member to the leader, which adds the member's usage counts to the totals, once per batch. The batch is JSON: see `src/protocol/usage-batch.ts`. The response is `empty`, once that is committed.",
     fields: { format: uint64, batch: text },
   },
   sendUsage: {
     type: 18,
     schemas: [manageSchema + 9],
-    doc: 'Has a member send its counts for a database now, or for all if the name is empty. The response is `empty`, once it has tried. The format is 0, as in INQUIRE.',
+    doc: 'Has a member send its usage counts to the leader now, for one database, or for all if the name is empty. The response is `empty`, once it has tried.',
     fields: { format: uint64, filename: openedName },
   },
   finalUsage: {
     type: 18,
     schemas: [manageSchema + 10],
-    doc: 'Asks for the usage totals of the database that this connection has dropped last. The `report` response is JSON, and `null` if there are none. The format is 0, as in INQUIRE.',
+    doc: 'Asks for the usage totals of the database that this connection has dropped last. The `report` response is JSON, and `null` if there are none.',
     fields: { format: uint64 },
   },
   changes: {
     type: 18,
     schemas: [changesSchema],
-    doc: 'Sent by a server to fetch change-feed records that it lacks. It asks for the segment that contains entry `index`, starting at `offset` if that segment is `segment`. `format` is 2. A request with format 0 and an empty filename asks whether the server keeps feeds.',
+    doc: "Fills a gap in the sender's change feed. It asks for the feed file that covers log entry `index`, starting at `offset` if that file's number is `segment`. `history` is a hash of the cluster and database names. `format` is 2. A request with format 0 and an empty filename asks whether the server keeps feeds.",
     fields: {
       format: uint64,
       filename: nameText,
@@ -460,19 +460,19 @@ export const requestTable = {
   backupSnapshot: {
     type: 18,
     schemas: [backupSchema],
-    doc: 'Asks for a snapshot in the backup archive. The format is 0, as in INQUIRE. The response is a `report` with the progress, and the client repeats the request until that says `done`: see `src/protocol/backup.ts`. Format 1 only asks whether the server finds the snapshot `id` in its own storage.',
+    doc: 'Has the cluster upload a snapshot to the backup archive. The client repeats the request until the `report` response says `done`. Format 1 only looks up the snapshot `id`. `src/protocol/backup.ts` describes the fields.',
     fields: { format: uint64, id: text, acknowledges: uint64, forwarded: uint64 },
   },
   archiveHeartbeat: {
     type: 18,
     schemas: [backupSchema + 1],
-    doc: "Sent by the archive's writer to the other members: see `src/archive/lease/heartbeat.ts`. The format is 0, as in INQUIRE. The response is a `report`, whose `accepted` says that the member does not poll the archive's lease.",
+    doc: 'Tells a member that the server which writes the backup archive is alive (`src/archive/lease/heartbeat.ts`). In the `report` response, `accepted` means that the member relies on these heartbeats instead of polling the backup storage.',
     fields: { format: uint64, heartbeat: text },
   },
   archiveName: {
     type: 18,
     schemas: [backupSchema + 2],
-    doc: "Asks for the name of the cluster's archive. The `report` response is a `Lineage` as JSON (`src/protocol/cluster-lineage.ts`). The format is 0, as in INQUIRE.",
+    doc: "Asks for the name of the cluster's archive. The `report` response is a `Lineage` as JSON (`src/protocol/cluster-lineage.ts`).",
     fields: { format: uint64 },
   },
   flushArchive: {
@@ -484,7 +484,7 @@ export const requestTable = {
   compact: {
     type: 18,
     schemas: [compactSchema],
-    doc: "Has every member take a step toward dropping its history up to entry `index`. The `report` response lists their progress: see `src/protocol/compaction.ts`. Clients send it to the leader with `member` 0, and the leader forwards it with each member's id and the cluster's name. The format is 0.",
+    doc: "Has every member remove data that was deleted up to log entry `index` from its files. The client repeats the request until the `report` response shows all members done: see `src/protocol/compaction.ts`. Clients send it to the leader with `member` 0, and the leader forwards it with each member's id and the cluster's name.",
     fields: { format: uint64, index: count64, member: uint64, cluster: text },
   },
   weight: {
@@ -500,7 +500,7 @@ const retiredRequestTable = {
   heartbeat: {
     type: 2,
     schemas: [0],
-    doc: 'Kept a connection alive. Clients of version 1.0 and later do not send it.',
+    doc: 'Sent by clients older than 1.0.',
     fields: { timestamp: uint64 },
   },
 } as const;

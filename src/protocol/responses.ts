@@ -82,7 +82,7 @@ export const responseTable = {
   database: {
     type: 4,
     schemas: [0],
-    doc: 'Answers OPEN. The id is always 0. `described` reports which of the requested flags the server supports: 1 for `describedRows`, plus 2 for `toldState`, plus 4 for `batches`. With `batches`, 8 is added if the server accepts messages of 2 MiB, and 16 if it supports `park` and honors `replaces` even in an OPEN that it refuses.',
+    doc: 'Answers OPEN. The id is always 0. `described` reports which of the requested flags the server supports: 1 for `describedRows`, plus 2 for `toldState`, plus 4 for `batches`. With `batches`, 8 is added if the server accepts messages of 2 MiB, and 16 if it supports `park` and, with `replaces`, closes the previous database even when the OPEN fails.',
     fields: { database: uint32, described: uint32 },
   },
   statement: {
@@ -184,7 +184,7 @@ export const responseTable = {
   databases: {
     type: 9,
     schemas: [extensionSchema],
-    doc: 'Answers LIST. `writtenMs` is the time of the last write in milliseconds since 1970, or 0 if that was before this server started.',
+    doc: 'Answers LIST with format 1. `writtenMs` is the time of the last write in milliseconds since 1970, or 0 if that was before this server started.',
     fields: {
       databases: listOf(structOf({ name: nameText, sizeBytes: count64, writtenMs: count64 })),
     },
@@ -218,7 +218,7 @@ export const responseTable = {
   databasesWithUsedBytes: {
     type: 9,
     schemas: [extensionSchema + 4],
-    doc: 'Answers LIST with format 4.',
+    doc: 'Answers LIST with format 4. `usedBytes` excludes free pages.',
     fields: {
       databases: listOf(
         structOf({
@@ -265,7 +265,7 @@ export const responseTable = {
   changes: {
     type: 10,
     schemas: [extensionSchema + 3],
-    doc: 'Answers CHANGES. `outcome` is `found`, `expired`, `lacking` or `behind`. For a request with an empty filename, it is `upgraded`.',
+    doc: 'Answers CHANGES. `outcome` is `found`, `expired` (the feed starts later), `lacking` (this server has the same gap), `behind` (retry later), or `upgraded` for an empty filename. The feed file starts after log entry `from`, and `mark` is a hash of the last commit before the file.',
     fields: { outcome: text, segment: count64, from: count64, mark: count64, records: blob },
   },
   ...pageResponseTable,

@@ -38,7 +38,7 @@ export const backupSettings = {
     group: 'backup',
     shares: 'nothing',
     doc: 'Maximum amount of old log that each server retains until it has been archived',
-    note: 'It bridges storage outages and takeovers. A server never retains more than remains free on its disk. Beyond that, the archive gets a gap.',
+    note: 'If the backup storage is down for so long that the log outgrows this limit or the free disk space, you cannot restore to points in that period.',
   }),
   backupVerifyInterval: setting({
     kind: duration(second, 365 * day),
@@ -54,7 +54,6 @@ export const backupSettings = {
     group: 'backup',
     shares: 'nothing',
     doc: 'Maximum amount of data that a verification reads per second',
-    note: 'Each object counts as at least 64 KiB.',
   }),
   backupKeyFile: optional({
     kind: path('FILE'),

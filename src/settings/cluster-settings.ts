@@ -8,7 +8,7 @@ const year = 365 * 24 * hour;
 export const clusterSettings = {
   cluster: optional({
     kind: addresses,
-    unset: 'none; only a server with a local address starts a cluster on its own',
+    unset: 'none; only a server on loopback or a Unix socket starts a cluster on its own',
     group: 'cluster',
     shares: 'nothing',
     doc: 'Addresses of all servers in the cluster, including this one; use the same list everywhere',
@@ -28,14 +28,14 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'nothing',
     doc: 'Addresses of one or more servers of the cluster to join, or an invitation token',
-    note: 'With a token from `dqlited cluster invite`, the server also obtains its certificate and stores it in --tls-dir. You can leave the setting in place after joining: a member uses it only when addresses have changed.',
+    note: 'With a token from `dqlited cluster invite`, the server also obtains its certificate and stores it in --tls-dir. You can leave the setting in place after joining.',
   }),
   bootstrap: setting({
     kind: flag,
     fallback: true,
     group: 'cluster',
     shares: 'nothing',
-    doc: 'Whether an empty server with a local address starts a cluster; on by default',
+    doc: 'Whether an empty server on loopback or a Unix socket starts a cluster; on by default',
     note: 'With --no-bootstrap, the server waits until `dqlited cluster add` adds it to a cluster.',
   }),
   moves: setting({
@@ -44,7 +44,7 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'value',
     doc: 'With manual, a data directory needs --confirm-move to run at a new address',
-    note: 'If addresses change at every start, give `auto` to every server, at every start. A [copy](../operations/copies.md#with-automatic-moves) of a stopped member can then take its place.',
+    note: "With `auto`, it needs no confirmation, which suits addresses that change at every start. The risk is that a [copy](../operations/copies.md#with-automatic-moves) of a stopped member's directory can replace that member.",
   }),
   confirmMove: optional({
     kind: address,
@@ -67,7 +67,7 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'value',
     doc: 'Upper bound on the usual one-way latency between servers',
-    note: 'If you leave it unset, [failover](../operations/running.md#when-the-leader-changes) is faster and adapts to the network, and only the longest timeouts are derived from the default. If you set it, the election timeout is 15 times this value, the heartbeat interval is 1.5 times this value, and an election starts about 5 times this value after the leader dies.',
+    note: 'Leave it unset for the fastest [failover](../operations/running.md#when-the-leader-changes), with timeouts that adapt to the network. Setting it, even to 200, selects fixed timeouts: the election timeout is 15 times this value, and the heartbeat interval 1.5 times.',
   }),
   fingerprintInterval: setting({
     kind: time('MS', 0, 24 * hour),
@@ -75,7 +75,7 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'value',
     doc: 'How often the servers compare their databases; 0 disables the comparison',
-    note: 'A comparison takes at least 2 s and is abandoned when the next one starts, so the interval must be longer than that.',
+    note: 'A comparison needs an interval of more than 2 s.',
   }),
   voters: setting({
     kind: integer('N', 1, 99),
@@ -83,7 +83,7 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'value',
     doc: 'Target number of voters; must be odd',
-    note: 'A cluster with n voters tolerates the failure of (n-1)/2 of them. Servers that are neither voters nor standbys are spares.',
+    note: 'A cluster with n voters tolerates the failure of (n-1)/2 of them.',
   }),
   standbys: setting({
     kind: integer('N', 0, 99),
@@ -98,7 +98,7 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'value',
     doc: 'Whether the leader assigns roles automatically; on by default',
-    note: 'With --no-role-management, roles change only through `dqlited cluster assign`. Only the role settings of the current leader apply.',
+    note: 'With --no-role-management, roles change only through `dqlited cluster assign`.',
   }),
   roleInterval: setting({
     kind: time('MS', 50, hour),
@@ -113,7 +113,7 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'value',
     doc: 'Remove a member that has been unreachable for this long; 0 disables removal',
-    note: 'A voter is removed only after it has been replaced, so the quorum is never lost. A removed server has to rejoin with an empty data directory. The timer restarts when the leader changes.',
+    note: 'A voter is removed only after it has been replaced, so the quorum is never lost. A removed server has to rejoin with an empty data directory.',
   }),
   followerBatchInterval: setting({
     kind: time('MS', 0, 1000),
@@ -121,7 +121,7 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'nothing',
     doc: 'How often to send new entries to followers not needed for the quorum; 0 sends immediately',
-    note: 'Batching saves those followers CPU time and fsyncs. If a follower in the quorum stalls, a write is delayed by up to a fifth of this interval.',
+    note: 'Batching saves those followers CPU time and fsyncs.',
   }),
   slowDiskHandover: setting({
     kind: time('MS', 0, hour),
@@ -129,6 +129,6 @@ export const clusterSettings = {
     group: 'cluster',
     shares: 'value',
     doc: 'Transfer leadership when the disk of the leader has been slow for this long; 0 disables this',
-    note: 'A disk counts as slow when a log append takes at least 5 ms, and at least four times as long as the fastest voter takes to respond. A server does this at most once a minute.',
+    note: 'Slow means four times slower than the fastest voter.',
   }),
 } as const;

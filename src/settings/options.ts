@@ -54,7 +54,7 @@ export const settings = {
     group: 'server',
     shares: 'presence',
     doc: 'Address of a load balancer or published port that dqlite drivers dial',
-    note: "The server names it as the leader's address, and relays sessions to the leader.",
+    note: "When a driver asks for the leader, the server answers with this address, and forwards the driver's requests to the leader.",
   }),
   http: optional({
     kind: address,
@@ -70,7 +70,7 @@ export const settings = {
     flag: '--no-http',
     group: 'server',
     shares: 'nothing',
-    doc: 'Whether the main port serves HTTP; it does unless you pass --no-http',
+    doc: 'Whether the main port serves HTTP',
     note: 'The address given with --http serves HTTP either way.',
   }),
   doubleQuotedStrings: setting({
@@ -79,8 +79,8 @@ export const settings = {
     flag: '--no-double-quoted-strings',
     group: 'server',
     shares: 'value',
-    doc: 'Whether dqlite drivers may write a string as an unknown "identifier"; on by default',
-    note: 'Turn this off on all servers to make a misspelled column name in double quotes an error for every client. Views and triggers that were created with such strings then fail, unless you set `double-quoted-strings on` for their database.',
+    doc: 'Whether SQL from dqlite drivers may use "abc" as a string if no column has that name; on by default',
+    note: 'Turn this off to make a misspelled column name an error. Views and triggers with such strings then fail, unless you set `double-quoted-strings on` for their database.',
   }),
   extendedErrorCodes: setting({
     kind: flag,
@@ -123,7 +123,7 @@ export const settings = {
     group: 'storage',
     shares: 'nothing',
     doc: 'Number of log entries after which the server takes a snapshot',
-    note: 'The log must also have grown by a quarter of the size of the last snapshot. A lower value makes restarts faster, at the cost of more disk writes.',
+    note: 'The log must also have grown by a quarter of the size of the last snapshot. A lower value speeds up restarts, but writes more to disk.',
   }),
   snapshotTrailing: setting({
     kind: integer('N', 4, 1_000_000_000),
@@ -139,15 +139,15 @@ export const settings = {
     group: 'storage',
     shares: 'nothing',
     doc: 'Size of the log at which the server takes a snapshot',
-    note: 'A delta counts with the size of its pages. This also limits how much of the old log is retained after a snapshot, except that databases larger than 64 MiB may retain up to their own size. Once the databases reach eight times this value, the server writes a checkpoint after every 1/32 of it, to keep restarts short.',
+    note: 'Pages count with their uncompressed size. After a snapshot, the server retains at most this much old log or, if the databases exceed 64 MiB, up to their size.',
   }),
   pageDeltas: setting({
     kind: choice(['on', 'off']),
     fallback: 'on',
     group: 'storage',
     shares: 'nothing',
-    doc: 'Whether commits are logged as differences from the previous pages',
-    note: 'The leader writes deltas only while all members have this on.',
+    doc: 'Whether the log stores a changed page as its difference from the previous version',
+    note: 'The leader does so only while all members have this on. Turn it off before you go back to C dqlite.',
   }),
   maxCatchUpLog: setting({
     kind: size(0, 1024 * gibibyte),
@@ -155,7 +155,7 @@ export const settings = {
     group: 'storage',
     shares: 'nothing',
     doc: 'Maximum amount of old log that the leader retains for a server that is catching up',
-    note: 'It lets a server that has received a snapshot continue from the log. A server that falls further behind is sent another snapshot. The leader retains nothing extra while its disk is full.',
+    note: 'A server that falls further behind is sent another snapshot.',
   }),
   autoRecovery: setting({
     kind: flag,
@@ -163,7 +163,7 @@ export const settings = {
     group: 'storage',
     shares: 'nothing',
     doc: 'If the log is damaged, move the damaged files aside and start anyway',
-    note: 'By default the server repairs itself from the other members, or refuses to start if it may hold the only copy. In that case this setting may lose acknowledged writes, so use it on a copy of the data directory.',
+    note: 'This can lose acknowledged writes, so use it on a copy of the data directory. Without it, the server repairs itself from the other members, or refuses to start if it may hold the only copy.',
   }),
   scrubInterval: setting({
     kind: duration(0, 365 * 24 * hour),
@@ -171,7 +171,7 @@ export const settings = {
     group: 'storage',
     shares: 'nothing',
     doc: 'How often to read all data files to detect disk corruption; 0 disables scrubbing',
-    note: 'The first scrub runs an hour after startup. Damage is repaired from memory or from other servers.',
+    note: 'Damage is repaired from memory or from other servers.',
   }),
   changesKeep: setting({
     kind: duration(1000, 365 * 24 * hour),
@@ -227,7 +227,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Maximum number of client connections that have a database open',
-    note: 'A full server refuses new clients, keeps its sessions, and stays ready. If there are several databases, the last tenth is [reserved](security.md#fairness) for those that hold few. A session on a follower is a new client of the leader when it first writes, and after a failover. A server accepts 64 additional connections for other servers, probes and operators, and beyond those it closes unused connections first. It also refuses new clients when only 256 file descriptors are left, or a third of LimitNOFILE if that is less.',
+    note: 'A full server refuses new clients, but still passes its readiness check. The leader also counts the writers that followers forward to it. The last tenth is [reserved](security.md#fairness) for databases with few connections. Set the limit on open files several hundred higher.',
   }),
   maxSubscriptions: setting({
     kind: integer('N', 0, 1_000_000),
@@ -249,7 +249,6 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Maximum number of live queries that execute at once; the rest are queued',
-    note: 'At most a quarter of them may be slow or have a large result, so that small queries stay responsive.',
   }),
   maxLiveMemory: setting({
     kind: size(1024 ** 2, 64 * gibibyte),
@@ -257,7 +256,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Total memory for the results of live queries',
-    note: 'When it runs out, the server evicts results that it has already sent. If that is not enough, a query fails with BUSY. A single result may use 7/16 of this limit. The default is raised to four times --max-message-size if that is larger.',
+    note: 'When it runs out, a query can fail with BUSY. A single result may use 7/16 of this limit.',
   }),
   connectionCache: setting({
     kind: size(0, gibibyte),
@@ -265,7 +264,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Memory that keeps databases open between sessions, with their schemas parsed; 0 turns this off',
-    note: 'The default holds about 2000 databases of 40 tables. When it is full, the least recently used one is closed.',
+    note: 'The default holds about 2000 databases of 40 tables.',
   }),
   maxStatisticsMemory: setting({
     kind: size(0, 32 * 1024 ** 2),
@@ -273,14 +272,14 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Memory for the statistics that `dqlited statements` shows; 0 turns them off',
-    note: 'The default holds about 4000 statements. When it is full, the statements with the highest total time are kept.',
+    note: 'The default holds about 4000 statements.',
   }),
   usageInterval: setting({
     kind: duration(10, hour),
     fallback: 50_000,
     group: 'limits',
     shares: 'nothing',
-    doc: 'How long a server keeps its counts before it adds them to the totals of `dqlited database usage`',
+    doc: 'How often a server adds its counts of statements, rows and time to the totals of `dqlited database usage`',
   }),
   maxHandshakes: setting({
     kind: integer('N', 1, 1_000_000),
@@ -296,7 +295,7 @@ export const settings = {
     group: 'limits',
     shares: 'value',
     doc: 'Maximum size of a client message; a larger one closes the connection',
-    note: 'Importing, copying or restoring a database sends its pages in batches, and needs at least 2MiB.',
+    note: 'Importing, copying or restoring a database needs at least 2MiB.',
   }),
   maxClientMemory: setting({
     kind: size(1024 ** 2, gibibyte),
@@ -304,7 +303,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Total memory for the requests, prepared statements and unread responses of all clients',
-    note: 'When it runs out, clients wait (with a memory limit) or the largest one is evicted.',
+    note: 'When it runs out, the server fails a request of the client that holds the most, or disconnects that client. With --memory-limit, it first makes clients wait.',
   }),
   maxStatementSize: setting({
     kind: size(1000, gibibyte),
@@ -325,8 +324,8 @@ export const settings = {
     fallback: 2 * gibibyte,
     group: 'limits',
     shares: 'value',
-    doc: 'Total space for temporary tables, sorting and large values, across all clients',
-    note: 'The space is in memory and spills to disk. A statement that would exceed the limit fails without affecting others. Statements that write to a database may use whatever disk space is free.',
+    doc: 'Total memory and disk space for temporary tables, sorting and large values, across all clients',
+    note: 'Statements that write to a database are limited by the free disk space instead.',
   }),
   maxStatements: setting({
     kind: integer('N', 1, 1_000_000),
@@ -341,7 +340,7 @@ export const settings = {
     group: 'limits',
     shares: 'value',
     doc: 'Maximum number of databases',
-    note: 'A database that has been opened but never written to does not count. Each database takes about 20 KB of memory in addition to its content.',
+    note: 'Each database takes about 20 KB of memory in addition to its content.',
   }),
   memoryLimit: optional({
     // Parsing accepts any size, because the smallest valid limit depends on --memory. `loadConfig`
@@ -359,7 +358,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Size of the page cache; pages that do not fit are read from disk on demand',
-    note: 'A small write fails if the pages changed since the last checkpoint would take up twice this amount. To limit the whole process, set --memory-limit instead.',
+    note: 'To limit the whole process, set --memory-limit instead.',
   }),
   maxDatabaseSize: optional({
     kind: size(65_536, 2 ** 44),
@@ -412,7 +411,7 @@ export const settings = {
     group: 'storage',
     shares: 'value',
     doc: 'SQLite build that executes statements',
-    note: 'sqlite-full adds FTS3, FTS4, Geopoly and sqlite-vec, and FILE.wasm your own [C extensions](../guides/extensions.md#c-extensions). The wa-sqlite build lacks the declared types of columns, R*Tree, the math functions and all added functions: see [the differences](compatibility.md#sqlites-modules-and-functions).',
+    note: 'sqlite-full adds FTS3, FTS4, Geopoly and sqlite-vec, and FILE.wasm your own [C extensions](../guides/extensions.md#c-extensions). The wa-sqlite build lacks the declared types of columns, R*Tree, the math functions and the functions that dqlited adds: see [the differences](compatibility.md#sqlites-modules-and-functions).',
   }),
   // The name is plural because `dqlited run` sets DQLITED_EXTENSION for another purpose.
   extensions: optional({
@@ -451,8 +450,8 @@ export const settings = {
     fallback: defaultSqlThreads,
     group: 'operation',
     shares: 'nothing',
-    doc: 'Maximum number of threads for long statements; 0 uses them only as a last resort',
-    note: 'Threads are started on demand. When all are busy, the next long statement waits. The last quarter of the threads is reserved for clients or databases that are not using any; all connections of one user, or from one host, count as one client. With 0, a statement stays on the main thread for up to 3 s, unless it could not be interrupted there.',
+    doc: 'Maximum number of worker threads for long statements',
+    note: 'A statement moves to a worker thread after about 3 ms, and waits if all are busy. The value 0 does not disable the threads, but lets a statement block the main thread for up to 3 s first.',
   }),
   commitDelay: setting({
     kind: time('MS', 0, 1000),
@@ -460,7 +459,7 @@ export const settings = {
     group: 'operation',
     shares: 'nothing',
     doc: 'How long a commit may wait to be batched with queued transactions; 0 disables the delay',
-    note: 'A commit is delayed only while at least four other sessions are waiting for the write lock of its database. Their transactions then share one disk write, which drains the queue faster.',
+    note: 'A commit is delayed only while at least four other sessions are waiting to write to its database.',
   }),
   busyPoll: optional({
     kind: time('US', 0, 10_000),
@@ -468,7 +467,7 @@ export const settings = {
     group: 'operation',
     shares: 'nothing',
     doc: 'How long to poll for the next request after a response, in microseconds; 0 disables polling',
-    note: 'The server polls only while requests keep arriving within this time. Polling spends otherwise idle CPU time to cut the latency of clients that send one request at a time.',
+    note: 'Polling spends CPU time to cut the latency of clients that send one request at a time.',
   }),
   logLevel: setting({
     kind: choice(['error', 'warn', 'info', 'debug', 'trace', 'silent'], {
@@ -496,7 +495,7 @@ export const settings = {
     group: 'operation',
     shares: 'nothing',
     doc: 'Log a warning for statements that take longer than this; 0 disables the warning',
-    note: 'The time includes waiting. The log shows the beginning of the SQL without its values, or no SQL if --max-statistics-memory is 0.',
+    note: 'The time includes waiting. The log shows the SQL without its values.',
     live: true,
   }),
   config: optional({
@@ -504,7 +503,7 @@ export const settings = {
     unset: 'none',
     group: 'operation',
     shares: 'nothing',
-    doc: 'YAML configuration file; its keys are the flag names without the leading --',
+    doc: 'YAML configuration file with one name: value line per setting',
   }),
 } as const satisfies Record<string, Setting<never> | Setting>;
 

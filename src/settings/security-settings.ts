@@ -17,7 +17,7 @@ export const securitySettings = {
     group: 'security',
     shares: 'nothing',
     doc: 'Certificate chain of this server; enables TLS',
-    note: '`dqlited cert init` creates the PEM files. The server reloads them when one of them changes, and on SIGHUP.',
+    note: 'The server reloads its TLS files when they change, and on SIGHUP.',
   }),
   tlsKey: optional({
     kind: path('FILE'),
@@ -56,7 +56,7 @@ export const securitySettings = {
     group: 'security',
     shares: 'nothing',
     doc: 'Failed logins per second allowed from one address before it is locked out for 10 s',
-    note: 'Cluster members, and addresses that have logged in within the last day, can always connect.',
+    note: 'Cluster members are never locked out. Neither is an address that has logged in within the last day, because it may be a shared proxy.',
   }),
   insecure: setting({
     kind: flag,

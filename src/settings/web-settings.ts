@@ -78,7 +78,7 @@ export const webSettings = {
     unset: 'none',
     group: 'security',
     shares: 'nothing',
-    doc: 'Additional host names that the server accepts in plain HTTP requests',
+    doc: "Host names to accept in plain HTTP requests, besides the server's own; other public names get status 421",
   }),
   httpOrigin: optional({
     kind: listOf('ORIGIN', 'origins like https://app.example.com', readOrigin),
@@ -100,6 +100,6 @@ export const webSettings = {
     fallback: false,
     group: 'server',
     shares: 'value',
-    doc: 'Use the first label of the host name as the database if the request names no other',
+    doc: 'Take the database from the Host header (shop for shop.example.com) if an HTTP request names none',
   }),
 } as const;

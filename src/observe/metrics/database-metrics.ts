@@ -40,7 +40,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_size_bytes',
     type: 'gauge',
-    help: `Size of a database. This metric and the next four cover ${maxNamed} of the databases that the client may read: the ${maxNamed / 2} busiest, and then the largest`,
+    help: `Size of a database. This metric and the next four cover ${maxNamed} of the databases that the scraper may read: the ${maxNamed / 2} busiest, and then the largest`,
     read: (sample) =>
       sample.namedDatabases.map(({ name, sizeBytes }) => ({
         labels: { database: name },
@@ -60,7 +60,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_requests_total',
     type: 'counter',
-    help: 'SQL requests by database. kind: read or write',
+    help: 'SQL requests by database. The label `kind` is read or write',
     read: (sample) =>
       sample.namedDatabases.flatMap(({ name, reads, writes }) => [
         { labels: { database: name, kind: 'read' }, value: reads },
@@ -80,7 +80,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_transaction_conflicts_total',
     type: 'counter',
-    help: 'Transactions that failed validation, by database and by the table whose result changed',
+    help: 'Concurrent transactions that failed because data that they had read changed, by database and table',
     read: (sample) =>
       sample.namedDatabases.flatMap(({ conflicts, name }) =>
         conflicts.map(({ count, table }) => ({ labels: { database: name, table }, value: count })),

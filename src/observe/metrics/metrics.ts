@@ -10,7 +10,7 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_request_duration_seconds',
     type: 'histogram',
-    help: 'Latency of SQL requests, from arrival to the end of the response. kind: read or write',
+    help: 'Latency of SQL requests, from arrival to the end of the response. The label `kind` is read or write',
     read: ({ requests }) => [
       ...histogramValues(requests.reads.read(), { kind: 'read' }),
       ...histogramValues(requests.writes.read(), { kind: 'write' }),
@@ -29,7 +29,7 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_request_errors_total',
     type: 'counter',
-    help: 'Failed requests, by the error name in docs/reference/errors.md. sqlite: an error from SQLite itself, such as a constraint violation',
+    help: 'Failed requests, by the error name in docs/reference/errors.md. Errors from SQLite itself have the name sqlite',
     read: ({ requests }) =>
       [...requests.failures].map(([error, value]) => ({ labels: { error }, value })),
   },
@@ -61,14 +61,14 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_subscriptions',
     type: 'gauge',
-    help: 'Open subscriptions. kind: changes or live',
+    help: 'Open subscriptions. The label `kind` is changes (feeds) or live (queries)',
     read: ({ subscriptions }) =>
       Object.entries(subscriptions).map(([kind, { open }]) => ({ labels: { kind }, value: open })),
   },
   {
     name: 'dqlited_subscription_lines_total',
     type: 'counter',
-    help: 'Lines sent to subscribers',
+    help: 'JSON lines sent to the subscribers of change feeds and live queries',
     read: ({ subscriptions }) =>
       Object.entries(subscriptions).map(([kind, { lines }]) => ({
         labels: { kind },
@@ -135,7 +135,7 @@ export const metrics: readonly Metric[] = [
   {
     name: 'dqlited_condition',
     type: 'gauge',
-    help: '1 while the condition is active on this server or the whole cluster, otherwise 0. `dqlited status` shows the cause and the next step',
+    help: '1 while the problem in the label `name` affects this server or the whole cluster. `dqlited status` shows the cause and the next step',
     read: ({ conditions }) =>
       Object.keys(conditionTable).map((name) => ({
         labels: { name },
@@ -145,7 +145,7 @@ export const metrics: readonly Metric[] = [
   {
     name: 'dqlited_certificate_expiry_timestamp_seconds',
     type: 'gauge',
-    help: 'Expiry time of a certificate, in seconds since the Unix epoch. certificate: server, ca or http',
+    help: 'Expiry time of a certificate, in seconds since the Unix epoch. The label `certificate` is server, ca, or http (for --http-tls-cert)',
     read: ({ certificateEnds }) =>
       Object.entries(certificateEnds).map(([certificate, endMs]) => ({
         labels: { certificate },

@@ -16,7 +16,7 @@ export const processMetrics: readonly Metric[] = [
   {
     name: 'dqlited_longest_turn_seconds',
     type: 'gauge',
-    help: 'Longest event loop iteration in the last minute. thread: main (delays clients) or raft (delays writes). `dqlited status` shows the cause',
+    help: 'Longest event loop iteration in the last minute. The label `thread` is main (delays clients) or raft (delays writes). `dqlited status` shows the cause',
     read: ({ status: { longestTurns } }) =>
       Object.entries(longestTurns).map(([thread, { ms }]) => ({
         labels: { thread },

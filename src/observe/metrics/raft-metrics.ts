@@ -127,14 +127,14 @@ const archiveMetrics: readonly Metric[] = [
   {
     name: 'dqlited_archive_age_seconds',
     type: 'gauge',
-    help: 'Age of the archive: every write acknowledged longer ago than this is archived. See --backup-to',
+    help: 'Backup lag: every write acknowledged longer ago than this is backed up. See --backup-to',
     read: ({ status: { archive } }) =>
       archive?.ageMs === undefined ? [] : [{ value: archive.ageMs / 1000 }],
   },
   {
     name: 'dqlited_archive_lags',
     type: 'gauge',
-    help: '1 while the age of the archive exceeds both one minute and ten times --backup-interval',
+    help: '1 while the backup lag exceeds both one minute and ten times --backup-interval',
     read: ({ status: { archive } }) =>
       archive === undefined ? [] : [{ value: Number(archive.lags) }],
   },
@@ -156,7 +156,7 @@ export const raftMetrics: readonly Metric[] = [
   {
     name: 'dqlited_raft_term',
     type: 'gauge',
-    help: 'The current Raft term. It increases with each election, and jumps after a restart without a leader',
+    help: 'The current Raft term. An election after servers restart may skip many terms',
     read: ({ status }) => [{ value: status.term }],
   },
   {
