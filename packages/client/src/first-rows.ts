@@ -60,8 +60,13 @@ export async function takeBatches(
 /**
  * Wraps a result so that `ended` is called once when the query finishes, with the error if it
  * failed.
+ * @param reclassify returns the error to report instead of the connection's
  */
-export function whenEnded(found: FirstRows, ended: (error?: unknown) => void): FirstRows {
+export function whenEnded(
+  found: FirstRows,
+  ended: (error?: unknown) => void,
+  reclassify = (error: unknown): unknown => error,
+): FirstRows {
   const { batch, others } = found;
   if (others === undefined) {
     ended();
@@ -78,8 +83,9 @@ export function whenEnded(found: FirstRows, ended: (error?: unknown) => void): F
       if (rows.done) over();
       return rows;
     } catch (error) {
-      over(error);
-      throw error;
+      const failure = reclassify(error);
+      over(failure);
+      throw failure;
     }
   };
   const end = async (): Promise<void> => {

@@ -68,7 +68,7 @@ export class Transaction extends Queries {
    * @internal
    */
   lostServerIn(error: unknown): ClientError | undefined {
-    const failure = notExecuted(this.failureIn(error));
+    const failure = this.failureIn(error);
     return failure instanceof ClientError && failure.code === 'notLeader' ? failure : undefined;
   }
 
@@ -108,7 +108,7 @@ export class Transaction extends Queries {
   async read(call: Call): Promise<FirstRows> {
     const { connection } = this.#loan;
     const found = await this.#send(call, (deadline) => connection.readCall(call, deadline));
-    return whenEnded(found, (error) => this.#failed(error));
+    return whenEnded(found, (error) => this.#failed(error), notExecuted);
   }
 
   async #send<T>(call: Call, send: (deadline: Deadline | undefined) => Promise<T>): Promise<T> {
@@ -119,8 +119,10 @@ export class Transaction extends Queries {
     try {
       return await this.#loan.run(call.statements, deadline, () => send(deadline));
     } catch (error) {
-      this.#failed(error);
-      throw error;
+      // Nothing commits before COMMIT, so losing the leader leaves no outcome in doubt.
+      const failure = notExecuted(error);
+      this.#failed(failure);
+      throw failure;
     }
   }
 
