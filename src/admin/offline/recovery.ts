@@ -58,8 +58,11 @@ export interface RecoveryOptions {
   readonly newArchive?: boolean | undefined;
   /** Supplies the entries that the log is known to have lost. */
   readonly source?: Archive | undefined;
-  /** Whether `source` also supplies the entries that never reached this server. */
-  readonly catchesUp?: boolean | undefined;
+  /**
+   * When `source` also supplies the entries that never reached this server. A copy is a directory
+   * whose recovered cluster starts a new archive. The default is `never`.
+   */
+  readonly catchUp?: 'always' | 'unlessCopy' | 'never';
 }
 
 /**
@@ -89,8 +92,9 @@ export async function recoverDataDirectory(
   await mustExist(path);
   const directory = await DataDirectory.open(path);
   try {
-    const planned = await withArchivedEntries(await plan(directory, members), options);
-    const recovery = options.newArchive ? { ...planned, archive: undefined } : planned;
+    const planned = await plan(directory, members);
+    const archive = options.newArchive ? undefined : planned.archive;
+    const recovery = await withArchivedEntries({ ...planned, archive }, options);
     if (!options.dryRun) await applyRecovery(directory, recovery);
     return recovery;
   } finally {
@@ -168,9 +172,11 @@ async function plan(
 /** Completes the log from the archive if that is possible, since no other member will. */
 async function withArchivedEntries(
   planned: Recovery,
-  { catchesUp, dryRun, source: archive }: RecoveryOptions,
+  { catchUp, dryRun, source: archive }: RecoveryOptions,
 ): Promise<Recovery> {
   const { directory, lastIndex, loss } = planned;
+  const catchesUp =
+    catchUp === 'always' || (catchUp === 'unlessCopy' && planned.archive !== undefined);
   const archivedEnd = catchesUp ? await archivedEndAfter(archive, lastIndex) : undefined;
   if (archive === undefined || (archivedEnd ?? loss) === undefined) return planned;
   const options = { disk: new NodeDisk(), directory, archive, archivedEnd, isRecovery: true };
@@ -178,7 +184,7 @@ async function withArchivedEntries(
   const rebuilt = await (dryRun ? tryRebuild(options) : rebuild(options, why));
   if (rebuilt === undefined && archivedEnd !== undefined) {
     throw new UsageError(
-      `the archive has entries up to ${archivedEnd.index}, but they do not continue the log in ${directory}: use \`dqlited restore\`, or omit --backup-to to go on without them`,
+      `the archive has entries up to ${archivedEnd.index}, but they do not continue the log in ${directory}: use \`dqlited restore\`, or omit --backup-to and DQLITED_BACKUP_TO to go on without them`,
     );
   }
   if (rebuilt === undefined) return planned;

@@ -1,14 +1,14 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import type { Recovery } from '../../admin/offline/recovery.ts';
+import type { Recovery, RecoveryOptions } from '../../admin/offline/recovery.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Role, Server } from '../../protocol/log.ts';
+import { choice, memberAddress, unsigned64 } from '../../settings/setting-kinds.ts';
 import {
-  archiveLocation,
-  choice,
-  memberAddress,
-  unsigned64,
-} from '../../settings/setting-kinds.ts';
-import { archiveAccessOf, type OwnArchiveOptions, withAccess } from '../archive-options.ts';
+  archiveAccessOf,
+  locationOption,
+  type OwnArchiveOptions,
+  withAccess,
+} from '../archive-options.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { fieldList, textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -46,10 +46,11 @@ export function addRecoverCommand(program: Command, terminal: Terminal): void {
       '--new-archive',
       'start a separate backup archive; for a copy of a cluster that still runs',
     )
-    .option(
-      '--backup-to <DIR|URL>',
-      "first add the entries that this server lacks from the cluster's archive",
-      parserOf(archiveLocation),
+    .addOption(
+      locationOption(
+        '--backup-to <DIR|URL>',
+        "first add the writes that this server lacks from the cluster's archive",
+      ),
     )
     .option('--dry-run', 'show the changes without applying them')
     .addOption(yesOption('changing the membership'))
@@ -75,7 +76,7 @@ Examples:
     const dryRun = options.dryRun === true;
     const { newArchive } = options;
     const source = await openOwnArchive(directory, archiveAccessOf(options, terminal));
-    const common = { newArchive, source, catchesUp: options.backupTo !== undefined };
+    const common = { newArchive, source, catchUp: catchUpOf(command) };
     const asks = !dryRun && wouldAsk(terminal, options);
     if (asks) {
       const plan = await recoverDataDirectory(directory, options.member, {
@@ -90,6 +91,13 @@ Examples:
     if (!asks) await print(terminal, recoveryText(recovery));
     for (const line of nextSteps(recovery, dryRun)) say(terminal, line);
   });
+}
+
+/** A copy of a server inherits the original's environment, which says nothing about what the copy should hold. */
+function catchUpOf(command: Command): RecoveryOptions['catchUp'] {
+  const source = command.getOptionValueSource('backupTo');
+  if (source === undefined) return 'never';
+  return source === 'env' ? 'unlessCopy' : 'always';
 }
 
 function addMember(text: string, before: readonly Server[] = []): readonly Server[] {

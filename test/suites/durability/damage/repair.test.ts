@@ -1,5 +1,6 @@
 // Plan: long
 
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -9,7 +10,12 @@ import { readCommitNote } from '../../../../src/storage/directory/commit-note.ts
 import { readLosses } from '../../../../src/storage/directory/losses.ts';
 import { NodeDisk } from '../../../../src/storage/disk/node-disk.ts';
 import { dqlited } from '../../../support/command-line.ts';
-import { daemonCommand, startDaemon, temporaryDirectory } from '../../../support/daemon.ts';
+import {
+  daemonCommand,
+  program,
+  startDaemon,
+  temporaryDirectory,
+} from '../../../support/daemon.ts';
 import { followAdvice } from '../../../support/follow-advice.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
 import { launchServer } from '../../../support/server-process.ts';
@@ -417,6 +423,34 @@ await t.test(
     t.same(readLosses(second.directory), []);
   },
 );
+
+await t.test('recover finds the archive in the environment, as in a pod', async (t) => {
+  const archive = join(await temporaryDirectory(t), 'archive');
+  const flags = ['--backup-to', archive, '--backup-interval', '100ms'];
+  const cluster = await TestCluster.of(t, 3, flags);
+  const leader = await cluster.leader();
+  const survivor = cluster.nodes.find((node) => node !== leader);
+  await sql(leader.process.port, 'app', 'CREATE TABLE t (v)', 'SELECT 1');
+  await cluster.untilApplied();
+  await survivor.process.stop();
+  await sql(leader.process.port, 'app', ...inserts(20), 'SELECT 1');
+  await untilArchived(archive, '20');
+  await cluster.kill(cluster.running);
+
+  const recover = (...more) =>
+    execFileSync(
+      'env',
+      [`DQLITED_BACKUP_TO=${archive}`, program, 'recover', survivor.directory, ...more],
+      { encoding: 'utf8', stdio: 'pipe' },
+    );
+  const catchesUp = (...more) => /from the archive +entries/.test(recover('--dry-run', ...more));
+  t.ok(catchesUp());
+  t.notOk(catchesUp('--new-archive'), 'a staging copy keeps its own state');
+  t.ok(catchesUp('--new-archive', '--backup-to', archive), 'unless the flag says otherwise');
+  recover('--yes');
+  await cluster.start(survivor);
+  t.equal(await sql(survivor.process.port, 'app', 'SELECT count(*) FROM t'), '20');
+});
 
 await t.test('a repair whose restart is refused tries again instead of exiting', async (t) => {
   const { directory, port, start } = await single(t, small);
