@@ -58,7 +58,7 @@ export const transactionsWithoutDelay = 200;
 /**
  * Decides when the next batch of entries is sent to Raft. Entries are sent in the order they were
  * added, and consecutive small transactions on the same database within a batch are merged into one
- * entry. See docs/design/execution.md.
+ * entry.
  */
 export class GroupCommit {
   readonly #deps: GroupCommitDependencies;

@@ -26,7 +26,7 @@ export function addSnapshotCommand(backup: Command, terminal: Terminal): void {
     .description('upload a snapshot of all databases to the archive')
     .option(
       '--acknowledge',
-      'accept a new archive: ends the warning about a vanished or earlier one',
+      'accept a new archive: ends the warning about a vanished or earlier one, or about a loss of encryption',
     )
     .option(
       '--data-dir <DIR>',

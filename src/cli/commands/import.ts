@@ -67,7 +67,7 @@ export function addImportCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 The import is atomic: clients see the old contents until the whole file has been loaded. If the command fails or is
-interrupted, nothing changes. A corrupt file is rejected. To run an SQL script, use \`dqlited sql\`.
+interrupted before the commit, nothing changes. A corrupt file is rejected. To run an SQL script, use \`dqlited sql\`.
 
 Examples:
   dqlited import app app.db
