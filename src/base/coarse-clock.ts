@@ -4,7 +4,8 @@ const tickMs = 1000;
 
 /**
  * Returns a clock for periodic checks. A timer of a second or more fires at the nearest whole
- * second, which may be early, so that all checks share one wakeup. Shorter timers are exact.
+ * second, which may be early, so that all checks share one wakeup. Waking a thread costs more CPU time
+ * than most checks do. Shorter timers are exact.
  * @param onCheck called before each timer that shares a wakeup
  */
 export function coarsen(clock: Clock, onCheck?: () => void): Clock {

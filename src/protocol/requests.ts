@@ -132,6 +132,8 @@ const connectTarget: Kind<ConnectTarget> = {
 /**
  * The client requests. Fields such as formats and roles are decoded as plain numbers and validated
  * by the request handler, so that a bad value returns an error instead of closing the connection.
+ * Extensions of DESCRIBE normally have the format 0, so that a C server that ignores the schema treats
+ * them as a harmless DESCRIBE.
  */
 export const requestTable = {
   leader: {

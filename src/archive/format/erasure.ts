@@ -1,3 +1,6 @@
+// An erasure rewrites the archive. Encrypting each database and deleting its key would also erase it,
+// but would not help existing archives, and the keys would need an erasable backup of their own.
+
 import type { Index } from '../../base/ids.ts';
 import { databaseOf } from '../../protocol/commands.ts';
 import { chainAfter, emptyChain } from './chain.ts';

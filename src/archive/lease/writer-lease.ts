@@ -444,6 +444,11 @@ export class WriterLease {
     else if (this.#seen !== undefined && holder?.released === false) this.#isCopy = true;
   }
 
+  /**
+   * A copy of a whole cluster may share its original's archive without being able to reach it, so it
+   * waits while a server at another address holds the lease. A cluster that has crashed and restarted
+   * at new addresses looks the same, so its backups can pause for minutes without --confirm-move.
+   */
   async #noteOriginal(holder: Holder | undefined): Promise<void> {
     const { otherAddresses, self } = this.#deps;
     const addresses = [self.address, ...(await otherAddresses())];

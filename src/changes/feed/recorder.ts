@@ -44,7 +44,8 @@ type Job = Generator<Step, void>;
 
 /**
  * Converts the commits of one database to records, in order. The work runs in time slices, after
- * clients have received their responses.
+ * clients have received their responses. Each server builds its own copy of the feed this way, by
+ * comparing the pages before and after each commit.
  */
 export class Recorder {
   readonly #deps: RecorderDependencies;

@@ -1,3 +1,6 @@
+// Compiling a dump's INSERT takes several times as long as running it. The literals are therefore
+// encoded as parameters, so that the server compiles a few statements and reuses them.
+
 import { isUtf8 } from 'node:buffer';
 import { type Effects, effectsOf } from '../../../packages/client/src/internal.ts';
 import { SqlLexer } from '../../base/sql-lexer.ts';

@@ -1,3 +1,5 @@
+// The Raft thread must never block on the disk, because a hung disk would then stop the heartbeats.
+
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
 import { loadHashing } from '../../base/hashing.ts';

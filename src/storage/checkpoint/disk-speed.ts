@@ -21,7 +21,7 @@ const cold = { ms: 0.1, reads: 3 } as const;
 export interface TimedFile extends ReadableFile {
   /**
    * Returns whether recent reads took well under a millisecond, so that a thread with other work
-   * can afford to block on one.
+   * can afford to block on one. On a busy machine, handing the read to another thread takes longer.
    */
   isQuick(): boolean;
   /** Returns whether recent reads kept missing the kernel's page cache. */

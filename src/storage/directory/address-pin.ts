@@ -3,7 +3,10 @@ import { join } from 'node:path';
 import { NodeDisk } from '../disk/node-disk.ts';
 import { readOptional, replace } from './app-files.ts';
 
-/** The pin is a file, so that it also binds a copy that is started with other settings. */
+/**
+ * The pin is a file, so that it also binds a copy that is started with other settings. The file has no
+ * version field, so a later format needs a new name.
+ */
 const fileName = 'pinned-address';
 
 /** Returns the only address at which the directory may run, or undefined if it is free to move. */

@@ -6,7 +6,8 @@ import { readOptional, replace } from './app-files.ts';
 
 /**
  * Returns the path of the marker that keeps a clone out of its original's cluster. It holds the
- * address at which the original was seen running. No server removes it.
+ * address at which the original was seen running. No server removes it. The file has no version
+ * field, so a later format needs a new name.
  */
 function cloneMarkerPath(directory: string): string {
   return join(directory, 'clone-of');
