@@ -36,14 +36,19 @@ Example of a line in the access file:
     });
   addTokenCommands(access, terminal);
   withServers(access.command('revoke'), revokeTimeoutMs)
-    .description('end the tokens that have been issued so far for a database, or to a holder')
+    .description(
+      'invalidate the tokens that have been issued so far for a database, or to a holder',
+    )
     .addOption(
       new Option(
         '--database <NAME>',
-        'end the right to this database of the tokens that name it',
+        'tokens that name this database lose their access to it',
       ).conflicts('name'),
     )
-    .option('--name <HOLDER>', 'end the tokens of this holder, which is their claim "sub"')
+    .option(
+      '--name <HOLDER>',
+      'invalidate the tokens that were issued with this --name (the claim "sub")',
+    )
     .action((options: RevokeOptions) => revoke(terminal, options));
 }
 

@@ -34,7 +34,7 @@ export function yesOption(action: string): Option {
 export function acrossDropOption(): Option {
   return new Option(
     '--across-drop',
-    "write into today's database even if the data is that of an earlier one of the same name",
+    'write into the database even if it has been dropped and created again since the data was backed up',
   );
 }
 

@@ -76,7 +76,7 @@ function withTls(command: Command): Command {
     new Option('--tls-key <FILE>', 'your private key').argParser(parsePath),
     new Option(
       '--tls-ca <FILE[,FILE…]>',
-      'the CA certificates to trust; enough with --auth-token',
+      'the CA certificates to trust; with --auth-token, you need no certificate of your own',
     ).argParser(parserOf(paths)),
     new Option('--tls <required|optional>', 'whether servers must use TLS')
       .choices(['required', 'optional'])

@@ -15,14 +15,14 @@ export function addEraseCommand(backup: Command, terminal: Terminal): void {
     .argument('<names...>', 'the names that the databases had')
     .option(
       '--id <ID>',
-      'which database of a name to erase, as listed; a renamed one needs this (repeatable)',
+      'an id from the list that this command prints, if several databases had the name or it was renamed (repeatable)',
       (id: string, earlier: string[] = []) => [...earlier, id],
     )
     .option('--all-dropped', 'erase every dropped database that has had one of the names')
     .addOption(yesOption('erasing'))
     .addOption(
       serversOption(
-        "servers to notify, for a prompt audit (default: the archive's writer, without credentials)",
+        'servers to notify, so that they log the erasure at once (default: the server that writes the archive)',
       ).env('DQLITED_SERVERS'),
     )
     .addHelpText(
@@ -30,7 +30,8 @@ export function addEraseCommand(backup: Command, terminal: Terminal): void {
       `
 A live database is never erased, and all other databases keep every restore point. The command needs the archive's
 credentials and keys, but no running server. It succeeds once a final check finds nothing left. If it is interrupted,
-run it again. --servers, the cluster's credentials and --timeout apply only to notifying a running cluster.
+run it again. If the cluster is running, the command also asks it to record the erasure in its audit trail.
+--servers, --timeout and the TLS and token options apply only to that request.
 
 Example:
   dqlited backup erase tenant-acme --from s3://bucket/path`,

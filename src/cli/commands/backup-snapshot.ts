@@ -26,7 +26,7 @@ export function addSnapshotCommand(backup: Command, terminal: Terminal): void {
     .description('upload a snapshot of all databases to the archive')
     .option(
       '--acknowledge',
-      'accept a new archive: ends the warning about a vanished or earlier one, or about a loss of encryption',
+      'clear the status warnings that the archive has vanished, replaces that of another cluster, or is no longer encrypted',
     )
     .option(
       '--data-dir <DIR>',
@@ -36,9 +36,9 @@ export function addSnapshotCommand(backup: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Returns once the archive can restore every write acknowledged so far without any earlier object. The cluster does
-the upload, and every running member then looks for the snapshot in its own storage, so this machine needs no
-access to the archive. --timeout limits how long a problem may hold it up.
+The command returns once the archive has a new snapshot with every write acknowledged so far. The cluster does the
+upload, so this machine needs no access to the archive. To confirm that all members share one archive, each checks
+that it can see the snapshot. --timeout limits how long the command waits while the upload is failing.
 
 Example:
   dqlited backup snapshot --servers 10.0.0.1:9001`,

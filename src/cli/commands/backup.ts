@@ -53,7 +53,7 @@ export function addBackupCommands(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Restores the newest state, compares it with the digests that a server computed from its live databases, and runs
+Restores the newest state, compares it with the checksums that a server has stored in the archive, and runs
 SQLite's integrity check. It also compares the newest snapshot with a replay of the log. Temporary files go to TMPDIR.
 
 Example:

@@ -175,7 +175,9 @@ ${handOut}`,
 
 function addRotate(cert: Command, terminal: Terminal): void {
   withDirectory(cert.command('rotate'))
-    .description('replace the CA in three steps, without downtime')
+    .description(
+      'replace the CA without downtime; run this three times, and distribute the files after each',
+    )
     .action(async ({ dir }: DirectoryOptions) => {
       const { rotateAuthority } = await import('../../security/certificates/rotation.ts');
       say(terminal, rotationSteps[await rotateAuthority(dir)]);

@@ -20,7 +20,8 @@ export function addCompactCommand(cluster: Command, terminal: Terminal): void {
       'after',
       `
 Run it after \`dqlited database vacuum\`. Each member writes its data out again while writes continue. The command lists
-where earlier data remains, and fails if a member did not finish. --timeout limits how long a problem may hold it up.
+where deleted data remains, such as in the backups, and fails if a member did not finish. --timeout limits how long it
+waits for a member that makes no progress.
 
 Example:
   dqlited cluster compact --servers 10.0.0.1:9001`,

@@ -15,7 +15,8 @@ export function addConvertCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-dqlited can still use the directory afterwards, without converting it back. The stored change feeds are removed.
+dqlited can still use the directory afterwards, without converting it back. The conversion deletes this server's
+copy of the change feeds.
 
 Example:
   dqlited convert /var/lib/dqlited --to c`,

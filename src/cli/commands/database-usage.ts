@@ -21,7 +21,7 @@ interface NamedTotals extends UsageTotals {
 /** Adds `dqlited database usage`. */
 export function addUsage(group: Command, terminal: Terminal): void {
   withJson(withServers(group.command('usage'), timeoutMs))
-    .description('show what each database has used since its creation, on all members')
+    .description('show the statements, rows and execution time of each database since its creation')
     .argument('[pattern]', 'the databases, where * stands for any text; all by default')
     .action(
       async (

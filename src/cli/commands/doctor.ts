@@ -33,7 +33,7 @@ export function addDoctorCommand(program: Command, terminal: Terminal): void {
       'write every database that can be assembled as an SQLite file in the new directory OUT',
     )
     .addOption(
-      new Option('--accept-loss', 'end the condition that the server has lost data').conflicts(
+      new Option('--accept-loss', 'clear the warning that the server has lost data').conflicts(
         'salvage',
       ),
     )
@@ -47,8 +47,9 @@ export function addDoctorCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 Only --accept-loss modifies the directory. The exit code is 1 if a server would refuse to start with this
-directory or, with --salvage, if no database could be written. Like a start, the verdict takes the archive of
-an only voter into account. It does not take other members into account, from which a start may get the data.
+directory or, with --salvage, if no database could be written. The command does not contact other members, so a server
+that it rejects may still be able to start and fetch the data from them. For a cluster of one, it also considers
+what the backups could repair.
 
 Examples:
   dqlited doctor /var/lib/dqlited

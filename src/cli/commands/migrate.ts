@@ -52,7 +52,7 @@ export function addMigrateCommand(program: Command, terminal: Terminal): void {
     .option('--each', 'migrate all databases that match the pattern, in which * is any text')
     .option(
       '--baseline <FILE>',
-      'the last file that a database already has, if it has tables but no record of migrations',
+      'for a database that another tool has migrated: record the files up to this one as applied, without running them',
     )
     .option('--dry-run', 'show which databases are at which step, and change nothing')
     .addOption(
@@ -65,9 +65,10 @@ export function addMigrateCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Files apply in the order of drizzle-kit's journal, or else of their names. Down sections and *.down.sql are
-ignored. Each file runs in one transaction, which also records it in the table dqlited_migrations. After a
-failure, run the command again to continue. --timeout applies to each file in each database.
+Files apply in the order of their names, or of meta/_journal.json if drizzle-kit wrote the folder. SQL that reverses
+a migration, as in *.down.sql, is ignored. Each file runs in one transaction, which also records it in the table
+dqlited_migrations. After a failure, run the command again to continue.
+--timeout applies to each file in each database.
 
 Examples:
   dqlited migrate app migrations

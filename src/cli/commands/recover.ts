@@ -44,7 +44,7 @@ export function addRecoverCommand(program: Command, terminal: Terminal): void {
     )
     .option(
       '--new-archive',
-      'start a separate backup archive; for a copy of a cluster that still runs',
+      'start a separate backup archive; use this on a copy whose original cluster is still running',
     )
     .addOption(
       locationOption(

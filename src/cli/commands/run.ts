@@ -42,7 +42,9 @@ const example = 'dqlited run --map ./db.sqlite3=app -- python manage.py runserve
 export function addRunCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('run')
-    .description('run a program whose own SQLite keeps its database in the cluster')
+    .description(
+      'run an unmodified program, and redirect its SQLite file to a database in the cluster',
+    )
     .usage('--map <FILE=DATABASE> [options] -- <program...>')
     .argument('[program...]', 'the program and its arguments, after --')
     .option(
@@ -61,7 +63,7 @@ export function addRunCommand(program: Command, terminal: Terminal): void {
     )
     .option(
       '--start-timeout <DURATION>',
-      `with --exclusive, how long systemd's watchdog is fed for a program that takes over and is not ready yet (default: ${startTimeoutMs / 60_000}min)`,
+      `with --exclusive, how long a program may take to get ready after a takeover, before systemd's watchdog is allowed to expire (default: ${startTimeoutMs / 60_000}min)`,
       parserOf(duration(1000, 24 * hourMs)),
     )
     .option(

@@ -50,7 +50,7 @@ export function addWatchCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 The command fails over when a server is lost, and runs until Ctrl-C. If the output is not a terminal, it prints JSON lines.
-The feed needs \`dqlited database set app changes on\`. A query does not.
+To watch changes instead of a query, first run \`dqlited database set NAME changes on\`.
 
 Examples:
   dqlited watch app "SELECT count(*) FROM notes"
