@@ -192,7 +192,7 @@ const ownErrors = {
   databaseExists: {
     wire: 19,
     message: 'the database exists already',
-    doc: 'An import, copy or restore was not allowed to replace an existing database. Choose another name.',
+    doc: 'A request to create, import, copy or restore a database was not allowed to replace an existing one. Choose another name.',
   },
   droppedMeanwhile: {
     wire: 19,

@@ -369,7 +369,7 @@ export interface ServerSettings {
   readonly explainTimeout?: number | string;
   /**
    * Maximum number of client connections that have a database open.
-   * A full server refuses new clients, but still passes its readiness check. The leader also counts the writers that followers forward to it. The last tenth is [reserved](security.md#fairness) for databases with few connections. Set the limit on open files several hundred higher.
+   * A full server refuses new clients, but still passes its readiness check. The leader also counts the writers that followers forward to it. If there are several databases, the last tenth is [reserved](security.md#fairness) for databases with few connections. Set the limit on open files several hundred higher.
    * Default: `20000`
    */
   readonly maxConnections?: number;

@@ -227,7 +227,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Maximum number of client connections that have a database open',
-    note: 'A full server refuses new clients, but still passes its readiness check. The leader also counts the writers that followers forward to it. The last tenth is [reserved](security.md#fairness) for databases with few connections. Set the limit on open files several hundred higher.',
+    note: 'A full server refuses new clients, but still passes its readiness check. The leader also counts the writers that followers forward to it. If there are several databases, the last tenth is [reserved](security.md#fairness) for databases with few connections. Set the limit on open files several hundred higher.',
   }),
   maxSubscriptions: setting({
     kind: integer('N', 0, 1_000_000),

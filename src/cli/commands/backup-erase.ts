@@ -22,7 +22,7 @@ export function addEraseCommand(backup: Command, terminal: Terminal): void {
     .addOption(yesOption('erasing'))
     .addOption(
       serversOption(
-        'servers to notify, so that they log the erasure at once (default: the server that writes the archive)',
+        'servers to notify, so that they log the erasure at once (default: the server that writes the archive, contacted without credentials)',
       ).env('DQLITED_SERVERS'),
     )
     .addHelpText(

@@ -48,8 +48,8 @@ export function addDoctorCommand(program: Command, terminal: Terminal): void {
       `
 Only --accept-loss modifies the directory. The exit code is 1 if a server would refuse to start with this
 directory or, with --salvage, if no database could be written. The command does not contact other members, so a server
-that it rejects may still be able to start and fetch the data from them. For a cluster of one, it also considers
-what the backups could repair.
+that it rejects may still be able to start and fetch the data from them. For a cluster's only voter, it also
+considers what the backups could repair.
 
 Examples:
   dqlited doctor /var/lib/dqlited

@@ -20,8 +20,9 @@ export function addFollowCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 The command prints "ready" once the file is current, and runs until it is stopped. Any SQLite program on this machine can
-read the file meanwhile. A second file, with -position appended to the name, says how current the copy is. At the first
-start, the command waits up to --timeout for the cluster to respond and the database to exist. 0 means no limit.
+read the file meanwhile. A second file, with -position appended to the name, says how current the copy is. The
+command waits up to --timeout for a missing database, and for an unreachable cluster if the file does not exist yet.
+0 means no limit.
 
 Examples:
   dqlited follow app app.db
