@@ -1,4 +1,5 @@
 import { backoffMs } from '../base/backoff.ts';
+import { errorTable } from '../base/error-table.ts';
 import { anySignal } from '../base/signals.ts';
 import type { Route } from '../protocol/relay.ts';
 import { ClientError, NoLeaderError } from './client-error.ts';
@@ -29,6 +30,11 @@ const attemptTimeoutMs = 5000;
  */
 const askAgainMs = 1000;
 /**
+ * Replaces `askAgainMs` after the first round of a client that logs in. A server takes more than a
+ * second to reject a login, so that client would otherwise never hear why it gets no response.
+ */
+const askAgainAfterLoginMs = 2500;
+/**
  * When a server names another server as the leader and that one does not respond, the first server
  * is asked again at this interval, in case it has learned of a new leader.
  */
@@ -46,6 +52,7 @@ const maxRedirects = 3;
 const givenWaitMs = 250;
 
 const noAddress = 'the option `servers` needs at least one address';
+const noResponse = 'no response';
 const cannotRelay = 'cannot relay, because it runs C dqlite';
 
 /**
@@ -109,7 +116,9 @@ export async function connectToLeader(
     const responses: LeaderReplies = new Map();
     const round = { servers, suspect, responses, relayProblems };
     onRound?.((cause) => noLeader(round, cause));
-    const leader = await askAll(round, signal);
+    const mayBeRejected = retries > 0 && servers.dial.login !== undefined;
+    const patienceMs = mayBeRejected ? askAgainAfterLoginMs : askAgainMs;
+    const leader = await askAll(round, patienceMs, signal);
     if (leader !== undefined) {
       try {
         servers.learn(leader, await askMembers(leader, signal));
@@ -122,6 +131,8 @@ export async function connectToLeader(
     }
     const errors = [...responses.values()].filter(isFinal);
     if (errors.length === responses.size) throw errors[0] ?? new ClientError('misuse', noAddress);
+    const denial = agreedDenial(responses);
+    if (denial !== undefined) throw denial;
     if (performance.now() - startedAt > refusedForMs && isRefusedByAll(responses)) {
       throw noLeader(round, undefined);
     }
@@ -158,9 +169,11 @@ export async function connectIfLeader(
 /**
  * Queries every server once. Returns the first connection to a server that claims to be the leader,
  * or undefined if none does.
+ * @param patienceMs see `askAgainMs`
  */
 async function askAll(
   round: Round,
+  patienceMs: number,
   signal: AbortSignal | undefined,
 ): Promise<Connection | undefined> {
   const { responses, servers } = round;
@@ -168,10 +181,10 @@ async function askAll(
   const attempt = AbortSignal.timeout(attemptTimeoutMs);
   const ended = anySignal([found.signal, attempt, ...(signal === undefined ? [] : [signal])]);
   const { addresses } = servers;
-  for (const address of addresses) responses.set(address, 'no response');
+  for (const address of addresses) responses.set(address, noResponse);
   let again: NodeJS.Timeout | undefined;
   const startTimer = (): void => {
-    if (!found.signal.aborted) again ??= setTimeout(() => found.abort(), askAgainMs);
+    if (!found.signal.aborted) again ??= setTimeout(() => found.abort(), patienceMs);
   };
   const onProgress = (): void => {
     if (again === undefined) return;
@@ -358,6 +371,20 @@ function isFinal(response: string | Error): boolean {
   return (
     response instanceof ClientError && (response.code === 'misuse' || response.code === 'refused')
   );
+}
+
+/**
+ * Returns the error if at least half of the servers reject the credentials, and none accepts them.
+ * Waiting for the others, which are down, would hide the cause and get the client locked out.
+ */
+function agreedDenial(responses: LeaderReplies): Error | undefined {
+  const all = [...responses.values()];
+  const isAccepted = all.some((one) => typeof one === 'string' && one !== noResponse);
+  const denials = all.filter(
+    (one): one is ClientError =>
+      one instanceof ClientError && one.wire === errorTable.mayNotEnter.wire,
+  );
+  return !isAccepted && 2 * denials.length >= all.length ? denials[0] : undefined;
 }
 
 function isRefusedByAll(responses: LeaderReplies): boolean {

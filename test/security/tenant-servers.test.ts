@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { issue } from './pki.ts';
 import { Caller, ops, signup, siteFlags, tokenFor } from './tenant-site.ts';
 
@@ -40,6 +41,22 @@ t.test('without any users, a suspension binds applications but not commands', as
       [200, true, true],
     );
   });
+});
+
+t.test('wrong credentials are reported while a member is down', async (t) => {
+  const cluster = await TestCluster.of(t, 3, await siteFlags(t));
+  const leader = await cluster.leader();
+  await cluster.kill(cluster.nodes.filter((node) => node !== leader).slice(0, 1));
+  const as = (secret: string) => new Caller(cluster.addresses.join(), secret);
+  const follow = ['follow', 'app', join(directory, 'app.db'), '--timeout', '0'];
+  for (const command of [['sql', 'app', 'SELECT 1'], follow]) {
+    t.match(await as('ops:wrong').command(...command), /^1 .*dqlited: wrong name or password/s);
+    t.match(
+      await as(tokenFor(['app'], { exp: 1 })).command(...command),
+      /^1 .*dqlited: .*expired/s,
+    );
+  }
+  t.match(await as(ops).command('sql', 'app', 'SELECT 42'), /^0 .*42/s);
 });
 
 t.test('over TLS, a command needs only the CA and a token or password', async (t) => {
