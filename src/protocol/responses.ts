@@ -29,13 +29,14 @@ export const responseTable = {
   locatedFailure: {
     type: 0,
     schemas: [extensionSchema],
-    doc: 'Replaces `failure` after an OPEN with the `describedRows` flag. `position` is the offset in the SQL at which SQLite found the error, or -1. `inTransaction` and `bound` are as in `ran`.',
+    doc: 'Replaces `failure` after an OPEN with the `describedRows` flag. `position` is the offset in the SQL at which SQLite found the error, or -1. `inTransaction` and `bound` are as in `ran`. `committed` is 1 if the statement committed changes before it failed, as `INSERT OR FAIL` can.',
     fields: {
       code: count64,
       position: int64,
       inTransaction: uint32,
       bound: uint32,
       message: text,
+      committed: optional(count64),
     },
   },
   server: {

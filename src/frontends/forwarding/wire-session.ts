@@ -335,7 +335,9 @@ export class WireSession implements LinkUser {
     if (response.kind === 'locatedFailure') {
       this.#hasJustFailed ||= this.inTransaction && response.inTransaction === 0;
       this.inTransaction = response.inTransaction === 1;
-      throw failureOf(response.code, response.message, Number(response.position));
+      const error = failureOf(response.code, response.message, Number(response.position));
+      if (response.committed === 1) failuresAfterCommit.add(error);
+      throw error;
     }
     throw this.#outOfStep(`${response.kind} instead of ${kind}`);
   }
@@ -425,6 +427,13 @@ function hasEnded(): SessionEnded {
 
 function ranOf({ lastInsertId, rowsAffected }: ResponseOf<'stepRan'>): Ran {
   return { kind: 'ran', lastInsertId, rowsAffected, inTransaction: 1, bound: 0, index: undefined };
+}
+
+const failuresAfterCommit = new WeakSet<object>();
+
+/** Returns true if the statement that threw `error` had committed changes by then. */
+export function followsCommit(error: unknown): boolean {
+  return error instanceof DqliteError && failuresAfterCommit.has(error);
 }
 
 function failureOf(code: number, message: string, position = -1): DqliteError {

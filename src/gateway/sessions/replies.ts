@@ -58,14 +58,24 @@ export class Replies {
     if (state !== undefined) this.#responses.write(state);
   }
 
-  fail({ wire, message, position }: DqliteError, open: OpenDatabase | undefined): void {
+  fail({ code, wire, message, position }: DqliteError, open: OpenDatabase | undefined): void {
     if (this.ranBytes !== undefined) {
       this.write({ kind: 'scriptRan', taken: this.ranBytes, code: wire, message });
       this.ranBytes = undefined;
     } else if (this.describes) {
       this.reportState(open);
       const at = BigInt(position ?? -1);
-      this.write({ kind: 'locatedFailure', code: wire, position: at, ...stateOf(open), message });
+      // After any other error, a proposed transaction may yet be lost.
+      const committed = code === 'sqlite' && open?.commits.hasProposed === true ? 1 : undefined;
+      const state = stateOf(open);
+      this.write({
+        kind: 'locatedFailure',
+        code: wire,
+        position: at,
+        ...state,
+        message,
+        committed,
+      });
     } else this.write({ kind: 'failure', code: this.#codeFor(wire, open), message });
   }
 

@@ -141,7 +141,7 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
       ["INSERT INTO items VALUES (2, 'kept')", '1 row changed.'],
       ['PRAGMA foreign_keys = OFF', 'This has no effect inside a transaction.'],
       ['SAVEPOINT b', 'Done.'],
-      ['DELETE FROM items', '2 rows changed.'],
+      ['DELETE FROM items', '2 rows changed. Rolled back.'],
       ['ROLLBACK TO b', 'Rolled back the changes since that savepoint.'],
       ['RELEASE a', 'Committed the transaction.'],
       ['PRAGMA user_version = 3', 'Committed.'],
@@ -155,6 +155,32 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
       script.map(([, said], at) => `Line ${at + 1}: ${said}`),
     );
     t.equal(await stored(), 'old,kept');
+  });
+
+  await t.test('the page tells what a failed statement has kept through triggers', async (t) => {
+    await database.exec(`CREATE TABLE guarded (v); CREATE VIEW entry AS SELECT id FROM items;
+      CREATE TRIGGER guard BEFORE INSERT ON guarded BEGIN
+        INSERT INTO items (v) VALUES (new.v);
+        SELECT iif(new.v = 'kept', RAISE(FAIL, 'failed'), RAISE(ABORT, 'aborted'));
+      END;
+      CREATE TRIGGER enter INSTEAD OF INSERT ON entry BEGIN
+        INSERT INTO items VALUES (new.id, 'entered');
+      END`);
+    const kept = 'Before it failed, its triggers changed rows, and that was committed';
+    await run(page, "INSERT INTO guarded VALUES ('lost')", /aborted\.$/);
+    await run(page, "BEGIN; INSERT INTO guarded VALUES ('kept')", 'failed. The script stopped');
+    t.equal(await stored(), 'old');
+    await run(page, "INSERT INTO guarded VALUES ('kept')", `failed. ${kept}`);
+    await run(page, 'INSERT OR FAIL INTO entry VALUES (7), (1)', `items.id. ${kept}`);
+    t.equal(await stored(), 'old,kept,entered');
+    await database.exec('DROP TABLE guarded; DROP VIEW entry');
+  });
+
+  await t.test('an error names its own line, and an Explain commits nothing', async (t) => {
+    await run(page, "SELECT 1;\nSELECT 'ééé',\nv,\nnope\nFROM items", 'line 4: no such column');
+    await run(page, 'SELECT 1;\nEXPLAIN QUERY PLAN PRAGMA user_version = 5;\nSELECT 9', '9');
+    await page.getByRole('cell', { name: '9' }).waitFor();
+    t.equal(await page.getByText('Committed.').count(), 0);
   });
 
   await t.test('in the first download, text is text', async (t) => {

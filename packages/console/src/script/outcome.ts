@@ -1,8 +1,15 @@
-import { changesRows, pragmaOf, transactionControlOf } from '../../../../src/base/sql-kinds.ts';
+import {
+  changesRows,
+  leadingTokens,
+  pragmaOf,
+  transactionControlOf,
+} from '../../../../src/base/sql-kinds.ts';
 import { pragmaTraits } from '../../../../src/base/sql-pragmas.ts';
 import { isUnknownOutcome } from '../api.ts';
 import { counted } from '../format.ts';
 import type { Report, Result } from '../sql.ts';
+
+const lineFeed = 0x0a;
 
 /** A statement of a script, with its line in the editor. */
 export interface PlacedStatement {
@@ -38,16 +45,26 @@ export function outcomeOf(statements: readonly PlacedStatement[], report: Report
   const steps: Step[] = [];
   /** Where the open transaction begins. */
   let begin: number | undefined;
-  const undo = (fate: string, end: number): void => {
-    for (let at = begin ?? end; at < end; at++) {
+  /** The open savepoints, each with the step that follows it. */
+  let savepoints: { readonly name: string; readonly from: number }[] = [];
+  const undo = (fate: string, end: number, from = begin ?? end): void => {
+    for (let at = from; at < end; at++) {
       const step = steps[at] as Step;
-      if (step.summary !== '')
+      if (step.summary !== '' && !step.isInVain)
         steps[at] = { ...step, summary: `${step.summary} ${fate}`, isInVain: true };
     }
   };
   for (const [at, result] of results.entries()) {
     const { line, sql } = statements[at] as PlacedStatement;
     const { committed = false, is_autocommit: isOutside = true } = effects.steps[at] ?? {};
+    const control = transactionControlOf(sql);
+    if (isOutside) savepoints = [];
+    else if (control?.action === 'savepoint') savepoints.push({ name: control.name, from: at + 1 });
+    else if (control !== undefined && 'name' in control) {
+      const depth = savepoints.findLastIndex(({ name }) => name === control.name);
+      if (control.action === 'rollback-to') undo('Rolled back.', at, savepoints[depth]?.from);
+      savepoints.splice(control.action === 'release' ? depth : depth + 1);
+    }
     const rows = changesRows(sql) ? `${counted(result.affected_row_count, 'row')} changed.` : '';
     let summary = rows || (result.cols.length === 0 ? 'Done.' : '');
     if (begin === undefined && !isOutside) {
@@ -57,7 +74,7 @@ export function outcomeOf(statements: readonly PlacedStatement[], report: Report
       if (!committed) undo('Rolled back.', at);
       begin = undefined;
       summary = committed ? 'Committed the transaction.' : 'Rolled back the transaction.';
-    } else if (committed) summary = `${rows} Committed.`.trim();
+    } else if (committed && !isExplain(sql)) summary = `${rows} Committed.`.trim();
     else if (begin !== undefined) summary = remarkInTransaction(sql) ?? summary;
     steps.push({ line, result, summary, isInVain: false });
   }
@@ -66,9 +83,14 @@ export function outcomeOf(statements: readonly PlacedStatement[], report: Report
     steps,
     problem: problemOf(statements, report, begin !== undefined && !isUnknown),
     reminder: reminderOf(report),
-    hasCommitted: effects.steps.some((effect) => effect?.committed),
+    hasCommitted: statements.some(({ sql }, at) => effects.steps[at]?.committed && !isExplain(sql)),
     isUnknown,
   };
+}
+
+/** The server counts an explained PRAGMA as a write, because SQLite applies some while compiling. */
+function isExplain(sql: string): boolean {
+  return leadingTokens(sql, 1)[0] === 'EXPLAIN';
 }
 
 /** Explains the statements for which "Done" would hide what happened. */
@@ -88,15 +110,20 @@ function problemOf(
 ): string | undefined {
   if (error === undefined)
     return isRolledBack ? 'COMMIT is missing, so the open transaction was rolled back.' : undefined;
-  const { committed, kept_row_count: kept = 0 } = effects.steps[failed] ?? {};
-  const rest = committed
-    ? ` Before it failed, it changed ${counted(kept, 'row')}, and that was committed.`
-    : '';
-  const line = statements[failed]?.line;
+  const { committed, error_offset: offset, kept_row_count: kept = 0 } = effects.steps[failed] ?? {};
+  const changed = kept > 0 ? `it changed ${counted(kept, 'row')}` : 'its triggers changed rows';
+  const rest = committed ? ` Before it failed, ${changed}, and that was committed.` : '';
+  const line = lineAt(statements[failed] as PlacedStatement, offset);
   if (statements.length === 1) return `Line ${line}: ${error.message}.${rest}`;
   const location = `Statement ${failed + 1} of ${statements.length}, line ${line}`;
   const rolledBack = isRolledBack ? ', and its open transaction was rolled back' : '';
   return `${location}: ${error.message}.${rest} The script stopped there${rolledBack}.`;
+}
+
+/** Returns the editor's line for a byte offset in a statement. */
+function lineAt({ line, sql }: PlacedStatement, offset = 0): number {
+  const before = new TextEncoder().encode(sql).subarray(0, offset);
+  return line + before.filter((byte) => byte === lineFeed).length;
 }
 
 function reminderOf({

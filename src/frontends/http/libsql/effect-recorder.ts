@@ -1,5 +1,7 @@
+import { DqliteError } from '../../../base/errors.ts';
 import type { BatchEffects, StepEffect } from '../../../protocol/batch-effects.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
+import { followsCommit } from '../../forwarding/wire-session.ts';
 
 /** Records what became of each step of a batch, for a client that sets `want_effects`. */
 export class EffectRecorder {
@@ -26,9 +28,11 @@ export class EffectRecorder {
       const { changes, totalChanges } = session.state;
       const kept = totalChanges > state.totalChanges ? Number(changes) : 0;
       this.#steps[step] = {
-        committed: kept > 0 && !inTransaction,
+        // The count leaves out the changes of triggers.
+        committed: followsCommit(error) || (kept > 0 && !inTransaction),
         is_autocommit: !session.inTransaction,
         kept_row_count: kept,
+        error_offset: error instanceof DqliteError ? error.position : undefined,
       };
       throw error;
     }
