@@ -86,8 +86,8 @@ export async function planStart(
   const descriptors = new DescriptorBudget();
   const { maxConnections } = given;
   const listening = { descriptors, lockout: access.lockout, logger, maxConnections };
-  const listener = new Listener(listening);
-  const httpListener = new Listener(listening);
+  const listener = new Listener({ ...listening, flags: '--listen or --address' });
+  const httpListener = new Listener({ ...listening, flags: '--http' });
   let tls: ServerTls | undefined;
   let httpTls: HttpTls | undefined;
   try {

@@ -107,6 +107,7 @@ function listen(gateway, raft) {
     logger,
   });
   const listener = new Listener({
+    flags: '--address',
     descriptors: new DescriptorBudget(),
     lockout: { isLocked: () => false },
     logger,

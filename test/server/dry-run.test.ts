@@ -1,7 +1,7 @@
 // Plan: long
 
 import { execFile } from 'node:child_process';
-import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
@@ -51,6 +51,20 @@ t.test('a dry run passes beside the server, and creates no directory', async (t)
   const start = ['start', '--data-dir', used];
   t.match(await dqlited(start, { DQLITED_DRY_RUN: 'true' }), valid);
   t.match(await dqlited(start, { DQLITED_DRY_RUN: 'please' }), { code: 2, err: /true or false/ });
+});
+
+t.test('a dry run refuses a data directory that is a dangling link', async (t) => {
+  symlinkSync(join(base, 'nowhere/data'), join(base, 'dangling'));
+  for (const directory of [join(base, 'dangling'), join(base, 'dangling/data')]) {
+    const refused = { code: 2, err: /cannot be created/ };
+    t.match(await dryRun(directory, '--address', other), refused);
+    t.match(await dqlited(['start', '--data-dir', directory, '--address', other]), refused);
+  }
+});
+
+t.test('a busy HTTP port is blamed on --http', async (t) => {
+  const { err } = await dryRun(join(base, 'unborn'), '--address', other, '--http', address);
+  t.match(err, /another process is listening there.* another --http\n/);
 });
 
 t.test('a dry run does not redeem a join token', async (t) => {

@@ -62,7 +62,7 @@ export interface RecoveryOptions {
    * When `source` also supplies the entries that never reached this server. A copy is a directory
    * whose recovered cluster starts a new archive. The default is `never`.
    */
-  readonly catchUp?: 'always' | 'unlessCopy' | 'never';
+  readonly catchUp?: 'always' | 'unlessCopy' | 'never' | undefined;
 }
 
 /**

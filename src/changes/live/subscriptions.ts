@@ -31,7 +31,10 @@ export interface SubscriptionsDependencies {
    */
   readonly following: { want(isWanted: boolean): void };
   /** Subscriptions use the same limits and audit trail as sessions. */
-  readonly shared: Pick<Shared, 'clientMemory' | 'clock' | 'limits' | 'machine' | 'onAudit'>;
+  readonly shared: Pick<
+    Shared,
+    'clientMemory' | 'clock' | 'limits' | 'machine' | 'onAudit' | 'provesCurrent'
+  >;
 }
 
 /** Tracks this server's subscriptions, enforces their limit, and lists them for operators. */

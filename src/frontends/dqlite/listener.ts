@@ -46,6 +46,8 @@ export interface Accepted {
 type OnConnection = (accepted: Socket, origin: ClientOrigin) => Accepted;
 
 export interface ListenerDependencies {
+  /** The flags that set the address, for the advice in errors. */
+  readonly flags: string;
   readonly maxConnections: number;
   readonly descriptors: DescriptorBudget;
   /** Tracks the IP addresses that are locked out. Connections from them are closed immediately. */
@@ -117,7 +119,7 @@ export class Listener {
     try {
       await listenOn(this.#server, endpoint, backlog);
     } catch (error) {
-      throw listenFailure(address, error as Error);
+      throw listenFailure(address, this.#deps.flags, error as Error);
     }
     // An error on the listening socket means that the process has run out of file descriptors.
     // Evict a connection so that the next accept succeeds.
@@ -239,13 +241,12 @@ export class Listener {
   }
 }
 
-function listenFailure(address: string, error: NodeJS.ErrnoException): StartFailure {
+function listenFailure(address: string, flags: string, error: NodeJS.ErrnoException): StartFailure {
   const why: { readonly [code: string]: string } = {
-    EADDRINUSE:
-      'another process is listening there: stop it, or choose another --listen or --address',
-    EADDRNOTAVAIL: 'this host has no such address: correct --address, or choose another --listen',
+    EADDRINUSE: `another process is listening there: stop it, or choose another ${flags}`,
+    EADDRNOTAVAIL: `this host has no such address: correct ${flags}`,
     EACCES: 'the user of the server may not use this port: choose a port above 1023',
-    ENOTFOUND: 'this host cannot resolve the name: check --listen and --address',
+    ENOTFOUND: `this host cannot resolve the name: check ${flags}`,
   };
   const reason = why[error.code ?? ''] ?? error.message;
   return new StartFailure(`cannot listen on ${address}: ${reason}`, { cause: error });

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { access, constants } from 'node:fs/promises';
+import { access, constants, lstat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
@@ -38,10 +38,11 @@ export class DirectoryView {
   static async inspect(path: string): Promise<DirectoryView> {
     const absolute = resolve(path);
     let existing = absolute;
-    while (!existsSync(existing)) existing = dirname(existing);
+    // A dangling symbolic link counts as existing, because no directory can be created in its place.
+    while (!(await lstat(existing).catch(() => undefined))) existing = dirname(existing);
     // The slash makes the call fail on anything but a directory.
     await access(`${existing}/`, constants.W_OK | constants.X_OK).catch((error: Error) => {
-      throw unusable(absolute, existing === absolute ? 'written to' : 'created', error);
+      throw unusable(absolute, existsSync(absolute) ? 'written to' : 'created', error);
     });
     return new DirectoryView(absolute);
   }
