@@ -176,7 +176,7 @@ ${handOut}`,
 function addRotate(cert: Command, terminal: Terminal): void {
   withDirectory(cert.command('rotate'))
     .description(
-      'replace the CA without downtime; run this three times, and distribute the files after each',
+      'replace the CA without downtime; run it once for each of three steps, and after each, copy the updated certificates to all servers and clients',
     )
     .action(async ({ dir }: DirectoryOptions) => {
       const { rotateAuthority } = await import('../../security/certificates/rotation.ts');

@@ -38,7 +38,7 @@ export function addCheckBackupCommand(check: Command, terminal: Terminal): void 
       'after',
       `
 Run it as the server's user, with the server's credentials. The exit code is 1 if the location cannot hold an archive,
-or if it has archives and the key opens none of them.
+or if it has archives and no key in --backup-key-file decrypts any of them.
 
 Example:
   dqlited check backup s3://bucket/path`,

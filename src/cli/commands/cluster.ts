@@ -111,7 +111,7 @@ function addReading(cluster: Command, terminal: Terminal): void {
 function addChanges(cluster: Command, terminal: Terminal): void {
   withServers(cluster.command('weight'), readTimeoutMs)
     .description(
-      'set the weight of a server until it restarts; servers with a lower weight become voters first',
+      'set the weight of a server until it restarts; when the cluster needs another voter, it prefers a server with a low weight',
     )
     .argument('<server>', 'the id or address of the server')
     .argument('<weight>', 'a non-negative integer', parserOf(unsigned64(0n)))

@@ -21,7 +21,9 @@ interface NamedTotals extends UsageTotals {
 /** Adds `dqlited database usage`. */
 export function addUsage(group: Command, terminal: Terminal): void {
   withJson(withServers(group.command('usage'), timeoutMs))
-    .description('show the statements, rows and execution time of each database since its creation')
+    .description(
+      'show how many statements each database has run since its creation, how many rows they returned and changed, and how long they took',
+    )
     .argument('[pattern]', 'the databases, where * stands for any text; all by default')
     .action(
       async (

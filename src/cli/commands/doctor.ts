@@ -47,9 +47,9 @@ export function addDoctorCommand(program: Command, terminal: Terminal): void {
       'after',
       `
 Only --accept-loss modifies the directory. The exit code is 1 if a server would refuse to start with this
-directory or, with --salvage, if no database could be written. The command does not contact other members, so a server
-that it rejects may still be able to start and fetch the data from them. For a cluster's only voter, it also
-considers what the backups could repair.
+directory or, with --salvage, if no database could be written. The command does not contact other members, so
+even after exit code 1, the server may be able to start by fetching the data from them. For a cluster's only voter,
+the command also reports whether the backups can repair the damage.
 
 Examples:
   dqlited doctor /var/lib/dqlited
