@@ -39,7 +39,7 @@ const openFlagTable = {
   },
   administers: {
     bit: 40,
-    doc: "The database's `access` and `statement-timeout` settings do not bind this session, nor does `max-size` bound its temporary tables, provided that the client may change those settings. The `dqlited` commands set this flag.",
+    doc: "The database's settings `access` (which blocks reads or writes) and `statement-timeout` do not bind this session, nor does `max-size` bound its temporary tables, provided that the client may change those settings. The `dqlited` commands set this flag.",
   },
   adHoc: {
     bit: 41,

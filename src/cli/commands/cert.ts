@@ -176,7 +176,7 @@ ${handOut}`,
 function addRotate(cert: Command, terminal: Terminal): void {
   withDirectory(cert.command('rotate'))
     .description(
-      'replace the CA without downtime; run it once for each of three steps, and after each, copy the updated certificates to all servers and clients',
+      'replace the CA without downtime, in three runs: the first adds a new CA, the second reissues the certificates, and the third removes the old CA; after each run, copy the certificates to all servers and clients',
     )
     .action(async ({ dir }: DirectoryOptions) => {
       const { rotateAuthority } = await import('../../security/certificates/rotation.ts');

@@ -100,7 +100,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
 function addList(group: Command, terminal: Terminal): void {
   withJson(withServers(group.command('list'), readTimeoutMs))
     .description(
-      'list the databases with their size, table count, a hash of the schema, and the last write',
+      'list the databases with their size, table count, a hash of the schema, and the time of the last write',
     )
     .action(async (options: ServersOptions & { readonly json?: boolean }) => {
       const leader = leaderOf(options);

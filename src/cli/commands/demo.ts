@@ -33,8 +33,7 @@ The demo starts three servers on free local ports, along with clients that write
 lives in a temporary directory, which is removed on exit. The exit code is 0 if no acknowledged write
 was lost.
 
-The demo uses fixed timeouts, with which an election starts about 0.25 s after the leader's
-process dies.
+In the demo, an election starts about 0.25 s after the leader's process dies.
 
 Examples:
   dqlited demo

@@ -65,8 +65,9 @@ export function addMigrateCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Files apply in the order of their names, or of meta/_journal.json if drizzle-kit wrote the folder. *.down.sql files
-and the down sections of other files are ignored. Each file runs in one transaction, which also records it in the table
+Files apply in the order of their names, or of meta/_journal.json if drizzle-kit wrote the folder. Rollback SQL is
+ignored: *.down.sql files, and sections such as "-- migrate:down".
+Each file runs in one transaction, which also records it in the table
 dqlited_migrations. After a failure, run the command again to continue.
 --timeout applies to each file in each database.
 

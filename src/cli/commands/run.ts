@@ -97,8 +97,8 @@ export function addRunCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Signals, the terminal and the exit code are passed on. --timeout limits how long a statement waits for
-an unreachable cluster, not how long the program runs.
+The program gets the terminal and any signals, and dqlited run exits with the program's exit code.
+--timeout limits how long a statement waits for an unreachable cluster, not how long the program runs.
 
 Example:
   ${example}`,
