@@ -149,7 +149,14 @@ const actions: Record<Exclude<Level, 'nothing'>, Record<string, Attempt>> = {
   },
   read: {
     ...prefixed('SELECT', bySql('SELECT v FROM t')),
-    'follower read': onWire(statements(['SELECT v FROM t'], { reads: {} }), false),
+    'follower read': async (caller, name) => {
+      const read = statements(['SELECT v FROM t'], { reads: {} });
+      // A follower leaves a suspended database to the leader, which clients then ask.
+      return onWire(read, false)(caller, name).catch((error: Error) => {
+        if (name !== 'tenant-off' || error.message !== 'not leader') throw error;
+        return onWire(read)(caller, name);
+      });
+    },
     'live query': subscribes('live?sql=SELECT+v+FROM+t'),
     'change feed': subscribes('changes?initial=rows'),
     'pages of dqlited follow': subscribes('pages'),
