@@ -4,7 +4,7 @@ export interface StepEffect {
   readonly committed: boolean;
   /** Whether no transaction was open after the step. */
   readonly is_autocommit: boolean;
-  /** If the step failed, the number of its changed rows that SQLite did not undo, without triggers. */
+  /** If the step failed, the number of changed rows that it committed, not counting triggers. */
   readonly kept_row_count?: number;
   /** If SQLite has located the step's error, its offset in the UTF-8 bytes of the SQL. */
   readonly error_offset?: number | undefined;

@@ -3,6 +3,7 @@ import { quotedName } from '../base/sql-names.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { type Statement, storageClass } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
+import { undoingSql } from './savepoint.ts';
 
 /** An SQL value. Integers are represented as BigInts. */
 export type SqlValue = null | bigint | number | string | Uint8Array;
@@ -48,6 +49,7 @@ export function ownRows(
  * any write, they see the newest version of the database.
  */
 export function atomically<Result>(connection: CoreConnection, work: () => Result): Result {
+  const undoing = undoingSql(connection, 'dqlited_own');
   runOwn(connection, 'SAVEPOINT dqlited_own');
   try {
     const result = work();
@@ -56,10 +58,8 @@ export function atomically<Result>(connection: CoreConnection, work: () => Resul
   } catch (error) {
     // Skip the rollback if no transaction is open. After some errors, SQLite has already rolled
     // back everything, including the savepoint.
-    if (error instanceof DqliteError && !connection.autocommit) {
-      connection.holds('ROLLBACK TO dqlited_own');
-      connection.holds('RELEASE dqlited_own');
-    }
+    if (error instanceof DqliteError && !connection.autocommit)
+      for (const sql of undoing) connection.holds(sql);
     throw error;
   }
 }

@@ -1,6 +1,14 @@
 import type { Connection, Statement } from './engine.ts';
 import { isFailedConstraint } from './sqlite-failures.ts';
 
+/**
+ * Returns the statements that undo and end a savepoint that is about to begin. Releasing the
+ * outermost savepoint is a commit, which would replicate the touched pages even after ROLLBACK TO.
+ */
+export function undoingSql(connection: Connection, name: string): string[] {
+  return connection.autocommit ? ['ROLLBACK'] : [`ROLLBACK TO ${name}`, `RELEASE ${name}`];
+}
+
 const savepoints = new WeakMap<Connection, Savepoint>();
 
 /**
@@ -34,35 +42,34 @@ export class Savepoint {
    * FAIL must preserve the earlier rows. All statements must have been reset.
    */
   run<T>(work: () => T): T {
+    const undoing = undoingSql(this.#connection, 'dqlited');
     this.#run('SAVEPOINT dqlited');
     let result: T;
     try {
       result = work();
     } catch (error) {
-      if (isFailedConstraint(error)) this.#keep();
-      else this.#undo();
+      if (isFailedConstraint(error)) this.#keep(undoing);
+      else this.#undo(undoing);
       throw error;
     }
-    this.#keep();
+    this.#keep(undoing);
     return result;
   }
 
-  #keep(): void {
+  #keep(undoing: readonly string[]): void {
     // There is nothing to undo if no transaction is open. After some errors, SQLite has already
     // rolled back everything, including the savepoint.
     if (this.#connection.autocommit) return;
     try {
       this.#run('RELEASE dqlited');
     } catch (error) {
-      this.#undo();
+      this.#undo(undoing);
       throw error;
     }
   }
 
-  #undo(): void {
-    if (this.#connection.autocommit) return;
-    this.#run('ROLLBACK TO dqlited');
-    this.#run('RELEASE dqlited');
+  #undo(undoing: readonly string[]): void {
+    if (!this.#connection.autocommit) for (const sql of undoing) this.#run(sql);
   }
 
   #run(sql: string): void {

@@ -126,7 +126,7 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
       'items.id. The script stopped there, and its',
     );
     t.equal(await stored(), 'old');
-    await run(page, `INSERT OR FAIL ${insert}`, 'it changed 2 rows, and that was committed');
+    await run(page, `INSERT OR FAIL ${insert}`, 'was committed: 2 rows, not counting');
     t.equal(await stored(), 'old,a,b');
     await run(
       page,
@@ -142,7 +142,7 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
       ['PRAGMA foreign_keys = OFF', 'This has no effect inside a transaction.'],
       ['SAVEPOINT b', 'Done.'],
       ['DELETE FROM items', '2 rows changed. Rolled back.'],
-      ['ROLLBACK TO b', 'Rolled back the changes since that savepoint.'],
+      ['ROLLBACK TO b', 'Done.'],
       ['RELEASE a', 'Committed the transaction.'],
       ['PRAGMA user_version = 3', 'Committed.'],
       ['BEGIN', 'Began a transaction.'],
@@ -166,7 +166,7 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
       CREATE TRIGGER enter INSTEAD OF INSERT ON entry BEGIN
         INSERT INTO items VALUES (new.id, 'entered');
       END`);
-    const kept = 'Before it failed, its triggers changed rows, and that was committed';
+    const kept = 'Whatever SQLite kept of this statement was committed: 0 rows, not counting';
     await run(page, "INSERT INTO guarded VALUES ('lost')", /aborted\.$/);
     await run(page, "BEGIN; INSERT INTO guarded VALUES ('kept')", 'failed. The script stopped');
     t.equal(await stored(), 'old');
@@ -174,6 +174,28 @@ t.test("a follower's console", { skip: browserProgram().missing ?? false }, asyn
     await run(page, 'INSERT OR FAIL INTO entry VALUES (7), (1)', `items.id. ${kept}`);
     t.equal(await stored(), 'old,kept,entered');
     await database.exec('DROP TABLE guarded; DROP VIEW entry');
+  });
+
+  await t.test('a failed statement that SQLite undoes commits nothing', async (t) => {
+    // The server remembers an earlier PRAGMA foreign_keys=OFF for DROP TABLE.
+    await run(page, 'PRAGMA foreign_keys=ON', 'Done.');
+    for (const timing of ['', 'DEFERRABLE INITIALLY DEFERRED']) {
+      await database.exec(`CREATE TABLE parent (id INTEGER PRIMARY KEY, v);
+        CREATE TABLE child (id REFERENCES parent ${timing});
+        INSERT INTO parent VALUES (1, 1), (2, NULL); INSERT INTO child VALUES (1)`);
+      const failing = [
+        'DROP TABLE parent',
+        'DELETE FROM parent',
+        'ALTER TABLE parent ALTER COLUMN v TO v NOT NULL',
+        ...(timing === '' ? [] : ['INSERT INTO child VALUES (9) RETURNING id']),
+      ];
+      for (const sql of failing) {
+        await run(page, `SELECT 1;\n${sql}`, /Statement 2 of 2.*The script stopped there/);
+        t.equal(await page.getByText(/committed/i).count(), 0, `${sql} ${timing}`);
+        await run(page, 'SELECT 1000 + count(*) FROM parent, child', '1002');
+      }
+      await database.exec('DROP TABLE child; DROP TABLE parent');
+    }
   });
 
   await t.test('an error names its own line, and an Explain commits nothing', async (t) => {

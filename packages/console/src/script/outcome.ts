@@ -93,13 +93,12 @@ function isExplain(sql: string): boolean {
   return leadingTokens(sql, 1)[0] === 'EXPLAIN';
 }
 
-/** Explains the statements for which "Done" would hide what happened. */
+/** Explains a statement for which "Done" would hide that nothing happened. */
 function remarkInTransaction(sql: string): string | undefined {
   const pragma = pragmaOf(sql);
-  if (pragma?.argument !== undefined && pragmaTraits(pragma.name).setBefore === 'transaction')
-    return 'This has no effect inside a transaction.';
-  const isPartial = transactionControlOf(sql)?.action === 'rollback-to';
-  return isPartial ? 'Rolled back the changes since that savepoint.' : undefined;
+  const isIgnored =
+    pragma?.argument !== undefined && pragmaTraits(pragma.name).setBefore === 'transaction';
+  return isIgnored ? 'This has no effect inside a transaction.' : undefined;
 }
 
 /** Describes where a script failed, and what became of the failed statement and its transaction. */
@@ -111,8 +110,9 @@ function problemOf(
   if (error === undefined)
     return isRolledBack ? 'COMMIT is missing, so the open transaction was rolled back.' : undefined;
   const { committed, error_offset: offset, kept_row_count: kept = 0 } = effects.steps[failed] ?? {};
-  const changed = kept > 0 ? `it changed ${counted(kept, 'row')}` : 'its triggers changed rows';
-  const rest = committed ? ` Before it failed, ${changed}, and that was committed.` : '';
+  const rest = committed
+    ? ` Whatever SQLite kept of this statement was committed: ${counted(kept, 'row')}, not counting changes by triggers.`
+    : '';
   const line = lineAt(statements[failed] as PlacedStatement, offset);
   if (statements.length === 1) return `Line ${line}: ${error.message}.${rest}`;
   const location = `Statement ${failed + 1} of ${statements.length}, line ${line}`;

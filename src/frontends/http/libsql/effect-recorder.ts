@@ -16,20 +16,20 @@ export class EffectRecorder {
   /** Runs a step, and records its effect whether or not it succeeds. */
   async observe<T>(step: number, run: () => Promise<T>): Promise<T> {
     const session = this.#session;
-    const { commits, inTransaction, state } = session;
+    const { commits, state } = session;
     try {
       const result = await run();
       const committed = session.commits > commits;
       this.#steps[step] = { committed, is_autocommit: !session.inTransaction };
       return result;
     } catch (error) {
-      // ON CONFLICT FAIL keeps the rows before the one that failed. A statement that fails before
-      // it runs leaves `changes` as it was, but does not add to `totalChanges`.
+      // ON CONFLICT FAIL keeps the rows before the one that failed. Only the leader knows whether
+      // it did, because SQLite's counts can include rows that were undone afterwards.
+      const committed = followsCommit(error);
       const { changes, totalChanges } = session.state;
-      const kept = totalChanges > state.totalChanges ? Number(changes) : 0;
+      const kept = committed && totalChanges > state.totalChanges ? Number(changes) : 0;
       this.#steps[step] = {
-        // The count leaves out the changes of triggers.
-        committed: followsCommit(error) || (kept > 0 && !inTransaction),
+        committed,
         is_autocommit: !session.inTransaction,
         kept_row_count: kept,
         error_offset: error instanceof DqliteError ? error.position : undefined,
