@@ -73,16 +73,20 @@ export class Savepoint {
   }
 
   #run(sql: string): void {
+    const connection = this.#connection;
     let statement = this.#statements.get(sql);
     if (statement === undefined) {
-      statement = this.#connection.prepare(Buffer.from(sql)).statement;
+      statement = connection.prepare(Buffer.from(sql)).statement;
       if (statement === undefined) return;
       this.#statements.set(sql, statement);
     }
+    // A savepoint makes FTS5 flush its index, and those writes would replace the client's count.
+    const changes = connection.changes();
     try {
       statement.step();
     } finally {
       statement.reset();
     }
+    if (connection.changes() !== changes) connection.setCounts({ ...connection.counts(), changes });
   }
 }

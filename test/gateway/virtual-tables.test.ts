@@ -98,3 +98,16 @@ t.test('case_sensitive_like after a write to an R*Tree reaches only its own sess
     }
   }
 });
+
+t.test('changes() counts the rows of a write to FTS5 that has RETURNING', async (t) => {
+  for (const begin of ['SELECT 1', 'BEGIN']) {
+    const client = await new Harness().open();
+    await client.exec('CREATE VIRTUAL TABLE f USING fts5(a)');
+    await client.query(begin);
+    await client.query('INSERT INTO f (rowid, a) VALUES (1, 1), (2, 2), (3, 3) RETURNING a');
+    t.equal(await client.query('SELECT changes()'), '3', begin);
+    const failing = 'INSERT OR FAIL INTO f (rowid, a) VALUES (4, 4), (5, 5), (1, 1) RETURNING a';
+    t.match(await client.query(failing), /constraint failed/);
+    t.equal(await client.query('SELECT changes(), count(*) FROM f'), '2|5', begin);
+  }
+});
