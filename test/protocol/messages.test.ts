@@ -99,6 +99,7 @@ t.test('an incomplete body is a WireError, unless only an optional field is miss
     'installSnapshot',
     'load',
     'pinned',
+    'locatedFailure',
   ]);
   const accepted = new Set<string>();
   each(
