@@ -19,8 +19,6 @@ import { measureInTurns, type Sample } from './comparison/measure.ts';
 import { pictureOf } from './comparison/picture.ts';
 import { perSecond, summarizeCells, titleOf } from './comparison/report.ts';
 import { number, tablesOf } from './comparison/table.ts';
-import { countEntered } from './entered/run.ts';
-import { isolationParts, measureIsolation } from './isolation/isolation.ts';
 import { surroundingsFor } from './machine/surroundings.ts';
 import { hardwareKinds } from './shop/hardware.ts';
 import { measureShop, shopParts, shopSystems } from './shop/run.ts';
@@ -107,20 +105,6 @@ const program = new Command('npm run bench --')
 
 program
   .enablePositionalOptions()
-  .command('isolation')
-  .description('measures small requests while the same server runs long statements')
-  .addOption(
-    new Option('--parts <names...>', 'what to measure')
-      .choices(isolationParts)
-      .default([...isolationParts]),
-  )
-  .option('--seconds <n>', 'how long each group of endless queries runs', positive, 10)
-  .option('--rounds <n>', 'the number of times to repeat each measurement', positive, 5)
-  .option('--rows <n>', 'the number of rows that bulk statements modify', positive, 500_000)
-  .option('--megabytes <n>', 'the size of the table to index', positive, 1024)
-  .action(measureIsolation);
-
-program
   .command('shop')
   .description(
     'measures speed and bytes per commit on a database with indexes, beside PostgreSQL and rqlite',
@@ -174,13 +158,6 @@ program
     // The clients of a workload that failed may still be retrying.
     process.exit(await findRegressions(options));
   });
-
-program
-  .command('entered')
-  .description('counts the functions and files that a SELECT by key and an INSERT enter')
-  .option('--checkout <commit>', 'run the dqlited of this commit, or of this built checkout')
-  .option('--list', 'list the functions by file')
-  .action(countEntered);
 
 // Exit quietly if stdout is closed early, as happens when the output is piped to `head`.
 process.stdout.on('error', () => process.exit(0));

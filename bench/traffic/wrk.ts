@@ -4,17 +4,13 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 /** A request that reads one row. `%d` in `body` is the placeholder for the key. */
-export interface HttpRead {
+interface HttpRead {
   readonly path: string;
   readonly body: string;
 }
 
-export const readRow = '"SELECT text FROM data WHERE id = ?"';
+const readRow = '"SELECT text FROM data WHERE id = ?"';
 export const plainRead: HttpRead = { path: '/bench', body: `{"sql":${readRow},"args":[%d]}` };
-export const libsqlRead: HttpRead = {
-  path: '/bench/v3/pipeline',
-  body: `{"requests":[{"type":"execute","stmt":{"sql":${readRow},"args":[{"type":"integer","value":"%d"}]}},{"type":"close"}]}`,
-};
 
 /**
  * Reads random rows with `wrk`.
