@@ -7,8 +7,8 @@
  */
 import { delimiter, dirname } from 'node:path';
 import { parseArgs } from 'node:util';
-import { contendingClients, type Outcomes } from './cliffs/contention.ts';
-import { interfaces } from './cliffs/links.ts';
+import { contendingClients, type Outcomes } from './lib/cliffs/contention.ts';
+import { interfaces } from './lib/cliffs/links.ts';
 import {
   type InterfaceName,
   inTurns,
@@ -16,12 +16,12 @@ import {
   onPostgres,
   Site,
   type Subject,
-} from './cliffs/site.ts';
-import * as work from './cliffs/workloads.ts';
-import { spreadOf } from './comparison/report.ts';
-import { number, table } from './comparison/table.ts';
-import { medianAndRange, pairedRatio } from './shop/report.ts';
-import { checkoutOf } from './systems/kinds.ts';
+} from './lib/cliffs/site.ts';
+import * as work from './lib/cliffs/workloads.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { number, table } from './lib/comparison/table.ts';
+import { medianAndRange, pairedRatio } from './lib/shop/report.ts';
+import { checkoutOf } from './lib/systems/kinds.ts';
 
 // Our client always finds the leader.
 const allWays = Object.keys(interfaces).flatMap((via) =>

@@ -10,13 +10,13 @@ import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Cluster } from '../src/wire/queries/cluster.ts';
-import { titles, type Workload } from './comparison/cells.ts';
-import { spreadOf } from './comparison/report.ts';
-import { number, table } from './comparison/table.ts';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { ourKind } from './systems/kinds.ts';
-import { ThreeServers } from './systems/three-servers.ts';
-import { buildLoad, prepareTables, runLoad } from './traffic/load.ts';
+import { titles, type Workload } from './lib/comparison/cells.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { number, table } from './lib/comparison/table.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { ourKind } from './lib/systems/kinds.ts';
+import { ThreeServers } from './lib/systems/three-servers.ts';
+import { buildLoad, prepareTables, runLoad } from './lib/traffic/load.ts';
 
 const { values } = parseArgs({
   options: {

@@ -11,12 +11,12 @@ import { parseArgs } from 'node:util';
 import { TestAuthority } from '../test/support/certificates.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
-import { table } from './comparison/table.ts';
-import { buildIn } from './regress/builds.ts';
-import { Meter } from './regress/meter.ts';
-import { medianAndRange } from './shop/report.ts';
-import { sqliteFile } from './systems/import.ts';
-import { checkoutOf } from './systems/kinds.ts';
+import { table } from './lib/comparison/table.ts';
+import { buildIn } from './lib/regress/builds.ts';
+import { Meter } from './lib/regress/meter.ts';
+import { medianAndRange } from './lib/shop/report.ts';
+import { sqliteFile } from './lib/systems/import.ts';
+import { checkoutOf } from './lib/systems/kinds.ts';
 
 const { values: options } = parseArgs({
   options: {

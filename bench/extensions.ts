@@ -30,10 +30,10 @@ import { type EngineName, loadEngine, withForeignCode } from '../src/sql-loader/
 import { nodePackages, shippedNode, type Tool } from '../test/suites/interop/tools.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';
-import { spreadOf } from './comparison/report.ts';
-import { number, table } from './comparison/table.ts';
-import { preciseCpuTimeUs } from './machine/processes.ts';
-import { checkoutOf } from './systems/kinds.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { number, table } from './lib/comparison/table.ts';
+import { preciseCpuTimeUs } from './lib/machine/processes.ts';
+import { checkoutOf } from './lib/systems/kinds.ts';
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

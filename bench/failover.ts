@@ -6,10 +6,10 @@
  */
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { type Contestant, dqliteServers } from './systems/contestant.ts';
-import { etcd } from './systems/etcd.ts';
-import { ourKind } from './systems/kinds.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { type Contestant, dqliteServers } from './lib/systems/contestant.ts';
+import { etcd } from './lib/systems/etcd.ts';
+import { ourKind } from './lib/systems/kinds.ts';
 import {
   goClient,
   insert,
@@ -17,7 +17,7 @@ import {
   timeFailover,
   timeWrites,
   type Writer,
-} from './systems/leader-faults.ts';
+} from './lib/systems/leader-faults.ts';
 
 /** Writes over HTTP to a follower, which forwards the requests to the leader. */
 const httpAtFollower: Writer = ({ addresses }, leader, fault) => {

@@ -22,12 +22,12 @@ import { dqlited } from '../test/support/command-line.ts';
 import { program } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { until } from '../test/support/until.ts';
-import { cpuTimeUs, watchMemory } from './machine/processes.ts';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { ourKind } from './systems/kinds.ts';
-import { ThreeServers } from './systems/three-servers.ts';
-import { writeEvenly } from './traffic/even-writes.ts';
-import { buildLoad, prepareTables, runLoad } from './traffic/load.ts';
+import { cpuTimeUs, watchMemory } from './lib/machine/processes.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { ourKind } from './lib/systems/kinds.ts';
+import { ThreeServers } from './lib/systems/three-servers.ts';
+import { writeEvenly } from './lib/traffic/even-writes.ts';
+import { buildLoad, prepareTables, runLoad } from './lib/traffic/load.ts';
 
 /** The database that the load generator uses. */
 const database = 'bench';

@@ -12,8 +12,8 @@ import { connect } from '../packages/client/src/index.ts';
 import { directoryUntilExit, program } from '../test/support/daemon.ts';
 import { type ServerProcess, startServer } from '../test/support/server-process.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';
-import { number } from './comparison/table.ts';
-import { medianAndRange, pairedRatio } from './shop/report.ts';
+import { number } from './lib/comparison/table.ts';
+import { medianAndRange, pairedRatio } from './lib/shop/report.ts';
 
 interface Reader {
   prepare(sql: string): { get(...values: number[]): { n: number } };

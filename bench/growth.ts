@@ -12,9 +12,9 @@ import { promisify } from 'node:util';
 import { daemonCommand, directoryUntilExit, program } from '../test/support/daemon.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';
 import { until } from '../test/support/until.ts';
-import { number, table } from './comparison/table.ts';
-import { type Axis, axes, runSql } from './growth/axes.ts';
-import { cpuTimeUs } from './machine/processes.ts';
+import { number, table } from './lib/comparison/table.ts';
+import { type Axis, axes, runSql } from './lib/growth/axes.ts';
+import { cpuTimeUs } from './lib/machine/processes.ts';
 
 /** The resources that the servers spent on one step. */
 interface Cost {
@@ -37,7 +37,7 @@ async function costsOf(axis: Axis, size: number): Promise<Map<string, Cost>> {
   const turns = join(base, 'turns');
   const flags = ['--backup-to', join(base, 'archive'), ...(axis.flags ?? [])];
   const cluster = TestCluster.in(base, flags);
-  const probe = new URL('growth/probe.mjs', import.meta.url);
+  const probe = new URL('lib/growth/probe.mjs', import.meta.url);
   probe.search = String(new URLSearchParams({ turns, aheadMs: '0' }));
   cluster.commandLine = (options) => daemonCommand({ ...options, preload: probe.href });
   const addresses = (): string[] => cluster.running.map(({ address }) => address);

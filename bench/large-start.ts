@@ -17,10 +17,10 @@ import { parseArgs } from 'node:util';
 import { daemonCommand } from '../test/support/daemon.ts';
 import { type ServerProcess, startServer } from '../test/support/server-process.ts';
 import { SqlConnection } from '../test/support/sql-connection.ts';
-import { spreadOf } from './comparison/report.ts';
-import { table } from './comparison/table.ts';
-import { cpuTimeUs } from './machine/processes.ts';
-import { environment } from './systems/kinds.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { table } from './lib/comparison/table.ts';
+import { cpuTimeUs } from './lib/machine/processes.ts';
+import { environment } from './lib/systems/kinds.ts';
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

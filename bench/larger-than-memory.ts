@@ -15,9 +15,9 @@ import { connect, type Database } from '../packages/client/src/index.ts';
 import { system } from '../src/runtime/native/system.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
-import { spreadOf } from './comparison/report.ts';
-import { table } from './comparison/table.ts';
-import { type OtherLoad, otherLoads } from './traffic/other-load.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { table } from './lib/comparison/table.ts';
+import { type OtherLoad, otherLoads } from './lib/traffic/other-load.ts';
 
 const { values } = parseArgs({
   options: {
@@ -147,7 +147,7 @@ async function readHot(database: Database): Promise<void> {
  * requests whose latency this process measures.
  */
 function startOther({ port }: ServerProcess, load: OtherLoad): ChildProcess {
-  const file = join(import.meta.dirname, 'traffic/other-load.ts');
+  const file = join(import.meta.dirname, 'lib/traffic/other-load.ts');
   return spawn(process.execPath, ['--import=tsx', file, load, String(port), String(rowCount)], {
     stdio: ['ignore', 'inherit', 'inherit'],
   });

@@ -21,11 +21,11 @@ import { connect, type Database } from '../packages/client/src/index.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { metricOf } from '../test/support/subscriber.ts';
 import { until } from '../test/support/until.ts';
-import { cpuTimeUs, watchMemory } from './machine/processes.ts';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { ourKind } from './systems/kinds.ts';
-import { ThreeServers } from './systems/three-servers.ts';
-import { writeEvenly } from './traffic/even-writes.ts';
+import { cpuTimeUs, watchMemory } from './lib/machine/processes.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { ourKind } from './lib/systems/kinds.ts';
+import { ThreeServers } from './lib/systems/three-servers.ts';
+import { writeEvenly } from './lib/traffic/even-writes.ts';
 
 const [seconds = '10', counts = '0,100,1000'] = process.argv.slice(2);
 const rooms = 1000;

@@ -14,10 +14,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
 import { connect } from '../packages/client/src/index.ts';
 import { directoryUntilExit, program, startDaemon } from '../test/support/daemon.ts';
-import { table } from './comparison/table.ts';
-import { buildIn } from './regress/builds.ts';
-import { medianAndRange } from './shop/report.ts';
-import { checkoutOf } from './systems/kinds.ts';
+import { table } from './lib/comparison/table.ts';
+import { buildIn } from './lib/regress/builds.ts';
+import { medianAndRange } from './lib/shop/report.ts';
+import { checkoutOf } from './lib/systems/kinds.ts';
 
 const { positionals: files, values: options } = parseArgs({
   allowPositionals: true,

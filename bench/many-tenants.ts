@@ -7,10 +7,10 @@
  */
 import { delimiter, dirname } from 'node:path';
 import { parseArgs } from 'node:util';
-import { measureCluster } from './many-tenants/cluster.ts';
-import { compareSignUps } from './many-tenants/sign-up.ts';
-import { compareSpread } from './many-tenants/spread.ts';
-import { checkoutOf } from './systems/kinds.ts';
+import { measureCluster } from './lib/many-tenants/cluster.ts';
+import { compareSignUps } from './lib/many-tenants/sign-up.ts';
+import { compareSpread } from './lib/many-tenants/spread.ts';
+import { checkoutOf } from './lib/systems/kinds.ts';
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

@@ -17,10 +17,10 @@ import { connect } from '../packages/client/src/index.ts';
 import { builtRelease } from '../test/support/built-release.ts';
 import { directoryUntilExit, program } from '../test/support/daemon.ts';
 import { FaultyProxy } from '../test/support/faulty-proxy.ts';
-import { spreadOf } from './comparison/report.ts';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { ourKind } from './systems/kinds.ts';
-import { ThreeServers } from './systems/three-servers.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { ourKind } from './lib/systems/kinds.ts';
+import { ThreeServers } from './lib/systems/three-servers.ts';
 
 const warmUpSeconds = 3;
 const roundSeconds = 10;
@@ -64,7 +64,7 @@ function startApplication(
   flags: readonly string[] = [],
   dqlited: string = program,
 ) {
-  const command = ['python3', join(import.meta.dirname, 'traffic/own-sqlite.py')];
+  const command = ['python3', join(import.meta.dirname, 'lib/traffic/own-sqlite.py')];
   const map = ['--map', `mapped.db=${database}`];
   const child = spawn(
     dqlited,

@@ -12,19 +12,26 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { TestAuthority } from '../test/support/certificates.ts';
-import { nameOf } from './comparison/cells.ts';
-import { spreadOf } from './comparison/report.ts';
-import { number, table } from './comparison/table.ts';
-import { type Surroundings, surroundingsFor } from './machine/surroundings.ts';
-import { askAll, askLoad, createTables, type Entrant, restart, warmUp } from './paired/measure.ts';
-import { type Load, loads, questions, workloadsOf } from './paired/questions.ts';
-import { hardwareKinds } from './shop/hardware.ts';
-import { dqliteServers, type RunningCluster } from './systems/contestant.ts';
-import { importFile, sqliteFile } from './systems/import.ts';
-import { cKind, ourKind } from './systems/kinds.ts';
-import { postgres } from './systems/postgres.ts';
-import { rqlite } from './systems/rqlite.ts';
-import { buildGo, buildLoad, dqliteLoad, environmentFor } from './traffic/load.ts';
+import { nameOf } from './lib/comparison/cells.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { number, table } from './lib/comparison/table.ts';
+import { type Surroundings, surroundingsFor } from './lib/machine/surroundings.ts';
+import {
+  askAll,
+  askLoad,
+  createTables,
+  type Entrant,
+  restart,
+  warmUp,
+} from './lib/paired/measure.ts';
+import { type Load, loads, questions, workloadsOf } from './lib/paired/questions.ts';
+import { hardwareKinds } from './lib/shop/hardware.ts';
+import { dqliteServers, type RunningCluster } from './lib/systems/contestant.ts';
+import { importFile, sqliteFile } from './lib/systems/import.ts';
+import { cKind, ourKind } from './lib/systems/kinds.ts';
+import { postgres } from './lib/systems/postgres.ts';
+import { rqlite } from './lib/systems/rqlite.ts';
+import { buildGo, buildLoad, dqliteLoad, environmentFor } from './lib/traffic/load.ts';
 
 type Running = Entrant & { readonly cluster: RunningCluster };
 

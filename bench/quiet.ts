@@ -10,13 +10,13 @@ import { parseArgs } from 'node:util';
 import { connect } from '../packages/client/src/index.ts';
 import { TestAuthority } from '../test/support/certificates.ts';
 import { directoryUntilExit } from '../test/support/daemon.ts';
-import { spreadOf } from './comparison/report.ts';
-import { number, table } from './comparison/table.ts';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { type Contestant, dqliteServers, type RunningCluster } from './systems/contestant.ts';
-import { etcd } from './systems/etcd.ts';
-import { checkoutOf, cKind, ourKind } from './systems/kinds.ts';
-import { ourClient, timeFailover } from './systems/leader-faults.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { number, table } from './lib/comparison/table.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { type Contestant, dqliteServers, type RunningCluster } from './lib/systems/contestant.ts';
+import { etcd } from './lib/systems/etcd.ts';
+import { checkoutOf, cKind, ourKind } from './lib/systems/kinds.ts';
+import { ourClient, timeFailover } from './lib/systems/leader-faults.ts';
 
 const { values: options } = parseArgs({
   options: {

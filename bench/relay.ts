@@ -4,12 +4,12 @@
  */
 import { parseArgs } from 'node:util';
 import { directoryUntilExit } from '../test/support/daemon.ts';
-import { titles, type Workload } from './comparison/cells.ts';
-import { spreadOf } from './comparison/report.ts';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { checkoutOf, type Kind, ourKind } from './systems/kinds.ts';
-import { ThreeServers } from './systems/three-servers.ts';
-import { buildLoad, prepareTables, runLoad } from './traffic/load.ts';
+import { titles, type Workload } from './lib/comparison/cells.ts';
+import { spreadOf } from './lib/comparison/report.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { checkoutOf, type Kind, ourKind } from './lib/systems/kinds.ts';
+import { ThreeServers } from './lib/systems/three-servers.ts';
+import { buildLoad, prepareTables, runLoad } from './lib/traffic/load.ts';
 
 const { values: options } = parseArgs({
   options: {

@@ -14,16 +14,16 @@ import {
   connectionCounts,
   targetOf,
   workloads,
-} from './comparison/cells.ts';
-import { measureInTurns, type Sample } from './comparison/measure.ts';
-import { pictureOf } from './comparison/picture.ts';
-import { perSecond, summarizeCells, titleOf } from './comparison/report.ts';
-import { number, tablesOf } from './comparison/table.ts';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { hardwareKinds } from './shop/hardware.ts';
-import { measureShop, shopParts, shopSystems } from './shop/run.ts';
-import { cKind, type Kind, ourKind } from './systems/kinds.ts';
-import { buildLoad } from './traffic/load.ts';
+} from './lib/comparison/cells.ts';
+import { measureInTurns, type Sample } from './lib/comparison/measure.ts';
+import { pictureOf } from './lib/comparison/picture.ts';
+import { perSecond, summarizeCells, titleOf } from './lib/comparison/report.ts';
+import { number, tablesOf } from './lib/comparison/table.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { hardwareKinds } from './lib/shop/hardware.ts';
+import { measureShop, shopParts, shopSystems } from './lib/shop/run.ts';
+import { cKind, type Kind, ourKind } from './lib/systems/kinds.ts';
+import { buildLoad } from './lib/traffic/load.ts';
 
 interface Options {
   readonly rounds: number;
@@ -154,7 +154,7 @@ program
   .option('--timeout-seconds <n>', 'how long a workload may take', positive, 180)
   .action(async (options) => {
     // Loading this installs the drivers that it uses.
-    const { findRegressions } = await import('./regress/run.ts');
+    const { findRegressions } = await import('./lib/regress/run.ts');
     // The clients of a workload that failed may still be retrying.
     process.exit(await findRegressions(options));
   });

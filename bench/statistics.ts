@@ -13,7 +13,7 @@ import { startDaemon } from '../test/support/daemon.ts';
 import { SqlConnection } from '../test/support/sql-connection.ts';
 import { ask } from '../test/support/web-client.ts';
 import { request } from '../test/support/wire.ts';
-import { preciseCpuTimeUs } from './machine/processes.ts';
+import { preciseCpuTimeUs } from './lib/machine/processes.ts';
 
 const { values } = parseArgs({
   options: {

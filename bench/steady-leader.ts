@@ -8,10 +8,10 @@
  */
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
-import { surroundingsFor } from './machine/surroundings.ts';
-import { ourKind } from './systems/kinds.ts';
-import { ThreeServers } from './systems/three-servers.ts';
-import { buildLoad, prepareTables, runLoad } from './traffic/load.ts';
+import { surroundingsFor } from './lib/machine/surroundings.ts';
+import { ourKind } from './lib/systems/kinds.ts';
+import { ThreeServers } from './lib/systems/three-servers.ts';
+import { buildLoad, prepareTables, runLoad } from './lib/traffic/load.ts';
 
 /** These workloads run concurrently, with no pauses between requests. */
 const loads = [

@@ -11,7 +11,7 @@
 import { rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { changeWholeTables } from '../test/suites/durability/whole-tables.ts';
-import { table } from './comparison/table.ts';
+import { table } from './lib/comparison/table.ts';
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,

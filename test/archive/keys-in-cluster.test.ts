@@ -3,9 +3,9 @@
 import t, { type Test } from 'tap';
 import { keyFingerprint } from '../../src/archive/format/keyring.ts';
 import { nodeClock } from '../../src/runtime/process/node-clock.ts';
-import { Load } from '../suites/multi-server/load.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { Load } from '../support/load.ts';
 import { isInThisPart, numberSetting, testSeed } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';

@@ -1,7 +1,7 @@
 import type { Test } from 'tap';
 import type { ArchiveLocation } from '../../src/archive/format/archive-location.ts';
 import { nodeClock } from '../../src/runtime/process/node-clock.ts';
-import type { Load } from '../suites/multi-server/load.ts';
+import type { Load } from '../support/load.ts';
 import type { Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { restoredFiles, sqlite3 } from './restored.ts';

@@ -3,7 +3,7 @@
 import t from 'tap';
 import { openLocation } from '../../src/archive/format/archive-location.ts';
 import type { ArchiveStatus } from '../../src/observe/status.ts';
-import { Load } from '../suites/multi-server/load.ts';
+import { Load } from '../support/load.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import type { Node } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';

@@ -2,9 +2,9 @@
 
 import t from 'tap';
 import type { Status } from '../../src/observe/status.ts';
-import { dumpHash } from '../suites/multi-server/dump-hash.ts';
-import { Load } from '../suites/multi-server/load.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { dumpHash } from '../support/dump-hash.ts';
+import { Load } from '../support/load.ts';
 import { numberSetting } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import type { Node, TestCluster } from '../support/test-cluster.ts';

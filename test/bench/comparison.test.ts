@@ -1,6 +1,6 @@
 import t from 'tap';
-import { comparisonOf } from '../../bench/shop/comparison.ts';
-import { hardwareKinds } from '../../bench/shop/hardware.ts';
+import { comparisonOf } from '../../bench/lib/shop/comparison.ts';
+import { hardwareKinds } from '../../bench/lib/shop/hardware.ts';
 
 function rounds(system, cell, figures, settings = {}) {
   return figures.map((figure) => {

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { hardwareKinds, verifyDelays } from '../../bench/shop/hardware.ts';
+import { hardwareKinds, verifyDelays } from '../../bench/lib/shop/hardware.ts';
 
 const delayed = {
   system: 'theirs',

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { mechanisms } from '../../bench/mechanisms/list.ts';
-import { patched } from '../../bench/mechanisms/variant.ts';
+import { mechanisms } from '../../bench/lib/mechanisms/list.ts';
+import { patched } from '../../bench/lib/mechanisms/variant.ts';
 
 t.test('every patch that turns an optimization off still fits its file', async (t) => {
   for (const [name, { off }] of Object.entries(mechanisms)) {

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { conclusionOf, verdictOf } from '../../bench/regress/verdict.ts';
+import { conclusionOf, verdictOf } from '../../bench/lib/regress/verdict.ts';
 
 /** The machine's speed varies between rounds, and affects all builds alike. */
 const before = [100, 200, 400];

@@ -1,9 +1,9 @@
 import t from 'tap';
-import { type Cell, nameOf, targetOf } from '../../bench/comparison/cells.ts';
-import type { Sample } from '../../bench/comparison/measure.ts';
-import { pictureOf } from '../../bench/comparison/picture.ts';
-import { spreadOf, summarizeCells } from '../../bench/comparison/report.ts';
-import { number, table, tablesOf } from '../../bench/comparison/table.ts';
+import { type Cell, nameOf, targetOf } from '../../bench/lib/comparison/cells.ts';
+import type { Sample } from '../../bench/lib/comparison/measure.ts';
+import { pictureOf } from '../../bench/lib/comparison/picture.ts';
+import { spreadOf, summarizeCells } from '../../bench/lib/comparison/report.ts';
+import { number, table, tablesOf } from '../../bench/lib/comparison/table.ts';
 
 const conditions = { syncDelayMs: 0, networkDelayMs: 0 };
 

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { shopFile, shopSize } from '../../bench/shop/database.ts';
+import { shopFile, shopSize } from '../../bench/lib/shop/database.ts';
 import { connect } from '../../packages/client/src/database.ts';
 import { findArchives } from '../../src/archive/format/find-archive.ts';
 import { dqlited } from '../support/command-line.ts';

@@ -3,8 +3,8 @@
 // Runs the manual's commands as a new user would. test/suites/packaging/new-user.test.ts does the same
 // with the Debian package, and test/suites/mixed/migration.test.ts follows docs/operations/migration.md under load.
 import t from 'tap';
+import { namespacesMissing } from '../../support/namespaces.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
-import { namespacesMissing } from '../multi-server/namespaces.ts';
 import { allReady, Host } from './host.ts';
 import { blocksOf, root } from './page.ts';
 

@@ -1,7 +1,7 @@
 // Plan: long
 import t from 'tap';
 import { noFullEngine } from '../../support/engines.ts';
-import { namespacesMissing } from '../multi-server/namespaces.ts';
+import { namespacesMissing } from '../../support/namespaces.ts';
 import { Host } from './host.ts';
 import { blocksOf } from './page.ts';
 

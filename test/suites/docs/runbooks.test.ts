@@ -2,8 +2,8 @@
 
 // Runs the commands of docs/operations/runbooks.md against a cluster that was set up by following
 // docs/operations/deploy.md. Rolling upgrades and downgrades are tested in
-// test/suites/multi-server/rolling-upgrade.test.ts, and full disks in
-// test/suites/multi-server/conditions.test.ts.
+// test/suites/releases/rolling-upgrade.test.ts, and full disks in
+// test/observe/cluster-conditions.test.ts.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -12,7 +12,7 @@ import {
   publicKeyOf,
   signCertificate,
 } from '../../../src/security/certificates/authority.ts';
-import { namespacesMissing } from '../multi-server/namespaces.ts';
+import { namespacesMissing } from '../../support/namespaces.ts';
 import { allReady, Host } from './host.ts';
 import { blocksOf } from './page.ts';
 

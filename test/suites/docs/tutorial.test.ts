@@ -6,11 +6,11 @@ import { spawn } from 'node:child_process';
 import { stripVTControlCharacters } from 'node:util';
 import t, { type Test } from 'tap';
 import { temporaryDirectory } from '../../support/daemon.ts';
+import { namespacesMissing } from '../../support/namespaces.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { outside } from '../../support/outside.ts';
 import { steadyPreload } from '../../support/steady-clock.ts';
 import { until } from '../../support/until.ts';
-import { namespacesMissing } from '../multi-server/namespaces.ts';
 import { codeBlocksOf, root } from './page.ts';
 
 t.setTimeout(300_000);

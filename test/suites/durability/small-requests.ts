@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect, type Database } from '../../../packages/client/src/index.ts';
-import { Acknowledgements } from '../multi-server/acknowledgements.ts';
+import { Acknowledgements } from '../../support/acknowledgements.ts';
 
 const readEveryMs = 10;
 const insertEveryMs = 50;

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { watchMemory } from '../../../bench/machine/processes.ts';
+import { watchMemory } from '../../../bench/lib/machine/processes.ts';
 import { connect, type Database } from '../../../packages/client/src/index.ts';
 import { type Random, seededRandom } from '../../../src/base/random.ts';
 import { program } from '../../support/daemon.ts';

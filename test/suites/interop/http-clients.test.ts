@@ -2,9 +2,9 @@
 
 import { join } from 'node:path';
 import t from 'tap';
+import { allWell } from '../../support/acknowledgements.ts';
 import { LibsqlStream } from '../../support/libsql.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
-import { allWell } from '../multi-server/acknowledgements.ts';
 import { nodePackages, prismaPackages } from './tools.ts';
 import { Workload } from './workload.ts';
 

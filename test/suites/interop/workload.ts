@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { Acknowledgements } from '../../support/acknowledgements.ts';
 import { outside } from '../../support/outside.ts';
-import { Acknowledgements } from '../multi-server/acknowledgements.ts';
 
 /**
  * A running client program, such as http/workload.mjs. The program first prints the results of its

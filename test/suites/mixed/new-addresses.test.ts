@@ -2,13 +2,13 @@
 
 import t from 'tap';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
+import { allWell } from '../../support/acknowledgements.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
+import { Listed } from '../../support/listed.ts';
+import { Load } from '../../support/load.ts';
 import { lastingPort, startServer } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
-import { allWell } from '../multi-server/acknowledgements.ts';
-import { Listed } from '../multi-server/listed.ts';
-import { Load } from '../multi-server/load.ts';
 
 // Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(240_000);

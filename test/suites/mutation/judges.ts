@@ -14,17 +14,21 @@ const inProcessDirectories =
 const slowFiles =
   /^test\/(gateway\/(access|bounded-work|moved-suites|same-responses|stopped-in-step|validation)|storage\/(arriving|quick-start|scrub))\.test/;
 
+const clusterTests = [
+  'suites/failover',
+  'suites/membership',
+  'suites/recovery',
+  'suites/releases/rolling-upgrade',
+  'observe/cluster-conditions',
+  'cli/compact.',
+  'suites/lifetimes/erasure',
+];
+
 /** The tests of real servers that can notice a fault in each module, the likeliest first. */
 const serverTests: Record<string, readonly string[]> = {
-  raft: ['cluster/consensus', 'suites/serializability', 'suites/multi-server', 'suites/mixed'],
-  replica: ['suites/serializability', 'suites/multi-server', 'suites/durability', 'undo'],
-  storage: [
-    'suites/durability',
-    'suites/releases/stored-data',
-    'suites/multi-server',
-    'suites/mixed',
-  ],
-  run: ['suites/multi-server/exclusive'],
+  raft: ['cluster/consensus', 'suites/serializability', ...clusterTests, 'suites/mixed'],
+  replica: ['suites/serializability', ...clusterTests, 'suites/durability', 'undo'],
+  storage: ['suites/durability', 'suites/releases/stored-data', ...clusterTests, 'suites/mixed'],
 };
 
 /** Whether a file's tests give the same result on every run. */

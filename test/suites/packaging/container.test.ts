@@ -82,7 +82,7 @@ t.test('a cluster forms on a network that has only IPv6', async (t) => {
 });
 
 t.test('a hung server ends, although it is process 1', async (t) => {
-  const hang = join(import.meta.dirname, '../multi-server/hang-on-signal.mjs');
+  const hang = join(import.meta.dirname, '../../support/hang-on-signal.mjs');
   await podman(
     ...['run', '--detach', '--name=hung', '--network=none', `--volume=${hang}:/hang.mjs:ro`],
     ...['--env=NODE_OPTIONS=--import=/hang.mjs', '--env=DQLITED_LISTEN=127.0.0.1:9001', 'dqlited'],

@@ -9,10 +9,10 @@ import { mayBeAt } from '../../../src/cluster/peers/introduction.ts';
 import { originOf } from '../../../src/frontends/dqlite/client-origin.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand, temporaryDirectory } from '../../support/daemon.ts';
+import { namespacesMissing } from '../../support/namespaces.ts';
 import { startServer } from '../../support/server-process.ts';
 import { textSetting } from '../../support/settings.ts';
 import { root } from '../docs/page.ts';
-import { namespacesMissing } from '../multi-server/namespaces.ts';
 import { command } from './machine.ts';
 
 const read = (path) => readFileSync(join(root, path), 'utf8');

@@ -10,13 +10,13 @@ import type { Status } from '../../../src/observe/status.ts';
 import { settings } from '../../../src/settings/options.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 import { program } from '../../support/daemon.ts';
+import { Listed } from '../../support/listed.ts';
 import { outside } from '../../support/outside.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
-import { Listed } from '../multi-server/listed.ts';
 
 export const faults = ['killed', 'frozen', 'loses its disk'] as const;
 export type Fault = (typeof faults)[number];

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { shopFile, shopSize } from '../../../bench/shop/database.ts';
+import { shopFile, shopSize } from '../../../bench/lib/shop/database.ts';
 import { ClientError, type Database } from '../../../packages/client/src/index.ts';
 import type { Random } from '../../../src/base/random.ts';
 import type { Ledger } from './ledger.ts';

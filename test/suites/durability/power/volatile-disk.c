@@ -6,7 +6,7 @@
  * then reaches the image with a probability of PERCENT, one more is written only in part, and all later
  * writes fail. The program reports the cut as a line of JSON. After SIGUSR2, it ignores flushes.
  */
-#include "../../../../bench/native/fuse-disk.h"
+#include "../../../../bench/lib/native/fuse-disk.h"
 #include <signal.h>
 
 enum { sector_bytes = 512, max_spared_flushes = 8 };
