@@ -121,8 +121,6 @@ async function didLoadCommit(
 function templateOf({ database, template }: LoadTarget): LoadTemplate | undefined {
   if (typeof template === 'string') return { name: nameOfText(template) };
   const settings = Object.entries(template ?? {}).map(([name, value]) => ({ name, value }));
-  // An older leader reads only the name and finds no such database, so it refuses the load rather
-  // than omit the settings.
   return settings.length === 0 ? undefined : { name: nameOfText(database), settings };
 }
 

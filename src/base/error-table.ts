@@ -289,8 +289,8 @@ const ownErrors = {
   },
   noUsageMeter: {
     wire: 1,
-    message: 'usage is not metered while a member runs a release before 0.9.0',
-    doc: 'Upgrade that member. Until then, the other members keep the counts for `dqlited database usage` in memory.',
+    message: 'usage is not metered while a database has the reserved name .dqlited-usage',
+    doc: 'Move that database with `dqlited database rename`. Until then, the members keep the counts for `dqlited database usage` in memory.',
   },
   noLimits: {
     wire: 1,

@@ -3,7 +3,7 @@ import { Databases } from '../admin/databases.ts';
 import { LeaderAccess } from '../admin/leader-access.ts';
 import type { Replaces } from '../admin/load.ts';
 import type { RestoredFile } from '../admin/offline/restoration.ts';
-import { errorTable, Failure, isExpected, UsageError } from '../base/errors.ts';
+import { isExpected, UsageError } from '../base/errors.ts';
 import { problemOfSetting } from '../protocol/database-settings.ts';
 import { requoteFile } from '../sqlite-file/requote-file.ts';
 import { withSqliteFile } from '../sqlite-file/sqlite-file.ts';
@@ -48,11 +48,6 @@ export async function loadRestored(
     // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.
     await importFile(terminal, name, file.path, target, { ...options, skipCheck: true });
   } catch (error) {
-    if (error instanceof ClientError && error.message === errorTable.databaseNotFound.message) {
-      throw new Failure(
-        `nothing was restored, because the leader is too old to create ${name} with its settings: upgrade it, or transfer leadership to another server`,
-      );
-    }
     // The leader refuses a load if the name has passed on meanwhile, which the check explains better.
     const isRefused = error instanceof ClientError && error.code === 'refused';
     if (isRefused || error instanceof UsageError) await check?.();

@@ -20,7 +20,7 @@ export type NextRestart = {
 const maxLag = 1000;
 
 /** The only earlier release that can share a cluster with this one. */
-export const previousRelease = '0.8.0';
+export const previousRelease = '0.9.0';
 
 /**
  * Picks the next server in a rolling restart, and decides whether it is safe to restart it now.

@@ -27,7 +27,7 @@ export interface UsageTotals {
 export interface DatabaseUsage {
   readonly name: string;
   readonly sizeBytes: number;
-  /** The size without free pages, which is what `maxSizeBytes` limits. A leader of 0.8.0 omits it. */
+  /** The size without free pages, which is what `maxSizeBytes` limits. */
   readonly usedBytes: number;
   readonly maxSizeBytes: number | null;
   readonly access: 'read-write' | 'read-only' | 'none';
@@ -40,7 +40,7 @@ export interface DatabaseUsage {
   readonly spentMs: number;
   /** The mean number of requests in flight, over about the last five minutes. */
   readonly activity: number;
-  /** Up to a minute old. Null until all members have been upgraded to a release that meters. */
+  /** Up to a minute old. Null if usage is not metered (`noUsageMeter`). */
   readonly totals: UsageTotals | null;
   /** Whether the client that asked may configure, revoke and drop the database. */
   readonly mayManage: boolean;

@@ -70,7 +70,7 @@ export interface Report extends MoveRules {
   readonly formats?: number | undefined;
   /** Whether the server enforces revocations, `max-size` and `access`. */
   readonly limits?: boolean | undefined;
-  /** Whether the server meters the usage of databases. */
+  /** A leader of 0.9.0 meters usage only if every member reports this. */
   readonly meters?: boolean | undefined;
   /**
    * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
@@ -118,7 +118,7 @@ export interface MemberReport {
   readonly writesArchive?: boolean | undefined;
   /**
    * Whether the member has a --backup-to, and the fingerprints of its keys. Undefined until it has
-   * opened its archive. `erases` says that it reads format 3 of the archive.
+   * opened its archive. Without `erases`, a writer of 0.9.0 would refuse erasures.
    */
   readonly archiving?:
     | { readonly isOn: boolean; readonly keys: readonly string[]; readonly erases?: boolean }

@@ -102,7 +102,6 @@ export async function startArchive(deps: ArchiveDependencies): Promise<ArchiveTh
       deps.config.confirmMove === deps.identity.address ||
       isVacant(address, AbortSignal.timeout(vacancyTimeoutMs)),
     obstacleToKey: () => obstacleToKey(deps, fingerprints[0]),
-    outdatedMembers: () => outdatedMembers(deps),
     onErasure(name: string, acceptedMs: number): void {
       const accepted = new Date(acceptedMs).toISOString();
       deps.audit.record('database erased', { database: textOfName(name), accepted });
@@ -137,22 +136,6 @@ async function obstacleToKey(
     ),
   );
   return obstacles.find((obstacle) => obstacle !== undefined);
-}
-
-async function outdatedMembers(
-  deps: ArchiveDependencies,
-): Promise<{ outdated: string[]; silent: string[] }> {
-  const [outdated, silent]: [string[], string[]] = [[], []];
-  const ask = async ({ address }: Server): Promise<void> => {
-    const report = await reportIfSupported(address, deps.dial).catch(() => null);
-    // C dqlite has no report, and never reads an archive.
-    if (report === undefined) return;
-    const archiving = report?.member?.archiving;
-    if (archiving === undefined) silent.push(address);
-    else if (archiving.isOn && !archiving.erases) outdated.push(address);
-  };
-  await Promise.all(otherMembers(deps).map(ask));
-  return { outdated: outdated.sort(), silent: silent.sort() };
 }
 
 /** Asks the leader which members it no longer hears from. Returns none if it does not say. */

@@ -186,16 +186,12 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
     };
 
     if (layout.isOld) {
-      t.match(await store.run(...erase), { code: 1, err: /nothing was erased.*before 0.9.0/ });
       const stopped = await store.copy(t);
       cluster.command = undefined;
       const [outcome] = await Promise.all([stopped.run(...erase), restart()]);
       t.match(outcome, { code: 0 });
       await expectErased(stopped, 'as the last release has left it');
     }
-    const isReady = async () =>
-      (await holderOf(await store.archive()))?.health?.obstacleToErasure === null;
-    await until(isReady, () => 'every member can read format 3');
 
     // What crashes and damage leave behind.
     const objects = store.objects();

@@ -14,7 +14,6 @@ export const wallStartMs = Date.UTC(2026, 11, 1);
 export const writerDefaults = {
   onDamage() {},
   onErasure() {},
-  outdatedMembers: async () => ({ outdated: [], silent: [] }),
   obstacleToKey: async () => undefined,
   wasEncrypted: false,
   isVacant: async () => false,

@@ -5,11 +5,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connectCluster } from '../../packages/client/src/index.ts';
-import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
-import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { program } from '../support/daemon.ts';
 import { atGate, gate } from '../support/gate.ts';
-import { releases } from '../support/releases.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { frame, handshake, request, uint64, WireConnection } from '../support/wire.ts';
@@ -272,16 +270,4 @@ t.test('a fork takes no pages, drops only itself, and ends if its client is idle
       .filter(({ client }) => client.endsWith(`:${wire.socket.localPort}`))
       .filter(({ database }) => database === 'wire').length;
   }
-});
-
-t.test('a leader that runs 0.8.0 is refused, and runs nothing', async (t) => {
-  const older = builtRelease(releases().find(({ version }) => version === '0.8.0').commit);
-  const server = await startDaemon({ directory: await temporaryDirectory(t), command: older });
-  t.teardown(() => server.kill());
-  const onOlder = (...args: string[]) => dqlited([...args, '-s', server.address]);
-  t.match(await onOlder('migrate', 'app', folder('older', shop), '--rehearse'), {
-    code: 1,
-    out: /^COULD NOT BE REHEARSED\nthe leader cannot rehearse: upgrade it/,
-  });
-  t.match(await onOlder('database', 'list', '--json'), { out: /^\[\]/ });
 });

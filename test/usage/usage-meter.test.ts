@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import type { Index, ServerId } from '../../src/base/ids.ts';
-import { ownCapabilities } from '../../src/protocol/capabilities.ts';
+import type { Index } from '../../src/base/ids.ts';
 import { usageDatabase } from '../../src/protocol/internal-files.ts';
 import { parseUsageBatch, type UsageBatch } from '../../src/protocol/usage-batch.ts';
 import { recordUsage } from '../../src/usage/record-usage.ts';
@@ -146,17 +145,7 @@ t.test('many databases go in small batches', async (t) => {
   t.ok(machine.open(usageDatabase).database.committedPageCount < 100);
 });
 
-t.test('the totals begin once no member would list them, and overwrite no database', async (t) => {
-  const { batchOf, deliver, machine, statementsOf } = leaderWith('app');
-  const older = { ...ownCapabilities, meters: undefined };
-  machine.memberCapabilities.set(3n as ServerId, older);
-  await t.rejects(deliver(batchOf(1)), { code: 'noUsageMeter' });
-  // C dqlite has no report.
-  machine.memberCapabilities.set(3n as ServerId, {});
-  await deliver(batchOf(1));
-  machine.memberCapabilities.set(3n as ServerId, older);
-  await deliver(batchOf(2));
-  t.equal(statementsOf('app'), 2);
+t.test('the totals overwrite no database', async (t) => {
   const taken = leaderWith('app', usageDatabase);
   await t.rejects(taken.deliver(taken.batchOf(1)), { code: 'reservedDatabaseName' });
 });

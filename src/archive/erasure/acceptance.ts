@@ -15,7 +15,7 @@ export const takeoverMs = 30_000;
 const pollMs = 500;
 
 /**
- * Waits until no member would misread an erasure or miss it, which is also so if none is running.
+ * Waits until no member would miss an erasure, which is also so if none is running.
  * @throws Failure if a running cluster is not ready
  */
 export async function untilErasable(
@@ -35,7 +35,7 @@ export async function untilErasable(
     if (obstacle === undefined) return;
     if (holder?.run !== first?.run || holder?.renewal !== first?.renewal) renewedAt ??= clock.now();
     if (renewedAt === undefined && clock.now() >= stoppedAt) return;
-    // A writer that has just started needs a moment to ask the members.
+    // A writer that has just begun a timeline needs a moment to publish it.
     if (renewedAt !== undefined && clock.now() - renewedAt > 2 * renewalMs)
       throw new Failure(`nothing was erased, because ${obstacle}`);
     onWait();
@@ -47,10 +47,6 @@ async function obstacleIn(
   holder: Holder | undefined,
 ): Promise<string | undefined> {
   if (holder === undefined) return 'the archive names no writer';
-  if (!holder.erases) return `${holder.address} runs a release before 0.9.0: upgrade all members`;
-  const { obstacleToErasure = `${holder.address} has yet to ask the other members: try again` } =
-    holder.health ?? {};
-  if (obstacleToErasure !== null) return obstacleToErasure;
   const newest = (await archive.newestTimeline()).name;
   let begun = holder.begun ?? newest;
   for (const one of await archive.unpublishedTimelines()) {

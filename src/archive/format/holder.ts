@@ -29,7 +29,7 @@ export interface ArchiveHealth {
   plaintext?: 'unexpected' | 'accepted' | undefined;
   /** The name of a neighboring archive that ended before this cluster's first write. */
   predecessor?: string | undefined;
-  /** Null once every member has been seen to read format 3. Otherwise, the member that may not. */
+  /** `backup erase` of 0.9.0 runs only if this is null, and `Holder.erases` is set. */
   obstacleToErasure?: string | null | undefined;
 }
 
@@ -72,7 +72,6 @@ export interface Holder {
   /** The current name of the writer's cluster. Releases before 0.4.0 omit this and `health`. */
   readonly cluster?: string | undefined;
   readonly health?: ArchiveHealth;
-  /** Set if the writer respects erasures. Unlike `health`, an older writer does not inherit it. */
   readonly erases?: true;
   /** The writer's --backup-interval. Releases before 0.9.0 omit it. */
   readonly intervalMs?: number;

@@ -564,7 +564,7 @@ export class WriterLease {
       ageMs,
       end: watermark && { timeline: watermark.timeline, index: watermark.index },
       begun: this.begun,
-      health: { ...this.health },
+      health: { ...this.health, obstacleToErasure: null },
       erases: true,
       intervalMs: this.#deps.intervalMs,
     };

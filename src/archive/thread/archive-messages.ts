@@ -42,7 +42,6 @@ export type MainThreadQueries = Pick<
   ArchiveWriterDependencies,
   | 'newestEntry'
   | 'obstacleToKey'
-  | 'outdatedMembers'
   | 'onErasure'
   | 'digestDatabases'
   | 'rememberArchive'

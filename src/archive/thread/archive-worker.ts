@@ -57,7 +57,6 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     otherAddresses: () => main.call('otherAddresses'),
     isVacant: (address) => main.call('isVacant', address),
     obstacleToKey: () => main.call('obstacleToKey'),
-    outdatedMembers: () => main.call('outdatedMembers'),
     onErasure: (...erasure) => main.tell('onErasure', ...erasure),
     digestDatabases: () => main.call('digestDatabases'),
     sendHeartbeat: (heartbeat) => main.call('sendHeartbeat', heartbeat),

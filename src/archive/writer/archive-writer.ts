@@ -155,9 +155,6 @@ export class ArchiveWriter {
         onProgress?.();
         return this.#lease.held;
       });
-    // Such a task needs no timer, because `#renewOnce` resumes it.
-    const afterRenewals = (work: () => Promise<void>): PeriodicTask =>
-      new PeriodicTask(tickClock, 0, work, () => false);
     // These are separate tasks, because each may block on the store for a long time and must not
     // delay the others.
     this.#storing = repeat(readingMs, () => this.#store());
@@ -171,7 +168,13 @@ export class ArchiveWriter {
       },
     );
     this.#collecting = repeat(pauseMs, () => this.#collect(), clock);
-    this.#erasing = afterRenewals(() => this.#erasures.finishErasures());
+    // This task needs no timer, because `#renewOnce` resumes it.
+    this.#erasing = new PeriodicTask(
+      tickClock,
+      0,
+      () => this.#erasures.finishErasures(),
+      () => false,
+    );
     this.#works = [
       this.#storing,
       this.#renewing,
@@ -184,7 +187,6 @@ export class ArchiveWriter {
       repeat(rotationCheckMs, () => this.#rotate()),
       repeat(readingMs, async () => this.#maintenance()?.check()),
       repeat(readingMs, async () => this.#maintenance()?.verify()),
-      afterRenewals(() => this.#erasures.checkMembers()),
       this.#erasing,
     ];
   }

@@ -20,8 +20,6 @@ export class ErasureWatch {
   readonly #lease: WriterLease;
   readonly #unguarded: Archive;
   #polled: { readonly leaseNumber: number; readonly at: number } | undefined;
-  /** The lease and the members when they were last asked. */
-  #situation: string | undefined;
   #repeatsAll = false;
   /** The times and names that have been audited. One command stores them in several timelines. */
   readonly #audited = new Set<string>();
@@ -31,23 +29,6 @@ export class ErasureWatch {
     this.#deps = deps;
     this.#lease = lease;
     this.#unguarded = unguarded;
-  }
-
-  /** Records in the lease whether every member can read an archive that has an erasure. */
-  async checkMembers(): Promise<void> {
-    const { otherAddresses, outdatedMembers } = this.#deps;
-    const lease = this.#lease;
-    if (!lease.held) return;
-    const situation = JSON.stringify([lease.leaseNumber, await otherAddresses()]);
-    const wasReady = lease.health.obstacleToErasure === null;
-    if (wasReady && situation === this.#situation) return;
-    this.#situation = situation;
-    const { outdated, silent } = await outdatedMembers();
-    let obstacle = null;
-    if (outdated.length > 0) obstacle = `${outdated[0]} runs a release before 0.9.0: upgrade it`;
-    else if (silent.length > 0 && !wasReady)
-      obstacle = `${silent[0]} does not respond, and may run a release before 0.9.0: start it, or remove it from the cluster`;
-    lease.health.obstacleToErasure = obstacle;
   }
 
   /** Makes the next pass cover the erasures that are done, too. */

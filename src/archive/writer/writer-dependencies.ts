@@ -25,8 +25,6 @@ export interface ArchiveWriterDependencies
    * reason why not, or to undefined if all have it.
    */
   readonly obstacleToKey: () => Promise<string | undefined>;
-  /** Returns the members that archive with a release that cannot read format 3, or do not say. */
-  readonly outdatedMembers: () => Promise<{ outdated: string[]; silent: string[] }>;
   /** Called once for each name that a command has erased, decoded as Latin-1. */
   readonly onErasure: (name: string, acceptedMs: number) => void;
   /** Whether this server's data has been in an encrypted archive. */

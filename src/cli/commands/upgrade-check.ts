@@ -42,7 +42,7 @@ or the upgrade is complete, and 1 otherwise.
 Examples:
   dqlited cluster upgrade-check
   until dqlited cluster upgrade-check; do sleep 1; done
-  dqlited cluster upgrade-check --to 0.8.0`,
+  dqlited cluster upgrade-check --to 0.9.0`,
     );
   withJson(withRunningServer(command, timeoutMs)).action(async (options: UpgradeCheckOptions) => {
     const { cluster: overview } = await serverOverview(options, terminal.environment);
@@ -67,6 +67,6 @@ Examples:
 
 function readVersion(text: string): string {
   const version = /^v?(\d+\.\d+\.\d+(-[\w.-]+)?)$/.exec(text)?.[1];
-  if (version === undefined) throw new InvalidArgumentError('It must be a version, such as 0.8.0.');
+  if (version === undefined) throw new InvalidArgumentError('It must be a version, such as 0.9.0.');
   return version;
 }

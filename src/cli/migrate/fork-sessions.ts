@@ -19,7 +19,7 @@ export function forkSessions(database: string, newSession: NewSession): NewSessi
       await connection.ask({ kind: 'fork', format: 0n }, 'empty', signal);
     } catch (cause) {
       if (cause instanceof SqlError && cause.wire === errorTable.unrecognizedSchema.wire)
-        throw new Failure('the leader cannot rehearse: upgrade it to dqlited 0.9.0 or later');
+        throw new Failure('the leader runs C dqlite, which cannot rehearse: transfer leadership');
       if (forked === undefined || !(cause instanceof ClientError)) throw cause;
       throw new ForkLost(`the rehearsal was cut off: ${cause.message}`, { cause });
     }

@@ -57,14 +57,10 @@ t.test(
     const [first] = cluster.nodes;
     t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
 
-    await until(
-      async () => (await dqlited(['database', 'usage', '-s', cluster.addresses.join()])).code === 0,
-      () => 'the leader knows that all servers have been upgraded',
-    );
     const leader = await cluster.leader();
     await restart(leader, older);
     const metered = await meteredStatements(cluster);
-    t.ok(metered > 0, 'usage is metered once all servers have been upgraded');
+    t.ok(metered > 0, 'usage is metered');
     // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
     // to be equal would not work, because writes are still in progress.
     const { commitIndex } = await cluster.status(await cluster.leader());
