@@ -1,4 +1,6 @@
-import type { Counts, StatementKeeper } from './engine.ts';
+import { ConnectionSession } from './connection-session.ts';
+import type { Settings } from './connection-settings.ts';
+import type { Counts } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { Savepoint } from './savepoint.ts';
 
@@ -10,10 +12,6 @@ const noCounts: Counts = { changes: 0n, totalChanges: 0n, lastInsertRowid: 0n };
 /** Decides whether a connection can serve another session, and prepares it for that. */
 export class ConnectionRecycler {
   readonly #connection: CoreConnection;
-  /** False once the connection has compiled a statement that may leave a trace in it. */
-  #isPristine = true;
-  /** The caches that hold statements of earlier sessions. */
-  #inherited: readonly StatementKeeper[] = [];
   /** The memory of the schema, which takes long to measure, and the schema cookie at that time. */
   #schema: { readonly bytes: number; readonly cookie: number } | undefined;
 
@@ -21,16 +19,11 @@ export class ConnectionRecycler {
     this.#connection = connection;
   }
 
-  get isPristine(): boolean {
-    return this.#isPristine;
-  }
-
   /** Rules out reuse. */
   spoil(): void {
-    this.#isPristine = false;
+    this.#connection.isPristine = false;
     // `sqlite_stmt` must not show the statements of other sessions.
-    for (const cache of this.#inherited) cache.clear();
-    this.#inherited = [];
+    for (const cache of this.#connection.caches) cache.clear();
   }
 
   /** Call this whenever SQLite may load the schema. */
@@ -38,37 +31,31 @@ export class ConnectionRecycler {
     this.#schema = undefined;
   }
 
-  /** See `Connection.recycle`. */
-  recycle(caches: readonly StatementKeeper[]): number | undefined {
+  /** See `Connection.isReusable`. */
+  isReusable(settings: Settings): boolean {
     const connection = this.#connection;
-    const { core, file, history } = connection;
-    if (core.broken || !this.#isAsNew()) return undefined;
+    const { core, file, hasExtensionState, hasTemporary, isPristine } = connection;
+    if (core.broken || !isPristine || hasTemporary || hasExtensionState) return false;
+    const isAtRest = file.idle && !file.isConcurrent && file.captured.length === 0;
+    return isAtRest && connection.autocommit && connection.settings.join() === settings.join();
+  }
+
+  /** See `Connection.recycle`. */
+  recycle(): void {
+    const connection = this.#connection;
     Savepoint.forget(connection);
     for (const statement of connection.statements) {
-      if (!caches.some((cache) => cache.has(statement))) statement.finalize();
+      if (!connection.caches.some((cache) => cache.has(statement))) statement.finalize();
     }
-    this.#inherited = caches;
+    connection.session = new ConnectionSession();
     connection.setCounts(noCounts);
     connection.onProgress(undefined);
     connection.trackPages(undefined);
     connection.takeDependency();
-    connection.refusalToDrop = undefined;
-    connection.hasReachedForeignCode = false;
-    connection.insertedTables.clear();
-    history.plannedTables.clear();
-    file.isLockedOut = undefined;
-    file.startsOnHead = false;
-    return this.#memoryBytes();
+    connection.file.startsOnHead = false;
   }
 
-  #isAsNew(): boolean {
-    const { autocommit, dropReports, file, hasExtensionState, history, uses } = this.#connection;
-    const isAtRest = autocommit && file.idle && !file.isConcurrent && file.captured.length === 0;
-    const hasState = uses.changed || hasExtensionState || history.hasAnalyzed;
-    return this.#isPristine && isAtRest && !hasState && dropReports.length === 0;
-  }
-
-  #memoryBytes(): number {
+  memoryBytes(): number {
     const { core, database, pointer } = this.#connection;
     const cookie = database.schemaCookie;
     if (this.#schema?.cookie !== cookie)

@@ -100,6 +100,8 @@ export function* writeState(
 
 /** Applies the settings that the connection does not have yet. */
 export function applySettings(connection: CoreConnection, settings: Settings): void {
+  // These pragmas leave no trace but the settings, which `isReusable` compares.
+  const { isPristine } = connection;
   for (const setting of settings) {
     if (connection.settings.includes(setting)) continue;
     try {
@@ -113,6 +115,7 @@ export function applySettings(connection: CoreConnection, settings: Settings): v
       if (!isRefused && !isDeterministic(error)) throw error;
     }
   }
+  connection.isPristine = isPristine;
 }
 
 function* writeTemporary(

@@ -2,7 +2,7 @@ import { pragmaTraits } from '../base/sql-pragmas.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { latin1At } from '../vfs/files/linear-memory.ts';
 import type { PragmaCall } from './authorizer.ts';
-import { newHistory } from './connection-history.ts';
+import { ConnectionSession } from './connection-session.ts';
 import { ConnectionSettings } from './connection-settings.ts';
 import type { WriteWatcher } from './engine.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
@@ -77,7 +77,7 @@ export class ConnectionUses {
    */
   hasTemporary = false;
   readonly settings = new ConnectionSettings();
-  readonly history = newHistory();
+  session = new ConnectionSession();
   /**
    * Set when a setting, a temporary table or the list of attached databases changes. It is cleared
    * when a captured state is applied to the connection (see `writeState`).
@@ -243,7 +243,7 @@ export class ConnectionUses {
         break;
       case action.analyze:
         this.analyzes = true;
-        this.history.hasAnalyzed = true;
+        this.session.hasAnalyzed = true;
         break;
       case action.createTemporaryIndex:
       case action.createTemporaryTable:

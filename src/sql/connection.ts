@@ -22,6 +22,7 @@ import {
   outOfMemory,
 } from './connection-errors.ts';
 import { ConnectionRecycler } from './connection-recycler.ts';
+import type { ConnectionSession } from './connection-session.ts';
 import type { Settings } from './connection-settings.ts';
 import { applySettings, mayUseTemporary, readState, writeState } from './connection-state.ts';
 import { ConnectionUses } from './connection-uses.ts';
@@ -34,7 +35,6 @@ import {
 import type {
   ConnectionState,
   Counts,
-  DropReport,
   ForeignKeyMode,
   InSteps,
   Prepared,
@@ -91,25 +91,21 @@ export class SqliteConnection implements CoreConnection {
   readonly file: MainFile;
   readonly pointer: number;
   readonly uses = new ConnectionUses(() => !this.autocommit);
-  readonly history = this.uses.history;
   readonly schemas: LoadedSchemas;
   readonly attachments: Attachments = new Attachments(this);
-  readonly dropReports: DropReport[] = [];
   readonly confinement: Confinement = new Confinement(this);
   readonly schemaLog = new SchemaLog();
-  readonly insertedTables = new Set<string>();
   readonly statements = new Set<Statement>();
   recorder: ConnectionRecorder | undefined;
   shouldStop: StopCheck | undefined;
   deniesSelects = false;
-  isMaintenance = false;
   hasExtensionState = false;
-  refusalToDrop: (() => DqliteError | undefined) | undefined;
-  hasReachedForeignCode = false;
+  isPristine = true;
+  caches: readonly StatementKeeper[] = [];
   readonly #recycler = new ConnectionRecycler(this);
   /** The first pragma that SQLite compiled for the current statement, if the server emulates it. */
   #emulated: EmulatedPragma | undefined;
-  /** The value of `history.statisticsEpoch` when SQLite last loaded the schema. */
+  /** The value of `session.statisticsEpoch` when SQLite last loaded the schema. */
   #statisticsEpoch: number | undefined = 0;
   /** The schema cookie of the newest database version at the time SQLite last loaded the schema. */
   #schemaCookie: number;
@@ -126,6 +122,15 @@ export class SqliteConnection implements CoreConnection {
     this.pointer = pointer;
     this.schemas = new LoadedSchemas(core.build.memory, pointer);
     this.#schemaCookie = file.database.schemaCookie;
+    file.isLockedOut = () => this.session.isLockedOut?.() === true;
+  }
+
+  get session(): ConnectionSession {
+    return this.uses.session;
+  }
+
+  set session(session: ConnectionSession) {
+    this.uses.session = session;
   }
 
   get database(): PagedDatabase {
@@ -197,7 +202,6 @@ export class SqliteConnection implements CoreConnection {
   }
 
   applySettings(settings: Settings): void {
-    if (settings.length > 0) this.#recycler.spoil();
     applySettings(this, settings);
   }
 
@@ -270,7 +274,7 @@ export class SqliteConnection implements CoreConnection {
     }
     // For a client that may only read, more tables to check could only make the pragma fail.
     if (call.name === 'optimize' && !this.file.readOnly)
-      this.schemas.markPlanned(this.history.plannedTables);
+      this.schemas.markPlanned(this.session.plannedTables);
     // Virtual tables read pragmas too, and need SQLite's own values.
     return emulated !== undefined && call.argument !== undefined;
   }
@@ -280,7 +284,7 @@ export class SqliteConnection implements CoreConnection {
     if (name === replacedPragma && this.core.threadsHave !== undefined)
       return { code: resultCode.ok, text: JSON.stringify(this.core.threadsHave.replaced) };
     if (name === 'delete_database') {
-      this.core.verdict ??= this.refusalToDrop?.();
+      this.core.verdict ??= this.session.refusalToDrop?.();
       if (this.core.verdict !== undefined) return { code: resultCode.error };
       const result = markForDeletion(this.file);
       if (typeof result === 'string') return { code: resultCode.error, text: result };
@@ -312,7 +316,6 @@ export class SqliteConnection implements CoreConnection {
   }
 
   writeState(state: ConnectionState): InSteps<void> {
-    this.#recycler.spoil();
     return writeState(this, state);
   }
 
@@ -367,7 +370,7 @@ export class SqliteConnection implements CoreConnection {
     // check covers the whole SQL text, including the later statements in it.
     const excess = offset === 0 && !isRest ? excessIn(sql) : undefined;
     if (excess !== undefined) throw DqliteError.of('tooDeep', excess);
-    const mayBeReused = this.#recycler.isPristine && !this.uses.paused;
+    const mayBeReused = this.isPristine && !this.uses.paused;
     if (mayBeReused && !isTraceless(sql, offset) && !isBlankFrom(sql, offset))
       this.#recycler.spoil();
     if (!this.autocommit && isLikePragma(sql, offset)) endHiddenStatements(this);
@@ -656,10 +659,6 @@ export class SqliteConnection implements CoreConnection {
     return slot;
   }
 
-  guardWrites(isLockedOut: () => boolean): void {
-    this.file.isLockedOut = isLockedOut;
-  }
-
   abandon(what: 'statement' | 'transaction'): void {
     const { core, pointer } = this;
     const { api } = core.build;
@@ -686,8 +685,16 @@ export class SqliteConnection implements CoreConnection {
     return this.core.statusOf(this.pointer, 'schemaUsed');
   }
 
-  recycle(caches: readonly StatementKeeper[]): number | undefined {
-    return this.#recycler.recycle(caches);
+  isReusable(settings: Settings = []): boolean {
+    return this.#recycler.isReusable(settings);
+  }
+
+  memoryBytes(): number {
+    return this.#recycler.memoryBytes();
+  }
+
+  recycle(): void {
+    this.#recycler.recycle();
   }
 
   onProgress(shouldStop: StopCheck | undefined): void {
@@ -714,7 +721,7 @@ export class SqliteConnection implements CoreConnection {
     const { file } = this;
     if (!file.idle) return;
     const { schemaEpoch } = file.nextVersion;
-    const { statisticsEpoch } = this.history;
+    const { statisticsEpoch } = this.session;
     if (schemaEpoch === file.schemaEpoch && statisticsEpoch === this.#statisticsEpoch) return;
     this.#statisticsEpoch = statisticsEpoch;
     file.schemaEpoch = schemaEpoch;
@@ -767,7 +774,7 @@ export class SqliteConnection implements CoreConnection {
     const { verdict } = this.core;
     // If this was a query within a step, the outer statement must fail too.
     if (this.core.checks.statement === 0) this.core.verdict = undefined;
-    if (needsThread(verdict)) this.hasReachedForeignCode = true;
+    if (needsThread(verdict)) this.session.hasReachedForeignCode = true;
     if (verdict !== undefined) return verdict;
     const code = this.core.build.api.sqlite3_extended_errcode(this.pointer);
     if (code === resultCode.notLeader) return DqliteError.of('notLeader');

@@ -184,7 +184,7 @@ function dataVersion({ connection, kind }: Target): number {
   // This is the first value in WAL mode.
   let version = 2;
   ownRows(connection, 'PRAGMA main.data_version', [], () => {
-    version += (connection.version?.number ?? 0) - connection.history.dataVersionBase;
+    version += (connection.version?.number ?? 0) - connection.session.dataVersionBase;
   });
   return version;
 }

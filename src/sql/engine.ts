@@ -1,4 +1,3 @@
-import type { DqliteError } from '../base/errors.ts';
 import type { TransactionControl } from '../base/sql-kinds.ts';
 import type { DatabaseSettingValues } from '../protocol/database-settings.ts';
 import type { ParameterSink } from '../protocol/parameters.ts';
@@ -9,7 +8,7 @@ import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-d
 import type { UncommittedPages } from '../vfs/versions/database-view.ts';
 import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
-import type { ConnectionHistory } from './connection-history.ts';
+import type { ConnectionSession } from './connection-session.ts';
 import type { Settings } from './connection-settings.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import type { StatementFingerprint } from './statement-fingerprint.ts';
@@ -89,12 +88,7 @@ export type SqliteTransactionState = 'none' | 'read' | 'write';
 
 export type ForeignKeyMode = DatabaseSettingValues['foreign-keys'];
 
-/** The effect of a DROP TABLE on other tables. */
-export interface DropReport {
-  readonly table: string;
-  /** The rows that it deleted or changed. Undefined if it ran without foreign key actions. */
-  readonly children?: readonly { table: string; deleted: number; changed: number }[];
-}
+export type { DropReport } from './connection-session.ts';
 
 /** The values of `changes()`, `total_changes()` and `last_insert_rowid()`. */
 export interface Counts {
@@ -142,7 +136,7 @@ export interface Connection {
    * changes.
    */
   readonly settings: Settings;
-  readonly history: ConnectionHistory;
+  session: ConnectionSession;
   /** Reloads the planner's statistics before the next transaction. */
   expireStatistics(): void;
   /** True if `PRAGMA defer_foreign_keys` is on. The end of any transaction, even a read, resets it. */
@@ -162,15 +156,8 @@ export interface Connection {
    * `PRAGMA double_quoted_strings` takes precedence.
    */
   allowsQuotedStrings: boolean;
-  /** What committed drops have done to child tables. The caller drains this list. */
-  readonly dropReports: DropReport[];
   /** Tells the transaction about queries that its replay leaves out. See `Statement.reads`. */
   noteQueried(tables: readonly string[]): void;
-  /**
-   * Tables that statements or their triggers may have inserted into, decoded as Latin-1. The caller
-   * clears this set.
-   */
-  readonly insertedTables: Set<string>;
   /**
    * Captures the state that the client has built up on this connection. No transaction may be open.
    * @param skipsTemporary leaves out the temporary databases, and so works in any transaction
@@ -203,10 +190,6 @@ export interface Connection {
    * defense, the VFS denies the write lock.
    */
   readOnlyFor: string | undefined;
-  /** True if `max-size` does not bound the temporary tables. See `openFlag.administers`. */
-  isMaintenance: boolean;
-  /** Returns the error for `PRAGMA delete_database` if the client may not drop the database. */
-  refusalToDrop: (() => DqliteError | undefined) | undefined;
   /** True if the client may have enabled `writable_schema`. */
   readonly ignoresSchemaErrors: boolean;
   /** True if the client has enabled `PRAGMA query_only`. */
@@ -317,15 +300,8 @@ export interface Connection {
    * statement is a write, SQLite rolls back the whole transaction. `shouldStop` must not throw.
    */
   onProgress(shouldStop: StopCheck | undefined): void;
-  /**
-   * Makes SQLite fail with SQLITE_BUSY if it starts to write while `isLockedOut` returns true. This
-   * catches statements that decide only at run time to write, such as PRAGMA optimize.
-   */
-  guardWrites(isLockedOut: () => boolean): void;
   /** Set once an SQL thread keeps a connection for the same session. See `ForeignCodeKind`. */
   hasExtensionState: boolean;
-  /** Set when a stand-in for foreign code stops a statement. The executor resets it. */
-  hasReachedForeignCode: boolean;
   /**
    * Resets the statements and blob handles that foreign code has left running after an error. With
    * `transaction`, also rolls back. Removes the progress handler.
@@ -335,12 +311,16 @@ export interface Connection {
   dropPageCache(): void;
   /** Frees the page cache of an idle connection, and returns the memory that its schema uses. */
   shrink(): number;
-  /**
-   * Makes the connection behave like a new one, but for its loaded schema and the statements in
-   * `caches`, and returns the memory that it uses. Returns undefined if a client may have left
-   * anything in it, such as a setting, a temporary table or an open transaction.
-   */
-  recycle(caches: readonly StatementKeeper[]): number | undefined;
+  /** False once the connection has compiled a statement that may leave a trace in it. */
+  isPristine: boolean;
+  /** The caches whose statements outlast a session. */
+  caches: readonly StatementKeeper[];
+  /** Returns true if a session with these settings could not tell the connection from a new one. */
+  isReusable(settings?: Settings): boolean;
+  /** Returns the approximate memory that the connection uses. */
+  memoryBytes(): number;
+  /** Lets go of the session, and frees its statements except for those in `caches`. */
+  recycle(): void;
   /** Rolls back any open transaction, and frees the connection and its statements. Never throws. */
   close(): void;
 }
@@ -514,7 +494,7 @@ export interface Statement extends ParameterSink {
   readonly reads?: readonly string[];
   /** True if `PRAGMA count_changes` may give it a column when SQLite recompiles it. */
   readonly mayGainColumn?: boolean;
-  /** The tables that its plan adds to `ConnectionHistory.plannedTables`. */
+  /** The tables that its plan adds to `ConnectionSession.plannedTables`. */
   readonly plannedTables?: readonly string[];
   /** Overwrites `work` with the work done since the last call, if SQLite has run the statement. */
   takeWork(work: Work): void;

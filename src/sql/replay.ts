@@ -50,9 +50,9 @@ export function replayStatement(
   if (preconditions.seed === undefined) connection.releaseSeed();
   else connection.fixSeed(preconditions.seed);
   const digest = new RowDigest();
-  const { history } = connection;
-  const { plannedTables } = history;
-  if (preconditions.plannedTables) history.plannedTables = new Set(preconditions.plannedTables);
+  const { session } = connection;
+  const { plannedTables } = session;
+  if (preconditions.plannedTables) session.plannedTables = new Set(preconditions.plannedTables);
   let failure: string | undefined;
   try {
     // Bypass the statement cache if the statement originally failed, since the error may have come
@@ -63,7 +63,7 @@ export function replayStatement(
     if (connection.confined && exceedsConfinement(error)) throw error;
     failure = error.message;
   } finally {
-    history.plannedTables = plannedTables;
+    session.plannedTables = plannedTables;
   }
   if (failure !== outcome.failure) throw differs('another error');
   // Check that the transaction is still open. A matching error message does not prove it, because

@@ -15,7 +15,7 @@ import { cStringLength } from '../vfs/files/linear-memory.ts';
 import type { WriteIntent } from '../vfs/files/main-file.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { outOfMemory } from './connection-errors.ts';
-import { addPlanned } from './connection-history.ts';
+import { addPlanned } from './connection-session.ts';
 import type { TableRead } from './connection-uses.ts';
 import { type Statement, type StorageClass, storageClass, type Work } from './engine.ts';
 import type { CoreConnection, Stepper } from './engines/core.ts';
@@ -377,7 +377,7 @@ export class SqliteStatement implements Statement {
     const change = this.schemaChange;
     if (change?.action !== 'drop' || !connection.holds('PRAGMA foreign_keys')) return this.#step();
     const reports = dropTable(connection, change, this.sql, () => this.#step());
-    if (connection.autocommit) connection.dropReports.push(...reports);
+    if (connection.autocommit) connection.session.dropReports.push(...reports);
     else connection.schemaLog.addReports(reports);
     return false;
   }
@@ -398,7 +398,7 @@ export class SqliteStatement implements Statement {
       for (const check of schemaLog.history.checks) check();
     }
     const more = this.#step();
-    if (commits) connection.dropReports.push(...schemaLog.history.reports);
+    if (commits) connection.session.dropReports.push(...schemaLog.history.reports);
     schemaLog.after(control, !autocommit);
     connection.recorder?.follow(control);
     return more;
@@ -413,7 +413,7 @@ export class SqliteStatement implements Statement {
 
   #step(): boolean {
     this.#willStep();
-    const { core, insertedTables, shouldStop, uses } = this.#connection;
+    const { core, session, shouldStop, uses } = this.#connection;
     if (this.#changesSchema) core.compileBudget.beginSchemaChange(shouldStop);
     const known = uses.insertsInto.length;
     const code = this.#stepper?.step(this.#live()) ?? core.step(this.#live(), this.#connection);
@@ -423,11 +423,11 @@ export class SqliteStatement implements Statement {
       this.#filled = undefined;
     }
     this.#noteProgress(code === resultCode.row);
-    for (const table of this.#insertsInto) insertedTables.add(table);
+    for (const table of this.#insertsInto) session.insertedTables.add(table);
     // SQLite may have recompiled the statement after a view was redefined, so it may now depend on
     // the connection.
     if (this.#connection.uses.bound) this.connectionBound = true;
-    if (this.#isAnalyze) uses.history.hasAnalyzed = true;
+    if (this.#isAnalyze) session.hasAnalyzed = true;
     if (this.#mayWriteAnywhere) uses.changed ||= uses.hasTemporary;
     if (this.#attaches && code === resultCode.done) this.#connection.attachments.update();
     return this.#onRow(code);
@@ -438,7 +438,7 @@ export class SqliteStatement implements Statement {
     const tables = this.#connection.schemas.takePlanned();
     if (tables.length === 0) return;
     this.plannedTables = tables;
-    addPlanned(this.#connection.history, tables);
+    addPlanned(this.#connection.session, tables);
   }
 
   #noteProgress(hasMore: boolean): void {

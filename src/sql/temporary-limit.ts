@@ -16,7 +16,7 @@ export function withinTemporaryLimit(
   step: () => boolean,
 ): boolean {
   const { maxPages } = connection.database.capacity;
-  if (maxPages === undefined || connection.isMaintenance) return step();
+  if (maxPages === undefined || connection.session.isMaintenance) return step();
   const pagers = connection.schemas.pagers.slice(1);
   const usedBytes = pagers.reduce((sum, pager) => sum + pager.pageCount * pager.pageBytes, 0);
   const roomBytes = Math.max(0, maxPages * pageBytes - usedBytes);

@@ -178,7 +178,7 @@ export class Executor {
         if (purpose === 'run') connection.takeDependency();
         if (prepared !== undefined) return prepared;
       }
-      const isForeign = connection.hasReachedForeignCode;
+      const isForeign = connection.session.hasReachedForeignCode;
       const describing = describeOnThread(this.#context, sql.subarray(offset));
       const { details, taken } = yield* this.#statement(undefined, describing);
       assertSession(details !== undefined && taken !== undefined, 'a description has details');
@@ -217,11 +217,11 @@ export class Executor {
       this.#reportFailure(control, error);
       throw error;
     } finally {
-      connection.hasReachedForeignCode = false;
+      connection.session.hasReachedForeignCode = false;
     }
     transaction.succeeded(control);
-    if (connection.history.hasAnalyzed && !transaction.isOpen) {
-      connection.history.hasAnalyzed = false;
+    if (connection.session.hasAnalyzed && !transaction.isOpen) {
+      connection.session.hasAnalyzed = false;
       this.#readers.renewAt(database.headVersion);
     }
     return result;

@@ -2,7 +2,7 @@ import { errorTable } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { ParameterCursor, type Parameters } from '../../protocol/parameters.ts';
 import { Writer } from '../../protocol/words.ts';
-import { addPlanned } from '../../sql/connection-history.ts';
+import { addPlanned } from '../../sql/connection-session.ts';
 import {
   type Connection,
   type Engine,
@@ -280,7 +280,7 @@ export class MainThread {
       if (reader?.gone === true) return;
       observer?.attempted(statement);
       // Another session may have compiled the statement.
-      if (statement.plannedTables?.length) addPlanned(connection.history, statement.plannedTables);
+      if (statement.plannedTables?.length) addPlanned(connection.session, statement.plannedTables);
       if (reader !== undefined) return;
       statement.reset();
       if (statement.parameterCount > 0) statement.clearBindings();

@@ -30,7 +30,7 @@ export function* runOnThread(
   const analyzes = own?.analyzes === true && !sentRows && connection.readOnlyFor === undefined;
   const isQuery = streams(call) && !analyzes;
   const work = isQuery || own === undefined ? 'query' : workOf(own);
-  connection.hasReachedForeignCode ||= transaction.isOpen && obstacle === 'foreignCode';
+  connection.session.hasReachedForeignCode ||= transaction.isOpen && obstacle === 'foreignCode';
   try {
     const usesTemporary =
       (transaction.isOpen && !isQuery) || mayUseTemporary(context, text.sql, own?.connectionBound);
@@ -78,7 +78,7 @@ export function* describeOnThread(context: ExecutionContext, sql: Uint8Array): S
   if (thread !== undefined) return yield* thread.describe(sql);
   // A pragma may take effect when it is compiled, so it belongs to its transaction.
   const work = onlyReads(sql) ? 'query' : pragmaOf(sql) ? 'other' : 'write';
-  const obstacle = connection.hasReachedForeignCode ? 'foreignCode' : 'length';
+  const obstacle = connection.session.hasReachedForeignCode ? 'foreignCode' : 'length';
   const usesTemporary = mayUseTemporary(context, sql);
   const statement = { work, obstacle, isOnlyCompiled: true, usesTemporary } as const;
   const route = place(statement, transaction.state, facts);

@@ -85,7 +85,7 @@ export function longStatement(
   // Only a result that is compared with another run's needs the same time and random numbers.
   if (seed !== undefined && (job.sent || transaction.open?.place === 'main')) job.seed = seed;
   const { holdsLock } = context.writeAccess;
-  const isForeign = connection.hasReachedForeignCode;
+  const isForeign = connection.session.hasReachedForeignCode;
   return { job, client, session, database, version, holdsLock, isForeign };
 }
 
@@ -255,7 +255,7 @@ export class ThreadCall {
   /** Reserved ids must know of a transaction's inserts before it is published. */
   #noteInserts({ session }: Ended): void {
     for (const table of session?.insertedTables ?? [])
-      this.#context.connection.insertedTables.add(table);
+      this.#context.connection.session.insertedTables.add(table);
   }
 
   *#adopt({ session }: Ended): Steps {

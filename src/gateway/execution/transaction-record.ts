@@ -172,7 +172,7 @@ export class TransactionRecord implements Digests {
       seed: isSeen ? runsOn.fixSeed() : undefined,
       counts: this.#connection.counts(),
       settings: this.#connection.settings,
-      plannedTables: statement.analyzes ? [...runsOn.history.plannedTables] : undefined,
+      plannedTables: statement.analyzes ? [...runsOn.session.plannedTables] : undefined,
     };
   }
 

@@ -30,14 +30,9 @@ export class PooledConnection {
     this.lifetime = lifetime;
     this.texts = new StatementCache(caches);
     this.repeated = new RepeatedStatements(caches);
+    this.connection.caches = [this.texts, this.repeated];
     this.#database = database;
     this.#schemaPages = new SchemaPages(database);
-  }
-
-  /** See `Connection.recycle`. */
-  recycle(): number | undefined {
-    const { repeated, texts } = this;
-    return this.connection.recycle([texts, repeated]);
   }
 
   /** Makes the connection reload its schema if a new connection might load a different one. */
@@ -115,7 +110,9 @@ export class ConnectionPool {
   /** Keeps a connection for the next session, or closes it if that session could tell it was used. */
   giveBack(replica: Replica, pooled: PooledConnection): void {
     const exists = replica.replicated && pooled.lifetime === replica.lifetime;
-    const size = exists && !(replica instanceof Fork) ? pooled.recycle() : undefined;
+    const isReusable = exists && !(replica instanceof Fork) && pooled.connection.isReusable();
+    if (isReusable) pooled.connection.recycle();
+    const size = isReusable ? pooled.connection.memoryBytes() : undefined;
     if (size === undefined || size > this.#deps.maxBytes) {
       pooled.close();
       return;

@@ -47,7 +47,7 @@ export class ReadConnection {
     this.connection = connection;
     this.texts = texts;
     this.generation = generation;
-    connection.history.statisticsEpoch = generation;
+    connection.session.statisticsEpoch = generation;
     connection.onProgress((beforeLongStep) => this.#lent?.user.mustStop(beforeLongStep) === true);
   }
 

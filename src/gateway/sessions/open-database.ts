@@ -118,9 +118,9 @@ export class OpenDatabase {
       connectionPool.take(replica, 'session') ?? connectionPool.open(engine, replica, 'session');
     const { connection, repeated } = pooled;
     connection.readOnlyFor = follows ? 'a follower' : undefined;
-    connection.refusalToDrop = options.refusalToDrop;
+    connection.session.refusalToDrop = options.refusalToDrop;
     connection.foreignKeyMode = machine.settings.of(database.name).foreignKeys;
-    connection.history.dataVersionBase = database.committedVersion;
+    connection.session.dataVersionBase = database.committedVersion;
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
@@ -141,7 +141,7 @@ export class OpenDatabase {
         isLost: () => this.lost,
       });
     const writeAccess = createWriteAccess((waitedMs) => observer?.waitedForLock(waitedMs));
-    connection.guardWrites(() => writeAccess.isLockedOut);
+    connection.session.isLockedOut = () => writeAccess.isLockedOut;
     const commits = new Commits({
       machine: fork ?? machine,
       database,
@@ -151,7 +151,7 @@ export class OpenDatabase {
       tracedAs: () => trace?.name,
       onPublished: () => {
         ids.published();
-        connection.history.dataVersionBase++;
+        connection.session.dataVersionBase++;
       },
       onDropping: options.onDropping,
       onDropped: (report) => {
@@ -301,12 +301,12 @@ export class OpenDatabase {
     const settings = this.#machine.settings.of(this.name);
     this.followName();
     if (isPooled && !this.transaction.isOpen) this.connection.foreignKeyMode = settings.foreignKeys;
-    this.connection.isMaintenance = this.#isMaintenance();
+    this.connection.session.isMaintenance = this.#isMaintenance();
     this.applyStatementSettings(settings);
     const { access, maxBytes } = settings;
     this.replica.database.maxPages = maxBytes && Math.floor(maxBytes / pageBytes);
     if (access !== 'read-write') this.isRestricted = true;
-    this.connection.history.statisticsEpoch = this.#common.readers.statisticsEpoch;
+    this.connection.session.statisticsEpoch = this.#common.readers.statisticsEpoch;
     this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
     this.tally.rowsSent = 0;
@@ -335,7 +335,9 @@ export class OpenDatabase {
   applyStatementSettings(settings = this.#machine.settings.of(this.name)): void {
     const { quotedStrings, statementTimeoutMs } = settings;
     const { connection, format } = this;
-    this.running.databaseTimeoutMs = connection.isMaintenance ? undefined : statementTimeoutMs;
+    this.running.databaseTimeoutMs = connection.session.isMaintenance
+      ? undefined
+      : statementTimeoutMs;
     if (this.transaction.isOpen) return;
     // Programs such as LXD rely on C dqlite's rule. Their drivers ask for none of our row formats.
     const isDqliteDriver = format === 'declared' || format === 'nullable';

@@ -15,8 +15,8 @@ export interface OpenOptions {
   readonly checkWriter: () => void;
   /** Returns true for a manager's command such as `migrate`. See `openFlag.administers`. */
   readonly isMaintenance: () => boolean;
-  /** See `Connection.refusalToDrop`. */
-  readonly refusalToDrop: Connection['refusalToDrop'];
+  /** See `ConnectionSession.refusalToDrop`. */
+  readonly refusalToDrop: Connection['session']['refusalToDrop'];
   /** Called before a transaction that drops the database is proposed. */
   readonly onDropping: () => void;
   /**

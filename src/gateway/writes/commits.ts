@@ -24,7 +24,7 @@ export interface CommitsDependencies {
   readonly onPublished: () => void;
   /** See `OpenOptions.onDropping`. */
   readonly onDropping: () => void;
-  /** See `Connection.dropReports`. */
+  /** See `ConnectionSession.dropReports`. */
   readonly onDropped: (report: DropReport) => void;
 }
 
@@ -59,7 +59,7 @@ export class Commits {
   /** Reports what the committed drops have done to child tables. */
   reportDrops(): void {
     const { connection, onDropped } = this.#deps;
-    const { dropReports } = connection;
+    const { dropReports } = connection.session;
     if (dropReports.length > 0) for (const report of dropReports.splice(0)) onDropped(report);
   }
 
@@ -70,7 +70,7 @@ export class Commits {
   takeOver(written: WrittenPages, isValidated: boolean): Steps {
     const { connection, database } = this.#deps;
     const checkDrop = (): void => {
-      const refusal = connection.refusalToDrop?.();
+      const refusal = connection.session.refusalToDrop?.();
       if (refusal !== undefined) throw refusal;
     };
     return this.publish(publishWritten(database, written, isValidated, checkDrop), written);

@@ -20,7 +20,7 @@ export interface Preconditions {
   /** The session's counters before the statement. */
   readonly counts: Counts;
   readonly settings: Settings;
-  /** `ConnectionHistory.plannedTables`, if the statement may depend on them. */
+  /** `ConnectionSession.plannedTables`, if the statement may depend on them. */
   readonly plannedTables?: readonly string[] | undefined;
 }
 

@@ -150,14 +150,14 @@ export class RunningJob {
       if (job.transaction !== undefined) lane.transaction = used;
     }
     this.#used = used;
-    this.#plannedBefore = connection.history.plannedTables.size;
+    this.#plannedBefore = connection.session.plannedTables.size;
     if (this.#thread.hasForeignCode === true) {
       // A read stops if one of its functions writes, so that the session runs it as a write.
       const isRead = job.kind !== 'write' && job.transaction === undefined && !job.keepsWrites;
-      connection.guardWrites(() => {
+      connection.session.isLockedOut = () => {
         if (isRead) this.#stop ??= needsLockError();
         return isRead;
-      });
+      };
     }
     connection.trackPages(job.notesPages === true ? new TouchedPages() : undefined);
     if (job.seed === undefined) connection.releaseSeed();
@@ -171,9 +171,9 @@ export class RunningJob {
     const { connection } = used;
     const { format, session, transaction = [], uncommitted } = this.#job;
     if (uncommitted !== undefined) used.showUncommitted(uncommitted);
-    connection.guardWrites(() => uncommitted !== undefined);
     // The settings may have changed during the transaction, so each replayed statement applies its own.
     restoreSession(connection, session, firstSettingsOf(this.#job));
+    connection.session.isLockedOut = () => uncommitted !== undefined;
     let drift = 0n;
     for (const text of transaction) {
       this.#replaying = text.table ?? '';
@@ -183,7 +183,7 @@ export class RunningJob {
     this.#replaying = undefined;
     connection.applySettings(session.connection?.settings ?? []);
     // The main thread already knows which tables the replayed statements inserted into.
-    connection.insertedTables.clear();
+    connection.session.insertedTables.clear();
   }
 
   /** Runs all but the last statement to its end, and the last one as far as its first slice. */

@@ -1,5 +1,5 @@
 import { finish } from '../../base/finish.ts';
-import { addPlanned, type ConnectionHistory } from '../connection-history.ts';
+import { addPlanned, ConnectionSession } from '../connection-session.ts';
 import { outlastsTransaction, type Settings } from '../connection-settings.ts';
 import type { Connection, ConnectionState, Counts, DropReport, InSteps } from '../engine.ts';
 
@@ -13,9 +13,9 @@ export interface SessionState {
   connection?: ConnectionState;
   /** See `Connection.readOnlyFor`. */
   readOnlyFor?: string;
-  /** See `Connection.isMaintenance`. */
+  /** See `ConnectionSession.isMaintenance`. */
   isMaintenance?: true;
-  /** See `ConnectionHistory`. */
+  /** See `ConnectionSession`. */
   plannedTables?: readonly string[];
   hasAnalyzed?: boolean;
   statisticsEpoch?: number;
@@ -29,11 +29,11 @@ export interface SessionState {
 
 /** Captures what a thread needs to stand in for the session's connection. */
 export function captureSession(
-  { history, isMaintenance, readOnlyFor }: Connection,
+  { readOnlyFor, session: own }: Connection,
   connection: ConnectionState,
   counts: Counts,
 ): SessionState {
-  const { dataVersionBase, plannedTables, statisticsEpoch } = history;
+  const { dataVersionBase, isMaintenance, plannedTables, statisticsEpoch } = own;
   const session: SessionState = { counts, connection, statisticsEpoch, dataVersionBase };
   if (readOnlyFor !== undefined) session.readOnlyFor = readOnlyFor;
   if (isMaintenance) session.isMaintenance = true;
@@ -44,15 +44,14 @@ export function captureSession(
 /** Makes a thread's connection stand in for the session's, but with the given settings. */
 export function restoreSession(to: Connection, session: SessionState, settings: Settings): void {
   const { connection, dataVersionBase = 0, plannedTables, statisticsEpoch = 0 } = session;
-  Object.assign(to.history, {
+  to.session = Object.assign(new ConnectionSession(), {
     plannedTables: new Set(plannedTables),
-    hasAnalyzed: false,
+    isMaintenance: session.isMaintenance === true,
     statisticsEpoch,
     dataVersionBase,
-  } satisfies ConnectionHistory);
+  } satisfies Partial<ConnectionSession>);
   if (connection !== undefined) finish(to.writeState({ ...connection, settings }));
   to.readOnlyFor = session.readOnlyFor;
-  to.isMaintenance = session.isMaintenance === true;
 }
 
 /**
@@ -65,12 +64,11 @@ export function captureEffects(
   plannedBefore: number,
   mayHaveChanged: boolean,
 ): SessionState {
-  const { dropReports, history, insertedTables } = from;
+  const { dropReports, hasAnalyzed, insertedTables, plannedTables } = from.session;
   const session: SessionState = { counts: from.counts() };
   if (mayHaveChanged && from.stateChanged) session.connection = finish(from.readState());
-  if (history.plannedTables.size !== plannedBefore)
-    session.plannedTables = [...history.plannedTables];
-  if (history.hasAnalyzed) session.hasAnalyzed = true;
+  if (plannedTables.size !== plannedBefore) session.plannedTables = [...plannedTables];
+  if (hasAnalyzed) session.hasAnalyzed = true;
   if (insertedTables.size > 0) session.insertedTables = [...insertedTables];
   if (dropReports.length > 0) session.dropReports = dropReports.splice(0);
   return session;
@@ -90,10 +88,10 @@ export function addSettings(session: SessionState, from: Connection): void {
 export function* adoptEffects(to: Connection, session: SessionState): InSteps<void> {
   const { connection, counts, dropReports, plannedTables, settings = [] } = session;
   to.setCounts(counts);
-  if (dropReports !== undefined) to.dropReports.push(...dropReports);
-  if (plannedTables !== undefined) addPlanned(to.history, plannedTables);
+  if (dropReports !== undefined) to.session.dropReports.push(...dropReports);
+  if (plannedTables !== undefined) addPlanned(to.session, plannedTables);
   if (session.hasAnalyzed === true) {
-    to.history.hasAnalyzed = true;
+    to.session.hasAnalyzed = true;
     to.expireStatistics();
   }
   if (connection !== undefined) yield* to.writeState(connection);

@@ -5,7 +5,7 @@ import type {
   UncommittedPages,
   WrittenPages,
 } from '../../vfs/versions/database-view.ts';
-import { addPlanned } from '../connection-history.ts';
+import { addPlanned } from '../connection-session.ts';
 import type { Connection, Prepared, Statement } from '../engine.ts';
 import { RepeatedStatements, resetAndClear } from '../repeated-statements.ts';
 import type { KeptStatements } from '../replay.ts';
@@ -26,7 +26,6 @@ export class ThreadConnection implements KeptStatements {
   #latest: Statement | undefined;
   /** The schema of the version that is shown. */
   #schema: Pick<SharedVersion, 'schemaCookie' | 'schemaEpoch'>;
-  #isPristine = true;
   #showsUncommitted = false;
 
   constructor(
@@ -39,11 +38,6 @@ export class ThreadConnection implements KeptStatements {
     this.connection = connection;
     this.#schema = version;
     this.#statements = new RepeatedStatements(caches);
-  }
-
-  /** True if the connection has seen only one schema, and has run only statements that leave no trace. */
-  get isPristine(): boolean {
-    return this.#isPristine;
   }
 
   /** Sets the version that the next transaction starts on. */
@@ -63,7 +57,7 @@ export class ThreadConnection implements KeptStatements {
 
   /** Frees the compiled statements, because something may have changed what their SQL means. */
   forget(): void {
-    this.#isPristine = false;
+    this.connection.isPristine = false;
     this.#takeLatest()?.finalize();
     this.#statements.clear();
   }
@@ -82,7 +76,7 @@ export class ThreadConnection implements KeptStatements {
     const text = tail - offset === sql.length ? sql : sql.subarray(offset, tail);
     const statement = checksRest ? undefined : this.#cached(text);
     if (statement !== undefined) {
-      addPlanned(connection.history, statement.plannedTables ?? []);
+      addPlanned(connection.session, statement.plannedTables ?? []);
       return { statement, tail };
     }
     if (!isTraceless(sql, offset)) this.forget();
@@ -96,7 +90,7 @@ export class ThreadConnection implements KeptStatements {
   /** Like `prepare`, for a statement that is only described. */
   describe(sql: Uint8Array, isRest = false): Prepared {
     // A compiled statement learns of a new schema only when it runs.
-    if (!this.#isPristine) this.forget();
+    if (!this.connection.isPristine) this.forget();
     return this.prepare(sql, 0, isRest);
   }
 
@@ -107,7 +101,10 @@ export class ThreadConnection implements KeptStatements {
   giveBack(statement: Statement): void {
     if (statement.introspects === true) statement.finalize();
     // Only a pristine connection is known to have compiled nothing that must not be kept.
-    else if (this.#statements.lends(statement) || !(this.#isPristine || isTraceless(statement.sql)))
+    else if (
+      this.#statements.lends(statement) ||
+      !(this.connection.isPristine || isTraceless(statement.sql))
+    )
       this.#statements.giveBack(statement);
     else {
       this.#cacheLatest();
@@ -170,7 +167,7 @@ export class ThreadConnection implements KeptStatements {
     while (connection.takeCaptured() !== undefined);
     connection.dropPageCache();
     if (view.schemaCookie === this.#schema.schemaCookie) return;
-    this.#isPristine = false;
+    connection.isPristine = false;
     connection.expireStatistics();
   }
 }

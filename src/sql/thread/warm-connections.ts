@@ -68,9 +68,9 @@ export class WarmConnections {
   giveBack(used: ThreadConnection): void {
     const { connection } = used;
     const settings = this.#purposes.get(used)?.settings;
-    const mayKeep = settings !== undefined && !this.#engine.broken && !connection.hasTemporary;
-    if (mayKeep && used.isPristine) used.reset();
-    if (mayKeep && used.isPristine && connection.settings.join() === settings.join()) {
+    const mayKeep = settings !== undefined && !this.#engine.broken;
+    if (mayKeep && connection.isPristine) used.reset();
+    if (mayKeep && connection.isReusable(settings)) {
       this.#shrinkNewest();
       this.#newest = used;
     } else {

@@ -32,7 +32,7 @@ export class ReservedIds implements IdHolder {
   #schemaVersion: Statement | undefined;
   /** The tables in which the transaction has used reserved ids, decoded as Latin-1. */
   readonly #tables = new Set<string>();
-  /** The tables that are in `Connection.insertedTables` only because of the running statement. */
+  /** The tables that are in `ConnectionSession.insertedTables` only because of the running statement. */
   #exempt: readonly string[] = [];
   #isHolding = false;
   #lostIn: string | undefined;
@@ -114,7 +114,7 @@ export class ReservedIds implements IdHolder {
     reservations.headChanged((name) => {
       const table = nameOfText(name);
       if (!this.#tables.has(table)) return false;
-      return this.#exempt.includes(table) || !connection.insertedTables.has(table);
+      return this.#exempt.includes(table) || !connection.session.insertedTables.has(table);
     });
   }
 
@@ -123,7 +123,7 @@ export class ReservedIds implements IdHolder {
    * become the head.
    */
   release(): void {
-    const { insertedTables } = this.#deps.connection;
+    const { insertedTables } = this.#deps.connection.session;
     if (insertedTables.size > 0) insertedTables.clear();
     if (this.#tables.size > 0) this.#tables.clear();
     if (!this.#isHolding) return;
@@ -133,11 +133,11 @@ export class ReservedIds implements IdHolder {
   }
 
   /**
-   * Keeps INSERTs with reserved ids out of `Connection.insertedTables`, which then lists only the
+   * Keeps INSERTs with reserved ids out of `ConnectionSession.insertedTables`, which then lists only the
    * tables that may have received other ids.
    */
   #exempting<Result>(tables: readonly string[], run: () => Result): Result {
-    const { insertedTables } = this.#deps.connection;
+    const { insertedTables } = this.#deps.connection.session;
     this.#exempt = tables.filter((table) => !insertedTables.has(table));
     try {
       return run();
@@ -167,9 +167,9 @@ export class ReservedIds implements IdHolder {
    * ids those statements use.
    */
   #replayMayUseIdsOf({ table, tableName }: ReservableInsert): boolean {
-    const { concurrent, insertedTables } = this.#deps.connection;
+    const { concurrent, session } = this.#deps.connection;
     if (concurrent === undefined || table.sequenceRootPage === undefined) return false;
-    return insertedTables.has(tableName);
+    return session.insertedTables.has(tableName);
   }
 
   #nextIds(insert: ReservableInsert): IdRange | undefined {
