@@ -8,12 +8,15 @@
  * Arguments are test files or directories: `npm test -- test/raft/paper.test.ts test/storage`.
  * `--list` prints the files that would run, and runs nothing. `--continue` runs what has not passed
  * in the last `.ci/run` or `.ci/nightly` of this checkout, and the files that the arguments name.
+ * `--changed [COMMIT]` runs what the working tree's difference from a commit, by default HEAD, can
+ * affect. `--shuffle SEED` starts the files in a random order, instead of the longest first.
  */
 import { spawn } from 'node:child_process';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
 import { oldestNodeVersion, shippedNodeVersion } from './packages/node-releases.mjs';
 import { installedProgram } from './runner/installed-program.mjs';
 import { childCpuSeconds, runInParallel } from './runner/parallel.mjs';
@@ -35,10 +38,8 @@ const isNightly = isCi && Boolean(inherited.NIGHTLY);
 const size = isNightly ? 'nightly' : isCi ? 'full' : 'short';
 /** The name under which the run is recorded. */
 const runName = isNightly ? 'nightly' : 'run';
-const isListing = process.argv.includes('--list');
-const continues = process.argv.includes('--continue');
-const named = process.argv.slice(2).filter((one) => !['--list', '--continue'].includes(one));
-const isWholeRun = named.length === 0 || continues;
+const { isListing, continues, named, changedSince, orderSeed } = orExit(readArguments);
+const isWholeRun = changedSince === undefined && (named.length === 0 || continues);
 /**
  * A test file is killed after this long, in case it is stuck in a loop where its own timeout cannot
  * fire.
@@ -68,6 +69,8 @@ const leftOut = [];
 const failedTasks = [];
 /** How long each task took. */
 const times = [];
+/** How long each job that has passed took, by its name. */
+const jobTimes = {};
 /** The child processes of unfinished tasks. */
 const running = new Set();
 /** The clock that the tests run on, or undefined if they run in real time. */
@@ -92,9 +95,13 @@ await compileTests();
 const load = (path) => import(pathToFileURL(compiledPath(path)).href);
 const { sharedDirectory } = await load('test/plan.ts');
 const { nodeRelease } = await load('test/suites/interop/tools.ts');
-const { jobsAt, newSeed, startingPoint } = await load('scripts/runner/jobs.ts');
+const { jobsAt, newSeed, shuffled, startingPoint } = await load('scripts/runner/jobs.ts');
+const { affectedTests, changedFiles, readModules } = await load('scripts/runner/affected.ts');
+const { byFile, expectedSeconds, muchSlower, readTimes } = await load('scripts/runner/times.ts');
 
-const { jobs, seed, record, explanation } = chooseJobsOrExit();
+const listedTimes = readTimes();
+const { jobs, seed, record, explanation } = orExit(chooseJobs);
+if (orderSeed !== undefined) explanation.push(`The order is that of --shuffle ${orderSeed}.`);
 if (isListing) {
   await printList();
   process.exit(0);
@@ -107,7 +114,8 @@ if (!['real', 'inherited'].includes(inherited.TEST_CLOCK)) {
     process.stdout.write(`The test clock is unavailable, so tests run in real time: ${message}\n`);
   });
 }
-const tasks = [...(isWholeRun && !isNightly ? checks : []), ...tasksFor(jobs)];
+const runsChecks = (isWholeRun || changedSince !== undefined) && !isNightly;
+const tasks = [...(runsChecks ? checks : []), ...tasksFor(jobs)];
 // `childCpuSeconds` returns the CPU time used since its last call. Call it once now, so that setup
 // and compilation are not charged to the first task.
 childCpuSeconds();
@@ -116,7 +124,7 @@ childCpuSeconds();
 if (Object.keys(record?.passed ?? {}).length === 0) writeFileSync(logFile, '');
 saveRecord();
 const progress = new Progress(tasks.length);
-progress.print(...explanation);
+if (changedSince === undefined) progress.print(...explanation);
 await runInParallel(
   tasks.filter(({ runsAlone }) => !runsAlone),
   runTask,
@@ -131,46 +139,96 @@ printSummary();
 saveRecord({ isComplete: counts.failed === 0 && record?.commit === testedCommit(root) });
 process.exitCode = counts.failed > 0 ? 1 : 0;
 
-/**
- * Returns the jobs to run, their seed, and the lines that explain the choice. Only a CI run of all
- * files has a record.
- */
-function chooseJobsOrExit() {
+/** Returns the result of `read`, or prints its error and exits. */
+function orExit(read) {
   try {
-    const given = givenSeed();
-    const namedJobs = named.map((one) => jobsAt(one, size, nodeVersions));
-    const found = isWholeRun ? [jobsAt(join(root, 'test'), size, nodeVersions)] : namedJobs;
-    for (const plan of found.flatMap(({ omitted }) => omitted)) leaveOut(plan);
-    const all = found.flatMap(({ jobs }) => jobs);
-    if (!isCi && continues) throw new Error('only .ci/run and .ci/nightly can continue a run');
-    if (!isCi || !isWholeRun) {
-      const seed = given ?? newSeed(size);
-      return { jobs: all, seed, explanation: isNightly ? [`TEST_SEED=${seed}`] : [] };
-    }
-    const commit = testedCommit(root);
-    const { seed, passed } = startingPoint(readRecord(root, runName), {
-      size,
-      commit: commit === uncommitted ? undefined : commit,
-      seed: given,
-      continues,
-      repeated: namedJobs.flatMap(({ jobs }) => jobs),
-    });
-    const jobs = all.filter(({ name }) => passed[name] === undefined);
-    const done = all.length - jobs.length;
-    const rest = done > 0 ? `, continuing a run that has passed ${done} of ${all.length} jobs` : '';
-    const record = { commit, seed, passed, isComplete: false };
-    return { jobs, seed, record, explanation: [`TEST_SEED=${seed}${rest}`] };
+    return read();
   } catch ({ message }) {
     process.stderr.write(`dqlited: ${message}\n`);
     process.exit(1);
   }
 }
 
-function givenSeed() {
-  const text = inherited.TEST_SEED;
-  if (!text) return undefined;
-  if (!/^[1-9]\d{0,9}$/.test(text)) throw new Error('TEST_SEED must be a positive integer');
+function readArguments() {
+  const flag = { type: 'boolean', default: false };
+  const { values, positionals } = parseArgs({
+    options: { list: flag, continue: flag, changed: flag, shuffle: { type: 'string' } },
+    allowPositionals: true,
+  });
+  if (values.continue && !isCi) throw new Error('only .ci/run and .ci/nightly can continue a run');
+  if (values.changed && (values.continue || positionals.length > 1)) {
+    throw new Error('--changed takes one commit, and neither files nor --continue');
+  }
+  return {
+    isListing: values.list,
+    continues: values.continue,
+    named: values.changed ? [] : positionals,
+    changedSince: values.changed ? (positionals[0] ?? 'HEAD') : undefined,
+    orderSeed: seedIn('--shuffle', values.shuffle),
+  };
+}
+
+function seedIn(name, text) {
+  if (text === undefined) return undefined;
+  if (!/^[1-9]\d{0,9}$/.test(text)) throw new Error(`${name} must be a positive integer`);
   return Number(text);
+}
+
+/**
+ * Returns the jobs to run, their seed, and the lines that explain the choice. Only a CI run of all
+ * files has a record.
+ */
+function chooseJobs() {
+  const given = seedIn('TEST_SEED', inherited.TEST_SEED || undefined);
+  const namedJobs = named.map((one) => jobsAt(one, size, nodeVersions));
+  const isOfAll = isWholeRun || changedSince !== undefined;
+  const found = isOfAll ? [jobsAt(join(root, 'test'), size, nodeVersions)] : namedJobs;
+  for (const plan of found.flatMap(({ omitted }) => omitted)) leaveOut(plan);
+  const all = found.flatMap(({ jobs }) => jobs);
+  if (!isCi || !isWholeRun) {
+    const seed = given ?? newSeed(size);
+    const { jobs, lines } = changedSince ? affectedJobs(all) : { jobs: all, lines: [] };
+    return { jobs, seed, explanation: isNightly ? [...lines, `TEST_SEED=${seed}`] : lines };
+  }
+  const commit = testedCommit(root);
+  const last = readRecord(root, runName);
+  const { seed, passed } = startingPoint(last, {
+    size,
+    commit: commit === uncommitted ? undefined : commit,
+    seed: given,
+    continues,
+    repeated: namedJobs.flatMap(({ jobs }) => jobs),
+  });
+  const jobs = all.filter(({ name }) => passed[name] === undefined);
+  const done = all.length - jobs.length;
+  const rest = done > 0 ? `, continuing a run that has passed ${done} of ${all.length} jobs` : '';
+  const kept = Object.entries(last?.times ?? {}).filter(([name]) => name in passed);
+  const record = { commit, seed, passed, times: Object.fromEntries(kept), isComplete: false };
+  return { jobs, seed, record, explanation: [`TEST_SEED=${seed}${rest}`] };
+}
+
+/** Returns the jobs of `--changed`, and lines that count the other files by directory. */
+function affectedJobs(all) {
+  const changed = changedFiles(changedSince);
+  const affected = affectedTests(changed, readModules());
+  const directories = new Map();
+  for (const file of new Set(all.map(({ plan }) => plan.file))) {
+    const directory = /^test(\/suites)?(\/[^/]+(?=\/))?/.exec(file)[0];
+    const count = directories.get(directory) ?? { files: 0, omitted: 0 };
+    directories.set(directory, count);
+    count.files += 1;
+    if (affected.has(file)) continue;
+    count.omitted += 1;
+    leaveOut({ file });
+  }
+  const lines = [...directories]
+    .filter(([, { omitted }]) => omitted > 0)
+    .map(([directory, { files, omitted }]) => `  ${directory}: ${omitted} of ${files} files`);
+  const heading = `Left out for a change of ${changed.length} files since ${changedSince}:`;
+  return {
+    jobs: all.filter(({ plan }) => affected.has(plan.file)),
+    lines: lines.length > 0 ? [heading, ...lines] : [`${heading} nothing`],
+  };
 }
 
 function saveRecord(changes = {}) {
@@ -186,7 +244,7 @@ function leaveOut({ file, nightlyReason }) {
 function printList() {
   const lines = jobs.map(({ name, plan }) => `${plan.kind.padEnd(7)}  ${name}`);
   const files = new Set(jobs.map(({ plan }) => plan.file));
-  const text = `${[...lines, `${files.size} files in ${jobs.length} jobs`].join('\n')}\n`;
+  const text = `${[...lines, ...(changedSince ? explanation : []), `${files.size} files in ${jobs.length} jobs`].join('\n')}\n`;
   return new Promise((resolve) => process.stdout.write(text, resolve));
 }
 
@@ -197,27 +255,23 @@ function printList() {
  */
 function tasksFor(jobs) {
   const groups = new Map();
-  for (const job of jobs) {
+  for (const job of orderSeed === undefined ? jobs : shuffled(jobs, orderSeed)) {
     const directory = !job.part && sharedDirectory(job.plan);
     const name = directory ? [directory, job.engine].filter(Boolean).join(' on ') : job.name;
     groups.set(name, [...(groups.get(name) ?? []), job]);
   }
-  return [...groups]
-    .map(([name, members]) =>
-      members.length > 1 ? sharedTask(name, members) : ownTask(members[0]),
-    )
-    .sort((a, b) => startingRank(a) - startingRank(b));
-}
-
-/** The longest tasks start first, so that none is left running alone at the end. */
-function startingRank({ plan, jobs }) {
-  const kind = jobs[0].part ? 'nightly' : plan.kind;
-  return 2 * ['nightly', 'long', 'short'].indexOf(kind) + (plan.startsFirst ? 0 : 1);
+  const tasks = [...groups].map(([name, members]) =>
+    members.length > 1 ? sharedTask(name, members) : ownTask(members[0]),
+  );
+  if (orderSeed !== undefined) return tasks;
+  // The longest tasks start first, so that none is left running alone at the end.
+  const secondsOf = ({ jobs }) => expectedSeconds(jobs, listedTimes);
+  return tasks.sort((a, b) => secondsOf(b) - secondsOf(a));
 }
 
 function sharedTask(name, jobs) {
   const allowedSkips = jobs.flatMap(({ plan }) => plan.allowedSkips);
-  const plan = { kind: 'short', startsFirst: true, traits: new Set(), allowedSkips };
+  const plan = { kind: 'short', traits: new Set(), allowedSkips };
   const files = jobs.map(({ plan }) => plan.file);
   return testTask({ name, plan, jobs }, ['scripts/runner/shared-process.mjs', ...files]);
 }
@@ -274,7 +328,12 @@ async function runTask(task) {
   const problems = task.plan ? countTests(task, code, lines) : countCheck(code, lines);
   const isOk = counts.failed === failedBefore;
   if (isOk) {
-    if (record) for (const job of task.jobs ?? []) record.passed[job.name] = record.commit;
+    for (const job of task.jobs ?? []) {
+      jobTimes[job.name] = timeOf(job, lines, { seconds, cpuSeconds });
+      if (record === undefined) continue;
+      record.passed[job.name] = record.commit;
+      record.times[job.name] = jobTimes[job.name];
+    }
     saveRecord();
     progress.finish(name, true, problems);
     return;
@@ -283,6 +342,15 @@ async function runTask(task) {
   failedTasks.push(`  ${name}`, `    ${command}`);
   appendFileSync(logFile, `# Failed: ${name}\n# To repeat it: ${command}\n\n`);
   progress.finish(name, false, [...problems, `  To repeat it: ${command}`]);
+}
+
+/** Returns a job's share of its task's time. A shared process reports the CPU time of each file. */
+function timeOf({ plan: { file } }, lines, task) {
+  const prefix = `# time of ${file}: `;
+  const reported = lines.find((line) => line.startsWith(prefix))?.slice(prefix.length);
+  if (reported === undefined) return { file, ...task };
+  const cpuSeconds = Number.parseFloat(reported);
+  return { file, cpuSeconds, seconds: (task.seconds * cpuSeconds) / (task.cpuSeconds || 1) };
 }
 
 /** Returns the command that runs a failed task again, at the same size and with the same seed. */
@@ -307,6 +375,11 @@ function printSummary() {
   if (isCi && isWholeRun) {
     progress.print('Slowest (elapsed, CPU):', ...slowestFirst.slice(0, slowestShown));
   }
+  // The table has the times of `.ci/run`, whose counts the other runs do not share.
+  const slower = size === 'full' ? muchSlower(byFile(Object.values(jobTimes)), listedTimes) : [];
+  if (slower.length > 0) {
+    progress.print('Much slower than in test/times.tsv:', ...slower.map((line) => `  ${line}`));
+  }
   progress.print(...explanation);
   if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks);
   if (failedTasks.length > 0 && record !== undefined) {
@@ -314,7 +387,9 @@ function printSummary() {
   }
   if (leftOut.length > 0 && !isNightly) {
     const more = isCi ? '.ci/nightly adds the other tests' : '.ci/run adds the long tests';
-    progress.print(`${more}, which ${logFile} lists.`);
+    progress.print(
+      `${changedSince ? '.ci/run adds the other tests' : more}, which ${logFile} lists.`,
+    );
   }
   const { passed, failed, skipped } = counts;
   progress.print(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);

@@ -1,5 +1,7 @@
 import t from 'tap';
-import { jobsAt, startingPoint } from '../scripts/runner/jobs.ts';
+import { affectedTests } from '../scripts/runner/affected.ts';
+import { jobsAt, shuffled, startingPoint } from '../scripts/runner/jobs.ts';
+import { byFile, expectedSeconds, muchSlower } from '../scripts/runner/times.ts';
 import { planOf, plansUnder } from './plan.ts';
 
 const plans = plansUnder('test');
@@ -42,12 +44,11 @@ t.test('CI repeats the tagged files on sqlite-full, and the nightly whole suites
 
 t.test('a tag is read clause by clause, and a mistake in it is an error', async (t) => {
   const read = (tag) => planOf('test/raft/a.test.ts', `// Plan: ${tag}\n`);
-  t.strictSame(read('nightly "needs QEMU", parts 3, first, may-skip "no, never", alone'), {
+  t.strictSame(read('nightly "needs QEMU", parts 3, may-skip "no, never", alone'), {
     file: 'test/raft/a.test.ts',
     kind: 'nightly',
     nightlyReason: 'needs QEMU',
     parts: 3,
-    startsFirst: true,
     traits: new Set(['alone']),
     allowedSkips: ['no, never'],
   });
@@ -76,4 +77,36 @@ t.test('which runs continue the last one', async (t) => {
   t.strictSame(start({ continues: true, repeated: [{ name: 'one' }] }).passed, { two: 'a' });
   t.throws(() => start({ continues: true, seed: 5 }), /had TEST_SEED=77/);
   t.throws(() => startingPoint(undefined, { size: 'full', continues: true }), /no record/);
+});
+
+t.test('the table of times orders the files, and names those that are much slower', async (t) => {
+  const times = (list) =>
+    byFile(list.map((s, at) => ({ file: `${at}`, cpuSeconds: s, seconds: s })));
+  const expected = (file) => expectedSeconds([{ plan: { file, kind: 'long' } }], times([50, 5]));
+  t.ok(expected('0') > expected('new') && expected('new') > expected('1'));
+  t.strictSame(muchSlower(times([20, 14, 3, 99]), times([10, 10, 1])), [
+    '0: 20.0 s of CPU instead of 10.0 s',
+  ]);
+  const slowMachine = muchSlower(times([40, ...Array(20).fill(20)]), times(Array(21).fill(10)));
+  t.strictSame(slowMachine, ['0: 40.0 s of CPU instead of 20.0 s']);
+  t.strictSame(shuffled(plans, 1), shuffled(plans, 1));
+  t.strictNotSame(shuffled(plans, 1), shuffled(plans, 2));
+});
+
+t.test('a change selects the tests that import it, mirror it or name its command', async (t) => {
+  const modules = Object.entries({
+    'src/a/a.ts': '',
+    'src/b/b.ts': "import type { A } from '../a/a.ts';",
+    'src/cli/commands/top.ts': "import { a } from '../../a/a.ts';",
+    'src/cli/program.ts': "import('./commands/top.ts');",
+    'test/a/a.test.ts': '',
+    'test/b/b.test.ts': "import '../../src/cli/program.ts'; read('../fixtures/b');",
+    'test/c/c.test.ts': "dqlited(['top']);",
+  });
+  const names = (path) =>
+    [...affectedTests([path], new Map(modules))].map((one) => one[5]).join('');
+  t.strictSame(
+    ['src/a/a.ts', 'src/b/b.ts', 'test/fixtures/b/x', 'test/c/c.py', 'package.json'].map(names),
+    ['ac', 'b', 'b', 'c', 'abc'],
+  );
 });

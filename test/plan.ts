@@ -12,7 +12,6 @@
  * | `nightly "WHY"`  | Only `.ci/nightly` includes the file, because it needs a kubelet, QEMU, a  |
  * |                  | booted machine or a large third-party build.                               |
  * | `parts 3`        | `.ci/nightly` runs and records the file in parts (see `isInThisPart`).     |
- * | `first`          | The file takes much longer than others of its kind, so it starts first.    |
  * | `alone`          | No other file runs in parallel, because this one waits for low-priority    |
  * |                  | work, which other tests would starve inside a cgroup.                      |
  * | `own-process`    | The file changes or measures its process (see `sharedDirectories`).        |
@@ -46,7 +45,6 @@ export interface Plan {
   readonly nightlyReason: string | undefined;
   /** The number of parts into which the nightly run splits the file. */
   readonly parts: number;
-  readonly startsFirst: boolean;
   readonly traits: ReadonlySet<(typeof traits)[number]>;
   readonly allowedSkips: readonly string[];
 }
@@ -99,7 +97,6 @@ export function planOf(file: string, text = readFileSync(resolve(root, file), 'u
   let kind: Plan['kind'] = 'short';
   let nightlyReason: string | undefined;
   let parts = 1;
-  let startsFirst = false;
   const found = new Set<(typeof traits)[number]>();
   const allowedSkips: string[] = [];
   const tag = /^\/\/ Plan: (.*)$/m.exec(text)?.[1] ?? '';
@@ -107,7 +104,6 @@ export function planOf(file: string, text = readFileSync(resolve(root, file), 'u
     const [, word, reason] = /^(\S+) "(.+)"$/.exec(clause) ?? [];
     const trait = traits.find((one) => one === clause);
     if (trait) found.add(trait);
-    else if (clause === 'first') startsFirst = true;
     else if (clause === 'long' && kind === 'short') kind = 'long';
     else if (word === 'nightly' && kind === 'short') [kind, nightlyReason] = ['nightly', reason];
     else if (word === 'may-skip' && reason) allowedSkips.push(reason);
@@ -119,7 +115,7 @@ export function planOf(file: string, text = readFileSync(resolve(root, file), 'u
       );
     }
   }
-  return { file, kind, nightlyReason, parts, startsFirst, traits: found, allowedSkips };
+  return { file, kind, nightlyReason, parts, traits: found, allowedSkips };
 }
 
 /** Returns the directory whose files share a process with this one, if there is one. */

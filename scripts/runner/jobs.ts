@@ -2,7 +2,9 @@
 import { randomInt } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
+import { seededRandom } from '../../src/base/random.ts';
 import { engineSuites, type Plan, planOf, plansUnder } from '../../test/plan.ts';
+import type { Time } from './times.ts';
 
 const root = join(import.meta.dirname, '../..');
 
@@ -28,6 +30,7 @@ export interface RunRecord {
   readonly commit: string;
   readonly seed: number;
   readonly passed: Record<string, string>;
+  readonly times?: Record<string, Time>;
   readonly isComplete: boolean;
 }
 
@@ -102,6 +105,13 @@ function jobsOf(
  */
 export function newSeed(size: Size): number {
   return size === 'nightly' ? randomInt(1_000_000, 1_000_000_000) : 1;
+}
+
+/** Returns the items in a random order, which the seed determines. */
+export function shuffled<T>(items: readonly T[], seed: number): T[] {
+  const random = seededRandom(seed);
+  const drawn = items.map((item) => ({ item, rank: random.int(0, 2 ** 30) }));
+  return drawn.sort((a, b) => a.rank - b.rank).map(({ item }) => item);
 }
 
 /** The options for a run of all files. */

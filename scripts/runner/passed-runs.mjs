@@ -13,6 +13,7 @@ import { dirname, join } from 'node:path';
  * @property {string} commit the commit on which the run last started or continued
  * @property {number} seed the run's TEST_SEED
  * @property {Record<string, string>} passed the commit on which each job has passed, by its name
+ * @property {Record<string, import('./times.ts').Time>} [times] how long each of those jobs took
  * @property {boolean} isComplete whether every job and every check has passed
  */
 

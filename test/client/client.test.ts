@@ -1,5 +1,3 @@
-// Plan: first
-
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import dns from 'node:dns';
 import { type AddressInfo, createServer, type Socket } from 'node:net';

@@ -1,5 +1,3 @@
-// Plan: first
-
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';

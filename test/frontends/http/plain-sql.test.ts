@@ -1,4 +1,4 @@
-// Plan: first, both-nodes
+// Plan: both-nodes
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';

@@ -1,4 +1,4 @@
-// Plan: parts 10, first
+// Plan: parts 10
 
 import t from 'tap';
 import { isInThisPart, numberSetting, testSeed } from '../../support/settings.ts';
