@@ -1,10 +1,11 @@
 import {
   DatabaseConnection,
+  fetchFinalTotals,
   fetchUsage,
+  manage,
   revokeTokens,
 } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
-import { pageBytes } from '../protocol/commands.ts';
 import {
   inheritedValue,
   isLimit,
@@ -12,10 +13,9 @@ import {
   withDefaults,
 } from '../protocol/database-settings.ts';
 import type { UsagePage, UsageQuery, UsageTotals } from '../protocol/database-usage.ts';
-import { importScratchOf } from '../protocol/internal-files.ts';
 import { nameOfText } from '../protocol/kinds.ts';
+import { type Managed, manageFormats } from '../protocol/manage-formats.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import { emptyDatabasePage } from '../vfs/page-one.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';
 import type { ListedDatabase } from './database-list.ts';
@@ -23,11 +23,13 @@ import { askForSettings, type Settings, SettingsUnknown } from './database-setti
 import { asStandaloneFile } from './dump.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { type LoadedFile, loadFile, type Replaces } from './load.ts';
-import { integerOf, LockedDatabase } from './locked-database.ts';
+import { contentOf, integerOf, LockedDatabase } from './locked-database.ts';
 import { askForSqlFeatures, type SqlFeatures } from './sql-features.ts';
 
-/** Receives the number of bytes copied so far, and the size of the database. */
-export type CopyProgress = (doneBytes: number, totalBytes: number) => void;
+const unknownFormatCodes: readonly (number | undefined)[] = [
+  errorTable.badFormatVersion.wire,
+  errorTable.unrecognizedSchema.wire,
+];
 
 const countTables =
   "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
@@ -58,37 +60,34 @@ export class Databases {
 
   /** Creates an empty database. */
   async create(name: string): Promise<void> {
-    await LockedDatabase.with(this.#leader, name, async (locked) => {
-      if (await this.exists(name)) throw existsAlready(name);
-      await locked.markCreated();
-      await locked.commit();
-    });
+    await this.#leader.withRetries(() => this.#manage({ action: 'create', name }), true);
   }
 
   /** Deletes a database and all of its contents, and returns its final usage totals. */
   async drop(name: string): Promise<UsageTotals | null> {
-    await this.#checkExists(name);
-    // Whoever gets the name next must not find what a killed import has left behind.
-    const scratch = importScratchOf(name);
-    if (await this.exists(scratch).catch(() => false)) await this.drop(scratch);
-    try {
-      return await this.#drop(name);
-    } catch (error) {
-      if (!isUnreadable(error)) throw error;
-      // SQLite cannot even lock a database whose header is corrupt or lost, but a load does not
-      // involve it.
-      await this.load(name, { pageCount: 1, pages: () => [emptyDatabasePage()] }, 'anything');
-      return this.#drop(name);
-    }
+    const attempt = (): Promise<Managed> => this.#manage({ action: 'drop', name });
+    return (await this.#leader.withRetries(attempt, true)).totals;
   }
 
-  #drop(name: string): Promise<UsageTotals | null> {
-    return LockedDatabase.with(this.#leader, name, async (locked) => {
-      // Another client may have dropped the database while we waited for the lock.
-      await this.#checkExists(name);
-      await locked.markDeleted();
-      await locked.commit();
-      return locked.finalTotals();
+  /** Has the leader create, copy or drop a database. */
+  async #manage(change: Parameters<typeof manage>[1]): Promise<Managed> {
+    const { action, name, source = name } = change;
+    const { signal } = this.#leader;
+    const names = { filename: nameOfText(name), source: nameOfText(source) };
+    const request = { kind: 'manage', format: manageFormats.command, action, ...names } as const;
+    const send = async (leader: Connection): Promise<Managed> => {
+      try {
+        return JSON.parse((await leader.ask(request, 'report', signal)).report);
+      } catch (error) {
+        if (!unknownFormatCodes.includes((error as ClientError).wire)) throw error;
+        // A leader of 0.9.0 knows only the client's format.
+        await manage(leader, change, signal);
+        return { totals: await fetchFinalTotals(leader, signal) };
+      }
+    };
+    return this.#leader.withConnection(send).catch((error: ClientError) => {
+      const isMissing = error.wire === errorTable.databaseNotFound.wire;
+      throw isMissing ? doesNotExist(source) : translateExistsError(name, error);
     });
   }
 
@@ -178,11 +177,9 @@ export class Databases {
    * Copies a database under a new name, with its settings except `access`. The copy includes every
    * write acknowledged before the call.
    */
-  async copy(from: string, to: string, onProgress: CopyProgress): Promise<void> {
-    await this.#leader.withRetries(async () => {
-      await this.#checkNames(from, to);
-      await this.#copy(from, to, onProgress);
-    });
+  async copy(from: string, to: string): Promise<void> {
+    await this.#checkNames(from, to);
+    await this.#copy(from, to);
   }
 
   /**
@@ -191,7 +188,7 @@ export class Databases {
    * instead. If this process exits between them, both databases remain.
    * @returns the final usage totals of the original. Those of the copy start at zero
    */
-  async rename(from: string, to: string, onProgress: CopyProgress): Promise<UsageTotals | null> {
+  async rename(from: string, to: string): Promise<UsageTotals | null> {
     let totals: UsageTotals | null = null;
     await this.#leader.withRetries(async () => {
       await this.#checkNames(from, to);
@@ -202,7 +199,7 @@ export class Databases {
       try {
         await LockedDatabase.with(this.#leader, from, async (locked) => {
           await this.#checkExists(from);
-          content = await this.#copy(from, to, onProgress);
+          content = (await this.#copy(from, to)) ?? (await contentOf(this.#leader, to));
           await this.#copySettings(from, to);
           await locked.markDeleted();
           isCommitting = true;
@@ -282,30 +279,29 @@ export class Databases {
   }
 
   /**
-   * Copies a database, and returns the content digest (`PagesDigest.content`) of both the original
-   * and the copy.
+   * Copies a database to a name that was free, and returns the `PagesDigest.content` of both if the
+   * leader reports it.
    */
-  async #copy(from: string, to: string, onProgress: CopyProgress): Promise<bigint> {
+  #copy(source: string, name: string): Promise<bigint | undefined> {
     const leader = this.#leader;
-    const dumps = await leader.openDumps();
-    try {
-      const { chunks, sizeBytes } = await dumps.image(nameOfText(from));
-      const { content } = await loadFile(
-        { pageCount: sizeBytes / pageBytes, pages: () => chunks },
-        {
-          leader,
-          database: to,
-          replaces: 'nothing',
-          template: from,
-          onProgress: (pages) => onProgress(pages * pageBytes, sizeBytes),
-        },
-      );
-      return content;
-    } catch (error) {
-      throw translateExistsError(to, error);
-    } finally {
-      dumps.close();
-    }
+    let loss: Error | undefined;
+    return leader.withRetries(async () => {
+      try {
+        const { content } = await this.#manage({ action: 'copy', name, source });
+        return content === undefined ? undefined : BigInt(content);
+      } catch (error) {
+        if (!(error instanceof DatabaseExists) || loss === undefined) {
+          if (isUncertain(error)) loss = error as Error;
+          throw error;
+        }
+        // The attempt that got no response may have made the copy, or another client has the name.
+        const content = await LockedDatabase.with(leader, name, (copy) => copy.content());
+        if (content === (await contentOf(leader, source))) return content;
+        throw new Failure(
+          `the copy got no response (${loss.message}), and ${name} differs from ${source} now: check whether it is the copy`,
+        );
+      }
+    });
   }
 
   async #copySettings(from: string, to: string): Promise<void> {

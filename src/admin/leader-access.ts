@@ -98,14 +98,14 @@ export class LeaderAccess {
 
   /**
    * Runs `attempt`, and retries it after a leader change or a lost connection. A failed attempt
-   * must have no side effects.
+   * must have no side effects, unless `isOnce`: then only a definite rejection is retried.
    */
-  async withRetries<T>(attempt: () => Promise<T>): Promise<T> {
+  async withRetries<T>(attempt: () => Promise<T>, isOnce = false): Promise<T> {
     for (let lost = 0; ; ) {
       try {
         return await attempt();
       } catch (error) {
-        if (!isLeaderChange(error)) throw error;
+        if (!isLeaderChange(error) || (isOnce && isUncertain(error))) throw error;
         if (error.code === 'connection' && ++lost > maxLostConnections) throw error;
       }
       await pause(retryPauseMs, this.signal);

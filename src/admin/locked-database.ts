@@ -57,22 +57,8 @@ export class LockedDatabase {
     return this.#enqueue(() => schemaCookieOf(this.#database, this.#leader.signal));
   }
 
-  /** Reads the whole database and returns its `PagesDigest.content`. */
-  async content(): Promise<bigint> {
-    const dumps = await this.#leader.openDumps();
-    try {
-      const { chunks, digest } = await dumps.image(nameOfText(this.#name));
-      for await (const _chunk of chunks);
-      return digest.content;
-    } finally {
-      dumps.close();
-    }
-  }
-
-  /** Issues a dummy write, so that the next `commit` creates the database if it does not exist. */
-  async markCreated(): Promise<void> {
-    this.#stopKeepingAlive();
-    await this.#exec('PRAGMA user_version = 0');
+  content(): Promise<bigint> {
+    return contentOf(this.#leader, this.#name);
   }
 
   /** Marks the database for deletion by the next `commit`. Fails if the lock has been lost. */
@@ -110,6 +96,18 @@ export class LockedDatabase {
 
   #stopKeepingAlive(): void {
     clearInterval(this.#timer);
+  }
+}
+
+/** Reads a whole database and returns its `PagesDigest.content`. */
+export async function contentOf(leader: LeaderAccess, name: string): Promise<bigint> {
+  const dumps = await leader.openDumps();
+  try {
+    const { chunks, digest } = await dumps.image(nameOfText(name));
+    for await (const _chunk of chunks);
+    return digest.content;
+  } finally {
+    dumps.close();
   }
 }
 

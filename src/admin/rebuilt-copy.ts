@@ -53,6 +53,8 @@ export async function withRebuiltCopy<Result>(
     }
   } finally {
     const drop = async (locked: LockedDatabase): Promise<void> => {
+      // The leader has dropped the copy if the import has created its database.
+      if ((await locked.schemaCookie()) === 0n) return;
       await locked.markDeleted();
       await locked.commit();
     };
@@ -86,9 +88,11 @@ function rebuild(
             throw refusal(String(finding.value));
         }
       } catch (error) {
-        throw error instanceof ClientError && error.code === 'refused'
-          ? refusal(error.message)
-          : error;
+        const isOfRows =
+          error instanceof ClientError &&
+          error.code === 'refused' &&
+          error.message !== errorTable.droppedMeanwhile.message;
+        throw isOfRows ? refusal(error.message) : error;
       }
     }
   });

@@ -19,7 +19,8 @@ import { RequestTrace } from './sessions/request-trace.ts';
 import type { Session } from './sessions/session.ts';
 import { Shared, type SharedDependencies } from './sessions/shared.ts';
 
-export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' | 'clientMemory'> {
+export interface GatewayDependencies
+  extends Omit<SharedDependencies, 'engine' | 'clientMemory' | 'endSessionsOn'> {
   /** Returns the number of clients for which the process has file descriptors. */
   readonly maxSockets?: () => number;
   readonly engine: Engine;
@@ -64,6 +65,10 @@ export class Gateway implements LeadershipListener {
         for (const session of this.#sessions) session.engineLost();
         this.shared.connectionPool.abandon();
       }),
+      endSessionsOn: (database, reason) => {
+        for (const session of this.#sessions)
+          if (session.open?.name === database) session.end(reason);
+      },
       clientMemory: new ClientMemory(
         limits.maxClientMemoryBytes,
         clock,
@@ -76,6 +81,14 @@ export class Gateway implements LeadershipListener {
     this.#handlers = { ...coreHandlers, ...deps.handlers };
     this.#trace = deps.trace ?? noTrace;
     deps.machine.listen(this);
+    // A subscriber runs in the middle of a batch of entries, where no database may be closed.
+    deps.machine.commits.subscribe({
+      committed: ({ database: { name } }) => {
+        if (deps.machine.replicas.get(name)?.replicated === false)
+          clock.nextTurn(() => this.#closeOutdated(name));
+      },
+      replaced: () => clock.nextTurn(() => this.#closeOutdated()),
+    });
   }
 
   get sessionCount(): number {
@@ -161,6 +174,13 @@ export class Gateway implements LeadershipListener {
   transition(): void {
     this.shared.leaderMonitor.changed();
     this.shared.readyQueue.changed();
+  }
+
+  /** Closes the idle connections of a dropped database, or of all that a snapshot has replaced. */
+  #closeOutdated(name?: string): void {
+    for (const session of this.#sessions) session.closeIfOutdated();
+    this.shared.connectionPool.closeOutdated();
+    this.shared.sqlThreads.closeIdle(name);
   }
 
   #admit(session: Session, use: ConnectionUse): void {

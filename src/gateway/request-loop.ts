@@ -15,6 +15,7 @@ import { RequestMonitor } from './sessions/request-monitor.ts';
 import type { RequestTrace } from './sessions/request-trace.ts';
 import { type Client, Session, type SessionEvents } from './sessions/session.ts';
 import type { Shared } from './sessions/shared.ts';
+import { untilIssuedFrom } from './waiting/revocation-time.ts';
 import type { Steps } from './waiting/task.ts';
 
 /** The maximum number of requests served for one client in a single event loop turn. */
@@ -50,6 +51,7 @@ export class RequestLoop {
    * its responses.
    */
   #paused = false;
+  #holdsResponse = false;
 
   constructor(
     shared: Shared,
@@ -151,7 +153,7 @@ export class RequestLoop {
     try {
       if (session.input.version() !== undefined) this.#serveWaiting();
       if (!session.ended) {
-        session.responses.flush();
+        if (!this.#holdsResponse) session.responses.flush();
         this.#waitForMore();
       }
     } catch (error) {
@@ -243,6 +245,20 @@ export class RequestLoop {
       yield* this.#fail(error);
     }
     this.#responded(failed);
+    if (this.session.revokedBefore !== undefined)
+      yield* this.#holdUntil(this.session.revokedBefore);
+  }
+
+  /**
+   * Delays the response to a drop until new tokens work. The response is complete by now, so a change
+   * of leader cannot take it back.
+   */
+  *#holdUntil(second: number): Steps {
+    const { session } = this;
+    session.revokedBefore = undefined;
+    this.#holdsResponse = true;
+    yield* untilIssuedFrom(second, session.shared.clock, session.task);
+    this.#holdsResponse = false;
   }
 
   #responded(failed: boolean): void {

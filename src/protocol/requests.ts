@@ -410,7 +410,7 @@ export const requestTable = {
   manage: {
     type: 18,
     schemas: [manageSchema],
-    doc: 'Has the leader `create` or `drop` the database `filename`, or make it a `copy` of `source`. The response is `empty`.',
+    doc: 'Has the leader `create` or `drop` the database `filename`, or make it a `copy` of `source`. Format 0 needs the permission `manage`, and the response is `empty`. Format 1 needs only the permissions that SQL would, and the response is a `report` with the `content` digest of a copy, or the final `totals` of a drop.',
     fields: { format: uint64, action: text, filename: openedName, source: openedName },
   },
   revoke: {

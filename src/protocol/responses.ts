@@ -119,13 +119,14 @@ export const responseTable = {
   ran: {
     type: 6,
     schemas: [extensionSchema],
-    doc: 'Answers RUN and BATCH, after the rows. `rowsAffected` is the number of rows that this statement changed. `inTransaction` is 1 while an explicit transaction is open, or is aborted and the client has not ended it yet. `bound` is 1 if the session has settings or temporary tables that another session would lack. Any server that has applied log entry `index` reflects everything that this statement read and wrote.',
+    doc: 'Answers RUN and BATCH, after the rows. `rowsAffected` is the number of rows that this statement changed. `inTransaction` is 1 while an explicit transaction is open, or is aborted and the client has not ended it yet. `bound` is 1 if the session has settings or temporary tables that another session would lack. Any server that has applied log entry `index` reflects everything that this statement read and wrote. `since` follows only with the `toldState` flag: the database has had its name since that entry or earlier, or does not exist if it is 0.',
     fields: {
       lastInsertId: int64,
       rowsAffected: uint64,
       inTransaction: uint32,
       bound: uint32,
       index: optional(count64),
+      since: optional(count64),
     },
   },
   scriptRan: {

@@ -42,7 +42,7 @@ export class Applier {
     const onCompleted: Completed = (replica, index, time) => {
       const { database } = replica;
       replica.changedIndex = index;
-      replica.sinceIndex ||= index;
+      if (replica.replicated) replica.sinceIndex ||= index;
       replica.lastWriteMs = time || replica.lastWriteMs;
       this.#touched.add(replica);
       commits.committed({ database, index, time, version: database.committed });

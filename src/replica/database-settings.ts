@@ -83,6 +83,14 @@ export class DatabaseSettings {
     return exists || !settings.changes ? settings : { ...settings, changes: false };
   }
 
+  /** Like `of(name).foreignKeys`, but includes a creation that writers see before it is committed. */
+  foreignKeysOf(name: string): SettingsOfDatabase['foreignKeys'] {
+    const replica = this.#deps.replicas.get(name);
+    const isArriving = replica?.written === true && !replica.replicated;
+    const own = isArriving ? valuesIn(this.#table.at('head'), name) : noValues;
+    return (own.has('foreign-keys') ? settingsOf(own) : this.of(name)).foreignKeys;
+  }
+
   /** The settings of a database that has no values of its own. */
   get defaults(): SettingsOfDatabase {
     return this.#settingsOf(defaultsOwner);

@@ -53,6 +53,9 @@ export class ClusterUsageMeter implements UsageMeter {
     const { intervalMs, machine, self } = deps;
     this.#deps = deps;
     this.#unsent = new UnsentUsage(machine, () => this.#sendAfter(intervalMs));
+    machine.commits.subscribe({
+      committed: ({ database, index }) => this.#unsent.committed(database.name, index),
+    });
     this.#sender = new UsageSender({
       member: String(self),
       run: randomUUID(),

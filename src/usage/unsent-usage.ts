@@ -53,6 +53,13 @@ export class UnsentUsage {
     if (!account.isQueued) this.#queue(account);
   }
 
+  /** Call this after each commit, because a script's counts precede the commit that creates its database. */
+  committed(name: string, index: Index): void {
+    const isCreation = this.#machine.replicas.get(name)?.sinceIndex === index;
+    const account = isCreation ? this.#accountOf(name) : undefined;
+    if (account?.isQueued === false) this.#queue(account, index);
+  }
+
   /** Makes all present counts available to `takeDue`. Later ones cannot prolong the round. */
   beginRound(): void {
     this.#due.push(...this.#queued.values());
@@ -102,11 +109,10 @@ export class UnsentUsage {
   }
 
   /** The counts of a name that was merely opened wait for the write that creates the database. */
-  #queue(account: OpenAccount): void {
-    const { appliedIndex, replicas } = this.#machine;
-    const replica = replicas.get(account.name);
+  #queue(account: OpenAccount, index = this.#machine.appliedIndex): void {
+    const replica = this.#machine.replicas.get(account.name);
     if (replica?.lifetime !== account.lifetime || !replica.replicated) return;
-    account.index = appliedIndex;
+    account.index = index;
     account.isQueued = true;
     const key = Math.floor(hashOf(usageKey('database', account.name)) / hashesPerGroup);
     const group = this.#queued.get(key);

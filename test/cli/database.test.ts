@@ -17,6 +17,9 @@ import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
 
+/** The action in a `manage` request. */
+const copyRequest = 'copy\0';
+
 const daemon = await daemonFor(t);
 const run = (...args: string[]) => dqlited([...args, '-s', daemon.address]);
 
@@ -83,7 +86,7 @@ t.test('a database gets another name, and loses no write', async (t) => {
 t.test('a copy does not replace a database that somebody makes meanwhile', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({
-    atText: 'SQLite format',
+    atText: copyRequest,
     action: () => run('sql', 'raced', 'CREATE TABLE t AS SELECT 42 AS x'),
   });
   const copy = await dqlited(['database', 'copy', 'app', 'raced', '-s', proxy.addresses.join()]);
@@ -96,7 +99,7 @@ t.test('a rename may take longer than a transaction may be idle', async (t) => {
   const { address } = await daemonFor(t, ['--idle-transaction-timeout', '3000']);
   await dqlited(['sql', 'slow', 'CREATE TABLE t(x)', '-s', address]);
   const proxy = await FaultyProxy.before(t, [address]);
-  proxy.arm({ atText: 'SQLite format', action: () => setTimeout(4000) });
+  proxy.arm({ atText: copyRequest, action: () => setTimeout(4000) });
   t.match(await dqlited(['database', 'rename', 'slow', 'new', '-s', proxy.addresses.join()]), {
     code: 0,
   });
@@ -112,7 +115,7 @@ t.test('when the leader changes or followers are slow', async (t) => {
     (await direct('sql', name, 'SELECT group_concat(x) FROM t', '--format', 'csv')).out;
   await direct('sql', 'a', "CREATE TABLE t(x); INSERT INTO t VALUES ('first')");
 
-  proxy.arm({ atText: 'SQLite format', action: () => direct('cluster', 'transfer') });
+  proxy.arm({ atText: copyRequest, action: () => direct('cluster', 'transfer') });
   t.match(await proxied('database', 'copy', 'a', 'saved'), { code: 0 });
   t.match(await values('saved'), /first/, 'a copy has the rows');
 

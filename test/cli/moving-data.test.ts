@@ -147,6 +147,8 @@ interface Move {
    * fault.
    */
   readonly moments: string[];
+  /** About how much traffic there is, if the pages stay on the leader. */
+  readonly trafficBytes?: number;
 }
 
 /** Creates a file with a write-ahead log for the command to replace. */
@@ -192,7 +194,8 @@ const moves: Record<string, (round: number) => Promise<Move>> = {
       observe: () => contentOf(to),
       before: 'none',
       after: () => original,
-      moments: ['SQLite format', 'schema_version'],
+      moments: ['copy\0'],
+      trafficBytes: 600,
     };
   },
   async rename(round) {
@@ -208,7 +211,8 @@ const moves: Record<string, (round: number) => Promise<Move>> = {
       before: `${original},none`,
       between: `${original},${original}`,
       after: () => `none,${original}`,
-      moments: ['BEGIN EXCLUSIVE', 'delete_database', 'COMMIT', 'COMMIT'],
+      moments: ['BEGIN EXCLUSIVE', 'copy\0', 'delete_database', 'COMMIT', 'COMMIT'],
+      trafficBytes: 3000,
     };
   },
   async 'restore to a file'() {
@@ -257,7 +261,8 @@ t.test('exit code 0 means the new content, and any other the old state', async (
     const faultName = pick(Object.keys(faults));
     const fault = faults[faultName];
     const atText = fault.flips || random.int(0, 1) === 0 ? undefined : pick(move.moments);
-    const when = atText === undefined ? { afterBytes: random.int(0, 1_400_000) } : { atText };
+    const { trafficBytes = 1_400_000 } = move;
+    const when = atText === undefined ? { afterBytes: random.int(0, trafficBytes) } : { atText };
     proxy.arm({ ...fault, ...when });
     const onStart = (child: ChildProcess) => {
       command = child;

@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect, connectCluster } from '../../packages/client/src/index.ts';
+import { manage } from '../../packages/client/src/internal.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { internalHint } from '../../src/base/sql-hints.ts';
 import { auditOf } from '../support/audit.ts';
@@ -14,7 +15,7 @@ import { Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { HranaSocket } from '../support/web-client.ts';
-import { Caller, ops, signer, signup, siteFlags, tokenFor } from './tenant-site.ts';
+import { alice, Caller, ops, signer, signup, siteFlags, tokenFor } from './tenant-site.ts';
 
 t.setTimeout(300_000);
 
@@ -75,6 +76,66 @@ t.test('a revocation ends the earlier tokens of one database, to the second', as
     everywhere('ok'),
     'a copy has no revocations',
   );
+});
+
+t.test('a handover completes the drops that wait for the end of their second', async (t) => {
+  const leader = await cluster.leader();
+  const onLeader = new Caller(leader.address, ops);
+  const onFollower = new Caller(
+    cluster.addresses.find((one) => one !== leader.address),
+    ops,
+  );
+  const drops: Record<string, (name: string) => Promise<string>> = {
+    route: (name) => onLeader.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
+    forwarded: (name) => onFollower.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
+    pragma: (name) => onFollower.http(name, 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'),
+    command: (name) => onLeader.command('database', 'drop', name, '--yes'),
+    rename: (name) => onLeader.command('database', 'rename', name, 'handed-over'),
+  };
+  for (const name of Object.keys(drops)) await create(name);
+  const connection = await onLeader.connect(false);
+  t.teardown(() => connection.close());
+  const before = audited('database dropped').length;
+  await until(
+    () => Date.now() % 1000 < 200,
+    () => 'a second begins',
+  );
+  const outcomes = Object.entries(drops).map(([name, drop]) => drop(name));
+  await until(
+    () => audited('database dropped').length === before + outcomes.length,
+    () => 'the leader has proposed the drops',
+  );
+  await connection.ask({ kind: 'transfer', id: 0n }, 'empty');
+  t.match(await Promise.all(outcomes), [
+    /^200 {"totals":{/,
+    /^200 {"totals":{/,
+    /^200 /,
+    /^0 dropped/,
+    /^0 rename is now/,
+  ]);
+});
+
+t.test('a writer may create and copy with the commands, but not with the client', async (t) => {
+  const writer = as(alice);
+  t.match(await writer.command('database', 'create', 'tenant-own'), /^0/);
+  t.match(await writer.command('database', 'copy', 'tenant-own', 'tenant-own2'), /^0/);
+  t.match(await writer.command('database', 'create', 'elsewhere'), /^1 .*may not/);
+  t.match(await writer.command('database', 'drop', 'tenant-own2', '--yes'), /^1 .*may not/);
+  const connection = await writer.connect();
+  t.teardown(() => connection.close());
+  await t.rejects(
+    manage(connection, { action: 'create', name: 'tenant-own3' }, undefined),
+    /may not/,
+  );
+  for (const name of ['tenant-own', 'tenant-own2'])
+    await admin.command('database', 'drop', name, '--yes');
+});
+
+t.test('a rename leaves no copy of an import to the next tenant of the name', async (t) => {
+  await create('shop');
+  await admin.http('.dqlited-import-shop', "CREATE TABLE t AS SELECT 'card'");
+  t.match(await admin.command('database', 'rename', 'shop', 'former-shop'), /^0/);
+  t.match(await admin.http('v1/namespaces/.dqlited-import-shop/stats'), /^404/);
 });
 
 t.test('an administrator ends all tokens of one holder', async (t) => {

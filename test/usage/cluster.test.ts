@@ -10,6 +10,8 @@ import {
   type ReservedSession,
   type UsageTotals,
 } from '../../packages/client/src/index.ts';
+import { askServer } from '../../src/wire/queries/cluster.ts';
+import { dialWithNode } from '../../src/wire/socket.ts';
 import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { LibsqlStream, statement } from '../support/libsql.ts';
@@ -54,6 +56,12 @@ const audited = (database: string) =>
   cluster.nodes
     .flatMap(({ process }) => auditOf(process.log(), 'database dropped') as (Counts & object)[])
     .filter((record) => 'database' in record && record.database === database);
+
+/** Has a member send all the counts that it has queued. */
+async function sendUsageOf(address: string): Promise<void> {
+  const request = { kind: 'sendUsage', format: 0n, filename: '' } as const;
+  await askServer(address, request, 'empty', AbortSignal.timeout(60_000), dialWithNode);
+}
 
 async function create(name: string): Promise<void> {
   await client.database(name).exec(schema);
@@ -135,6 +143,23 @@ t.test('a copy and a new name start at zero, and an import changes nothing', asy
   t.match(await command('rename', 'first', 'second'), { err: 'first: 5 statements, 9 rows' });
   for (const name of ['copy', 'second']) t.match(await client.drop(name), { statements: 0 }, name);
 });
+
+t.test(
+  'the script that creates a database is counted, also under a name that was used',
+  async (t) => {
+    const { address } = await cluster.leader();
+    // This session keeps the name open across the drop.
+    const holder = await connect({ servers: [address], database: 'scripted' });
+    t.teardown(() => holder.close());
+    await holder.query('SELECT 1');
+    for (const _ of ['new name', 'used name']) {
+      t.equal((await ask(`http://${address}/scripted`, { body: schema })).status, 200);
+      await sendUsageOf(address);
+      t.match(await metered('scripted'), { rowsChanged: rows });
+      await client.drop('scripted');
+    }
+  },
+);
 
 t.test('execution time leaves out the wait for the lock', async (t) => {
   const heldMs = 1000;

@@ -7,7 +7,7 @@ export { type Effects, effectsOf, effectsOfText } from './effects.ts';
 export { type FeedLine, type FeedValue, feedLines, type JsonChange } from './feed.ts';
 export { LeaderPool } from './leader-pool.ts';
 export { type LiveTable, resultLines, resultTables } from './live-results.ts';
-export { fetchFinalTotals, fetchSettings, fetchUsage, revokeTokens } from './management.ts';
+export { fetchFinalTotals, fetchSettings, fetchUsage, manage, revokeTokens } from './management.ts';
 export type { ChangesOptions } from './options.ts';
 export { notExecuted, partlyExecuted, shouldRetry } from './retry.ts';
 export { SessionState } from './session-state.ts';

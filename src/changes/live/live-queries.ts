@@ -61,7 +61,7 @@ export class LiveQueries {
     const { queries, watch } = this.#databases.get(name) ?? this.#add(name);
     const key = keyOf(select);
     const known = queries.get(key);
-    if (known?.isOfDroppedDatabase === false) return known;
+    if (known?.isOutdated === false) return known;
     const query = new LiveQuery(select, watch, this.#deps);
     queries.set(key, query);
     query.ended.addEventListener('abort', () => {

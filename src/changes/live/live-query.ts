@@ -2,14 +2,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import type { Lifetime } from '../../base/lifetime.ts';
 import { isRefusal } from '../../frontends/forwarding/outcomes.ts';
-import type { RowsReader } from '../../frontends/forwarding/wire-session.ts';
+import type { Ran, RowsReader } from '../../frontends/forwarding/wire-session.ts';
 import type { Identity } from '../../gateway/access/access.ts';
 import { clockPage } from '../../vfs/versions/touched-pages.ts';
 import { type ClusterContact, staleAfterMs } from './cluster-contact.ts';
 import { type LiveMemory, LiveMemoryFull, LiveShare, maxShareBytes } from './live-memory.ts';
 import type { Pacer } from './pacer.ts';
 import type { Mark, PageWatcher, ReadPages } from './page-watcher.ts';
-import type { QueryRunner, Select } from './query-runner.ts';
+import type { QueryRun, QueryRunner, Select } from './query-runner.ts';
 import { type Recipient, ResultCache, type Update } from './result-cache.ts';
 import { type ResultFormat, ResultLine } from './result-line.ts';
 import type { RunQueue, Slot } from './run-queue.ts';
@@ -77,7 +77,15 @@ const accessErrorCodes: readonly number[] = [
 ];
 
 /** Ends the queries of a database that has been dropped. */
-export class DatabaseDropped extends Error {}
+export class DatabaseDropped extends Error {
+  override readonly message = 'the database was dropped';
+}
+
+/** Ends the queries of a server that has skipped log entries, which may have included a drop. */
+export class DropNotRuledOut extends Error {
+  override readonly message =
+    'the database may have been dropped and created again: subscribe again';
+}
 
 /** When to rerun a query: after waiting for `restMs`, and not before `changed` resolves. */
 interface NextRun {
@@ -120,8 +128,10 @@ export class LiveQuery {
   /** Aborts the run in progress. */
   #stopRun: AbortController | undefined;
   #latest: { readonly digest: string; readonly run: number; readonly at: number } | undefined;
-  /** The database that gave the latest result. */
+  /** The database that gave the latest result on this server. */
   #lifetime: Lifetime | undefined;
+  /** A log index at which the database of the latest result had its name, if it existed. */
+  #seenAt: number | undefined;
   #isHeavy = false;
   /**
    * Triggers a rerun. Set only while none of the pages read by the latest run is known to have
@@ -149,8 +159,8 @@ export class LiveQuery {
   }
 
   /** True if the query is about to end, because it must not run on the next database of that name. */
-  get isOfDroppedDatabase(): boolean {
-    return this.#lifetime?.endedBy === 'drop';
+  get isOutdated(): boolean {
+    return this.#lifetime?.endedBy !== undefined;
   }
 
   /**
@@ -283,10 +293,14 @@ export class LiveQuery {
         stop.throwIfAborted();
         if (!share.resize(copiesWhileRunning * bytes)) throw new LiveMemoryFull();
       });
-      const pages = await runner.runLocally(this.#select, line, stop);
-      if (pages === undefined && !(await this.#runOnLeader(line, stop))) return { restMs: 0 };
+      const done =
+        (await runner.runLocally(this.#select, line, stop)) ??
+        (await this.#runOnLeader(line, stop));
+      if (done === undefined) return { restMs: 0 };
+      const { pages, ran } = done;
       this.#checkLifetime();
-      this.#lifetime = this.#watch.lifetime;
+      this.#checkSameDatabase(ran);
+      if (pages !== undefined) this.#lifetime = this.#watch.lifetime;
       const result = await line.end();
       share.resize(result.line.length);
       patch = await this.#cache.patchTo(result);
@@ -304,27 +318,34 @@ export class LiveQuery {
   }
 
   #checkLifetime(): void {
-    if (this.isOfDroppedDatabase) throw new DatabaseDropped('the database was dropped');
+    if (!this.isOutdated) return;
+    throw this.#lifetime?.endedBy === 'drop' ? new DatabaseDropped() : new DropNotRuledOut();
+  }
+
+  /** A run on the leader may show a drop that this server has not applied. */
+  #checkSameDatabase({ index, since }: Ran): void {
+    if (this.#seenAt !== undefined && since === 0) throw new DatabaseDropped();
+    if (this.#seenAt !== undefined && (since ?? 0) > this.#seenAt) throw new DropNotRuledOut();
+    if (since !== 0) this.#seenAt = index;
   }
 
   /**
-   * Runs the query on the leader, with the identity of one subscriber. Returns false if the leader
+   * Runs the query on the leader, with the identity of one subscriber. Returns undefined if the leader
    * denies that subscriber access, so that the caller can retry with the next one.
    */
-  async #runOnLeader(reader: RowsReader, stop: AbortSignal): Promise<boolean> {
+  async #runOnLeader(reader: RowsReader, stop: AbortSignal): Promise<QueryRun | undefined> {
     const [subscriber] = this.#subscribers;
     stop.throwIfAborted();
-    if (subscriber === undefined) return false;
+    if (subscriber === undefined) return undefined;
     try {
       reader.restart();
-      await this.#deps.runner.runOnLeader(this.#select, subscriber.identity, reader, stop);
-      return true;
+      return await this.#deps.runner.runOnLeader(this.#select, subscriber.identity, reader, stop);
     } catch (error) {
       if (!(error instanceof DqliteError && accessErrorCodes.includes(error.wire))) throw error;
       subscriber.failure = { error };
       subscriber.wake?.();
       this.#remove(subscriber);
-      return false;
+      return undefined;
     }
   }
 

@@ -5,7 +5,7 @@ import type { Links } from '../../frontends/forwarding/links.ts';
 import type { LocalLink } from '../../frontends/forwarding/local-link.ts';
 import { hasLostDatabase, isInDoubt, isRefusal } from '../../frontends/forwarding/outcomes.ts';
 import type { Sessions } from '../../frontends/forwarding/sessions.ts';
-import { type RowsReader, WireSession } from '../../frontends/forwarding/wire-session.ts';
+import { type Ran, type RowsReader, WireSession } from '../../frontends/forwarding/wire-session.ts';
 import { type Identity, noRights } from '../../gateway/access/access.ts';
 import type { Shared } from '../../gateway/sessions/shared.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
@@ -18,6 +18,12 @@ export interface Select {
   readonly database: string;
   readonly sql: string;
   readonly parameters: Parameters;
+}
+
+/** The end of a run. Only a run on this server has `pages`. */
+export interface QueryRun {
+  readonly ran: Ran;
+  readonly pages?: ReadPages;
 }
 
 export interface QueryRunnerDependencies {
@@ -40,7 +46,7 @@ export class QueryRunner {
   }
 
   /**
-   * Runs a query on this server, and returns the pages that it read. Returns undefined if this
+   * Runs a query on this server, and also returns the pages that it read. Returns undefined if this
    * server cannot currently serve the query.
    * @throws DqliteError, or any error from `reader`
    */
@@ -48,7 +54,7 @@ export class QueryRunner {
     select: Select,
     reader: RowsReader,
     stop: AbortSignal,
-  ): Promise<ReadPages | undefined> {
+  ): Promise<QueryRun | undefined> {
     if (this.#isSpare()) return undefined;
     const opening = { database: select.database, identity: readerOf(select.database) };
     let session: WireSession | undefined;
@@ -58,8 +64,8 @@ export class QueryRunner {
       session = this.#takeIdle(opening) ?? (await this.#open(opening));
       stop.throwIfAborted();
       const pages = this.#links.get(session)?.session.open?.trackPages();
-      await session.run(select.sql, select.parameters, reader);
-      return pages;
+      const ran = await session.run(select.sql, select.parameters, reader);
+      return pages && { ran, pages };
     } catch (error) {
       // A query is interrupted both when --statement-timeout expires and when this server gains or
       // loses leadership. Only the latter closes the session's database, which is how the two are
@@ -80,12 +86,17 @@ export class QueryRunner {
    * Runs a query on the leader, waiting for one if necessary, as `POST /app` would for this client.
    * @throws the same errors as `ClientSession.run`
    */
-  async runOnLeader(select: Select, identity: Identity, reader: RowsReader, stop: AbortSignal) {
+  async runOnLeader(
+    select: Select,
+    identity: Identity,
+    reader: RowsReader,
+    stop: AbortSignal,
+  ): Promise<QueryRun> {
     const session = new ClientSession(this.#deps.sessions, { database: select.database, identity });
     const abort = (): void => session.abort();
     stop.addEventListener('abort', abort);
     try {
-      await session.run(select.sql, select.parameters, reader);
+      return { ran: await session.run(select.sql, select.parameters, reader) };
     } finally {
       stop.removeEventListener('abort', abort);
       session.close();

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ListedDatabase } from '../../admin/database-list.ts';
 import type { Settings } from '../../admin/database-settings.ts';
-import { type CopyProgress, Databases } from '../../admin/databases.ts';
+import { Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { releaseLease } from '../../admin/leases.ts';
 import { UsageError } from '../../base/errors.ts';
@@ -14,7 +14,6 @@ import {
 import { signalOf } from '../../wire/deadline.ts';
 import { type ConfirmOptions, confirm, wouldAsk, yesOption } from '../confirm.ts';
 import { megabytes } from '../output/megabytes.ts';
-import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
@@ -62,7 +61,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
     .argument('<name>', 'the database')
     .argument('<new>', 'the name of the copy')
     .action(async (from: string, to: string, options: ServersOptions) => {
-      await withBar(terminal, to, (show) => databases(options).copy(from, to, show));
+      await databases(options).copy(from, to);
       say(terminal, `copied ${from} to ${to}`);
     });
   withServers(group.command('rename'), changeTimeoutMs)
@@ -70,9 +69,7 @@ export function addDatabaseCommands(program: Command, terminal: Terminal): void 
     .argument('<name>', 'the database')
     .argument('<new>', 'the new name')
     .action(async (from: string, to: string, options: ServersOptions) => {
-      const totals = await withBar(terminal, to, (show) =>
-        databases(options).rename(from, to, show),
-      );
+      const totals = await databases(options).rename(from, to);
       say(terminal, `${from} is now ${to}`);
       sayFinalUsage(terminal, from, totals);
     });
@@ -240,17 +237,4 @@ function leaderOf({ servers, dial, timeout }: ServersOptions): LeaderAccess {
 
 function databases(options: ServersOptions): Databases {
   return new Databases(leaderOf(options));
-}
-
-async function withBar<T>(
-  terminal: Terminal,
-  title: string,
-  work: (show: CopyProgress) => Promise<T>,
-): Promise<T> {
-  const bar = new ProgressBar(terminal, title);
-  try {
-    return await work((done, all) => bar.show(done, all));
-  } finally {
-    bar.end();
-  }
 }

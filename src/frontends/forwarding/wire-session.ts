@@ -284,7 +284,7 @@ export class WireSession implements LinkUser {
    */
   async load(fields: Omit<RequestOf<'load'>, 'kind'>): Promise<void> {
     this.#send({ kind: 'load', ...fields });
-    await this.#receive('loaded');
+    await this.#receive(fields.check ? 'loaded' : 'empty');
   }
 
   /**
@@ -426,7 +426,8 @@ function hasEnded(): SessionEnded {
 }
 
 function ranOf({ lastInsertId, rowsAffected }: ResponseOf<'stepRan'>): Ran {
-  return { kind: 'ran', lastInsertId, rowsAffected, inTransaction: 1, bound: 0, index: undefined };
+  const state = { inTransaction: 1, bound: 0, index: undefined, since: undefined };
+  return { kind: 'ran', lastInsertId, rowsAffected, ...state };
 }
 
 const failuresAfterCommit = new WeakSet<object>();

@@ -68,9 +68,7 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
   });
   return [
     change('create', 'POST', '/create', (databases, name) => databases.create(name)),
-    change('copy', 'POST', '/fork/:copy', (databases, name, copy) =>
-      databases.copy(name, copy, () => {}),
-    ),
+    change('copy', 'POST', '/fork/:copy', (databases, name, copy) => databases.copy(name, copy)),
     change('drop', 'DELETE', '', async (databases, name) => ({
       totals: await databases.drop(name),
     })),

@@ -2,6 +2,7 @@ import { DqliteError } from '../../base/errors.ts';
 import { type DatabaseSettingValues, settingsFormats } from '../../protocol/database-settings.ts';
 import { importTargetOf } from '../../protocol/internal-files.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
+import { manageFormats } from '../../protocol/manage-formats.ts';
 import type { Request } from '../../protocol/requests.ts';
 
 /** A client's identity and permissions. Every connection has one, regardless of protocol. */
@@ -297,8 +298,9 @@ function checkManagement(identity: Identity, request: Request): void {
   if (request.kind === 'revoke') {
     if (request.scope === 'database') checkManages(identity, request.name);
     else throw DqliteError.refusal('mayNotRevokeHolders', identity.name);
-  } else if (request.kind === 'manage') checkManages(identity, request.filename);
-  else if (request.kind !== 'changeSetting' || request.format === settingsFormats.defaults)
+  } else if (request.kind === 'manage') {
+    if (request.format !== manageFormats.command) checkManages(identity, request.filename);
+  } else if (request.kind !== 'changeSetting' || request.format === settingsFormats.defaults)
     throw DqliteError.refusal('mayNotChangeSettings', identity.name);
   else if (request.format !== settingsFormats.ignoredBy) checkManages(identity, request.filename);
 }

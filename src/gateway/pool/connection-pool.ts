@@ -123,6 +123,12 @@ export class ConnectionPool {
     this.#byAge.set(pooled, idle, { size });
   }
 
+  /** Closes the connections whose database has been dropped or replaced. */
+  closeOutdated(): void {
+    for (const pooled of [...this.#byAge.keys()])
+      if (pooled.lifetime.endedBy !== undefined && this.#byAge.delete(pooled)) pooled.close();
+  }
+
   /** Forgets all connections without closing them, after the engine has failed. */
   abandon(): void {
     for (const pooled of this.#byAge.keys()) pooled.abandon();

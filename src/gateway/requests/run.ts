@@ -40,6 +40,7 @@ export function sendRan(
     inTransaction,
     bound,
     index: session.shared.machine.appliedIndex,
+    since: session.replies.toldState && open.replica.sinceIndex,
   });
 }
 

@@ -82,6 +82,8 @@ export class OpenDatabase {
   readonly #pooled: PooledConnection;
   readonly #sqlThreads: SqlThreads;
   #lifetime: Lifetime;
+  /** The database whose `foreign-keys` the connection has, unless it has only the default. */
+  #configuredFor: Lifetime | undefined;
   #counters: DatabaseCounters;
   #isClosed = false;
   #beganWithLock = false;
@@ -119,7 +121,6 @@ export class OpenDatabase {
     const { connection, repeated } = pooled;
     connection.readOnlyFor = follows ? 'a follower' : undefined;
     connection.session.refusalToDrop = options.refusalToDrop;
-    connection.foreignKeyMode = machine.settings.of(database.name).foreignKeys;
     connection.session.dataVersionBase = database.committedVersion;
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
@@ -137,7 +138,11 @@ export class OpenDatabase {
         task,
         limits,
         onWaited,
-        checkWriter: options.checkWriter,
+        checkWriter: () => {
+          options.checkWriter();
+          // Another client may have created the database since this request or transaction began.
+          this.#takeForeignKeyMode();
+        },
         isLost: () => this.lost,
       });
     const writeAccess = createWriteAccess((waitedMs) => observer?.waitedForLock(waitedMs));
@@ -152,8 +157,13 @@ export class OpenDatabase {
       onPublished: () => {
         ids.published();
         connection.session.dataVersionBase++;
+        this.#configuredFor = replica.lifetime;
       },
-      onDropping: options.onDropping,
+      beforeProposal: ({ deletes }) => {
+        if (fork !== undefined) return;
+        if (deletes) options.onDropping();
+        else if (!replica.replicated && database.speculativeCount === 1) options.onCreating();
+      },
       onDropped: (report) => {
         if (fork === undefined) shared.onDropped?.(textOfName(database.name), report);
       },
@@ -231,6 +241,7 @@ export class OpenDatabase {
     this.#pooled = pooled;
     this.#sqlThreads = sqlThreads;
     this.createWriteAccess = createWriteAccess;
+    this.#takeForeignKeyMode();
     common.join();
   }
 
@@ -299,8 +310,8 @@ export class OpenDatabase {
    */
   startRequest(isPooled: boolean): void {
     const settings = this.#machine.settings.of(this.name);
+    if (isPooled && !this.transaction.isOpen) this.#configuredFor = undefined;
     this.followName();
-    if (isPooled && !this.transaction.isOpen) this.connection.foreignKeyMode = settings.foreignKeys;
     this.connection.session.isMaintenance = this.#isMaintenance();
     this.applyStatementSettings(settings);
     const { access, maxBytes } = settings;
@@ -322,10 +333,18 @@ export class OpenDatabase {
 
   /** If the database has been dropped, moves on to the next one of its name, except in a transaction. */
   followName(): void {
+    this.#takeForeignKeyMode();
     if (!this.isOutdated || this.inTransaction) return;
     this.#lifetime = this.replica.lifetime;
     this.#counters = this.#currentCounters();
-    this.connection.foreignKeyMode = this.#machine.settings.of(this.name).foreignKeys;
+  }
+
+  /** Applies `foreign-keys` once for each database that the connection uses, before its first write. */
+  #takeForeignKeyMode(): void {
+    const { connection, replica } = this;
+    if (this.#configuredFor === replica.lifetime || connection.writing) return;
+    connection.foreignKeyMode = this.#machine.settings.foreignKeysOf(this.name);
+    if (replica.written) this.#configuredFor = replica.lifetime;
   }
 
   /**

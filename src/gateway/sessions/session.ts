@@ -1,6 +1,5 @@
 import { SessionBug } from '../../base/assert.ts';
 import { DqliteError, type ErrorName, WireError } from '../../base/errors.ts';
-import { settingsDatabase } from '../../protocol/database-settings.ts';
 import type { UsageTotals } from '../../protocol/database-usage.ts';
 import { MessageTooLarge, type ProtocolVersion } from '../../protocol/framer.ts';
 import { importTargetOf } from '../../protocol/internal-files.ts';
@@ -26,11 +25,11 @@ import { newest } from '../ports/freshness.ts';
 import type { Output } from '../ports/output.ts';
 import type { Routing } from '../ports/relay.ts';
 import type { Interruption } from '../ports/session-status.ts';
-import { firstValidSecond, untilIssuedFrom } from '../waiting/revocation-time.ts';
 import { type Steps, Task } from '../waiting/task.ts';
 import { resultOf, waitFor, waitForTurn } from '../waiting/waits.ts';
 import { type MemoryHolder, MemoryShare, unsentPollMs } from './client-memory.ts';
 import type { ConnectionUse } from './connection-limits.ts';
+import { beforeDrop, dropScratchOf } from './drop-hook.ts';
 import { Input } from './input.ts';
 import type { NewContent } from './new-content.ts';
 import { onlyEndsTransaction } from './only-ends-transaction.ts';
@@ -86,6 +85,8 @@ export class Session implements MemoryHolder, Requester {
   streamed: string | undefined;
   /** The usage totals of the database that the client has dropped last. */
   finalTotals: UsageTotals | null = null;
+  /** If the current request has dropped a database, the first `iat` that is valid for its name. */
+  revokedBefore: number | undefined;
   routing: Routing = 'unknown';
   readonly #events: SessionEvents;
   readonly #transactionMonitor: TransactionMonitor;
@@ -228,19 +229,6 @@ export class Session implements MemoryHolder, Requester {
     return refusal;
   }
 
-  /** Audits a drop, and revokes the database's tokens in a log entry that precedes it. */
-  #dropping(name: string): void {
-    const { clock, machine, servesTokens, usageMeter } = this.shared;
-    this.finalTotals = usageMeter?.latestTotalsOf(name) ?? null;
-    this.login.audit('database dropped', { database: textOfName(name), ...this.finalTotals });
-    const mayHaveTokens = servesTokens?.() === true && importTargetOf(name) === undefined;
-    if (!mayHaveTokens || name === settingsDatabase) return;
-    if (!machine.settings.isReserved(settingsDatabase)) return;
-    const second = firstValidSecond(clock);
-    machine.settings.revoke('database', name, second, 'drop');
-    this.#database?.conditions.delayBy(untilIssuedFrom(second, clock, this.task));
-  }
-
   /**
    * Returns the database that a request refers to by id.
    * @throws DqliteError `noDatabase`
@@ -280,7 +268,8 @@ export class Session implements MemoryHolder, Requester {
       isMaintenance: () =>
         administers && !this.isAdHoc && manages(this.identity, importTargetOf(name) ?? name),
       refusalToDrop: () => this.#announceDrop(name),
-      onDropping: fork ? () => {} : () => this.#dropping(name),
+      onCreating: () => dropScratchOf(this.shared, name),
+      onDropping: () => beforeDrop(this, name),
       requester: this,
       trace: this.trace,
       client: this.login.userOrHost,
@@ -306,6 +295,15 @@ export class Session implements MemoryHolder, Requester {
     if (isParked === this.#isParked) return;
     this.#isParked = isParked;
     this.#events.setParked(this, isParked);
+  }
+
+  /** Frees the idle connections that the session keeps, if its database has been dropped. */
+  closeIfOutdated(): void {
+    const open = this.#database;
+    if (open?.isOutdated !== true) return;
+    this.shared.databaseOf(open.replica).readers.release();
+    // A request may already be on its way, and this error tells its sender that it was not executed.
+    if (this.#isParked) this.end(DqliteError.of('notLeader'));
   }
 
   /** Starts afresh on a fork of the open database. If this throws, the session has no database. */

@@ -1,5 +1,6 @@
 import type { SessionBug } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
+import type { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Lifetime } from '../../base/lifetime.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -44,6 +45,8 @@ export interface SharedDependencies {
   readonly engine: EngineInUse;
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads;
+  /** Ends the sessions that have a database open. */
+  readonly endSessionsOn: (database: string, reason: DqliteError) => void;
   readonly leases?: WriteLeases;
   readonly usageMeter?: UsageMeter;
   /** False if not even dqlite drivers may use double-quoted strings by default. */
@@ -112,6 +115,7 @@ export class Shared {
   readonly engine: EngineInUse;
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads;
+  readonly endSessionsOn: SharedDependencies['endSessionsOn'];
   readonly leases: WriteLeases | undefined;
   readonly usageMeter: UsageMeter | undefined;
   readonly driversQuoteStrings: boolean;
@@ -157,6 +161,7 @@ export class Shared {
     this.readyQueue = new ReadyQueue(clock, () => deps.machine.refusesWrites);
     this.memoryQueue = new MemoryQueue(clock);
     this.sqlThreads = deps.sqlThreads;
+    this.endSessionsOn = deps.endSessionsOn;
     this.leases = deps.leases;
     this.usageMeter = deps.usageMeter;
     this.driversQuoteStrings = deps.driversQuoteStrings ?? true;

@@ -12,10 +12,10 @@ export function firstValidSecond(clock: Clock): number {
   return firstValidSecondAt(wallMsOf(clock));
 }
 
-/** Waits until new tokens have an `iat` of at least `second`. */
+/** Waits until new tokens have an `iat` of at least `second`, even if leadership is lost. */
 export function* untilIssuedFrom(second: number, clock: Clock, task: Task): Steps {
   const waitMs = msUntilIssuedFrom(second, wallMsOf(clock));
-  if (waitMs > 0) yield* task.pause((waiter) => waitFor(clock, waitMs, waiter), 'leadershipLost');
+  if (waitMs > 0) yield* task.pause((waiter) => waitFor(clock, waitMs, waiter), undefined);
 }
 
 function wallMsOf(clock: Clock): number {

@@ -22,8 +22,7 @@ export interface CommitsDependencies {
   readonly tracedAs: () => string | undefined;
   /** Called when the session has created a new head. */
   readonly onPublished: () => void;
-  /** See `OpenOptions.onDropping`. */
-  readonly onDropping: () => void;
+  readonly beforeProposal: (transaction: SpeculativeTransaction) => void;
   /** See `ConnectionSession.dropReports`. */
   readonly onDropped: (report: DropReport) => void;
 }
@@ -95,7 +94,7 @@ export class Commits {
   propose(transaction: SpeculativeTransaction, command?: Uint8Array, standsAlone = true): void {
     const { conditions, connection, database, machine, onPublished, tracedAs } = this.#deps;
     if (connection.ignoresSchemaErrors) database.noteSchemaEdit();
-    if (transaction.deletes) this.#deps.onDropping();
+    this.#deps.beforeProposal(transaction);
     machine.submit(transaction, tracedAs(), command, standsAlone);
     this.hasProposed = true;
     conditions.dependOnOwn(transaction.version);

@@ -27,6 +27,7 @@ export class Lanes {
 
   handle(message: ToSqlThread): void {
     if (message.type === 'run') this.#advance(this.#begin(message));
+    else if (message.type === 'closeIdle') this.#connections.close(message.name);
     else if (message.type !== 'more') this.#release(message.lane, message.type === 'close');
     else if (this.#paused?.assignment.id === message.id) this.#advance(this.#paused);
   }

@@ -139,6 +139,7 @@ export interface Assignment {
 /** A message from the main thread to an SQL thread, which runs one job at a time. */
 export type ToSqlThread =
   | Assignment
+  | { readonly type: 'closeIdle'; readonly name: string | undefined }
   /** Tells the thread that the client has read one batch of rows, or that the job has to stop. */
   | { readonly type: 'more'; readonly id: number }
   /** Rolls back a lane's transaction, or closes the lane. The thread does not reply. */

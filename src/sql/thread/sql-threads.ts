@@ -47,6 +47,8 @@ export interface SqlThreads {
   endRequest(session: object): void;
   /** Closes the connection that a thread keeps for a session, if there is one. */
   endSession(session: object): void;
+  /** Closes the threads' idle connections to one database, or to all. */
+  closeIdle(name?: string): void;
 }
 
 /** A handle on a statement, or on a whole explicit transaction, that runs on an SQL thread. */

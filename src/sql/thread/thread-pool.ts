@@ -204,6 +204,11 @@ export class ThreadPool implements SqlThreads {
     this.#dispatch();
   }
 
+  closeIdle(name?: string): void {
+    for (const { handle, statement } of this.#threads)
+      if (statement !== undefined) handle.post({ type: 'closeIdle', name });
+  }
+
   /** Frees memory by terminating the idle threads that have run a statement, and waits for them. */
   async retireIdle(): Promise<void> {
     for (const thread of [...this.#threads]) {

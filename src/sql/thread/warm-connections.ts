@@ -81,6 +81,14 @@ export class WarmConnections {
     used.view.store = this.#idleStore;
   }
 
+  /** Closes the connections to one database, or to all. */
+  close(name: string | undefined): void {
+    const fits = ({ view }: ThreadConnection): boolean => view.name === (name ?? view.name);
+    if (this.#newest !== undefined && fits(this.#newest)) this.#shrinkNewest();
+    for (const used of [...this.#older.keys()])
+      if (fits(used) && this.#older.delete(used)) used.close();
+  }
+
   #takeIdle(key: string): ThreadConnection | undefined {
     const fits = (one: ThreadConnection): boolean => this.#purposes.get(one)?.key === key;
     const newest = this.#newest;

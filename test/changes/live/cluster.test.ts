@@ -177,6 +177,26 @@ t.test('servers in processes', async (t) => {
     t.strictSame(client.lines, [lineOf(0), lineOf(1)]);
   });
 
+  await t.test('a query on a spare does not pass to the next database of its name', async (t) => {
+    const runIn = (body: string) => ask(`http://${leader.address}/passed`, { body });
+    const subscribe = () =>
+      Subscriber.open(t, `http://${spare.address}/passed/live`, 'SELECT name FROM sqlite_schema');
+    const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
+    await runIn('CREATE TABLE first (n)');
+    const first = await subscribe();
+    await first.until(/first/);
+    suspend(spare.process.processId);
+    await runIn(drop);
+    await runIn('CREATE TABLE second (n)');
+    process.kill(spare.process.processId, 'SIGCONT');
+    t.equal(await first.ending(), 'BUSY');
+    t.equal(first.lines.length, 2, 'the error follows the first result');
+    const second = await subscribe();
+    await second.until(/second/);
+    await runIn(drop);
+    t.equal(await second.ending(), 'NOT_FOUND');
+  });
+
   await t.test('our client leaves a server that has fallen silent', async (t) => {
     const database = await connect({ servers: [follower.address], database: 'app' });
     t.teardown(() => database.close());

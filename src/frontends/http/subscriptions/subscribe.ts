@@ -1,7 +1,7 @@
 import { DqliteError, errorTable } from '../../../base/errors.ts';
 import type { Lifetime } from '../../../base/lifetime.ts';
 import { LiveMemoryFull } from '../../../changes/live/live-memory.ts';
-import { DatabaseDropped } from '../../../changes/live/live-query.ts';
+import { DatabaseDropped, DropNotRuledOut } from '../../../changes/live/live-query.ts';
 import type {
   Subscription,
   SubscriptionKind,
@@ -260,13 +260,14 @@ class HttpSubscription implements Stream, Subscription {
   }
 }
 
-/** Reports every kind of memory exhaustion as BUSY, which subscribers retry. */
+/** Reports a possible drop and every kind of memory exhaustion as BUSY, which subscribers retry. */
 function subscriptionFailureOf(error: unknown): HttpError {
   if (error instanceof DatabaseDropped) return new HttpError(404, 'NOT_FOUND', error.message);
-  const lacksMemory =
+  const isTransient =
+    error instanceof DropNotRuledOut ||
     error instanceof LiveMemoryFull ||
     (error instanceof DqliteError && memoryMessages.includes(error.message));
-  return lacksMemory ? new HttpError(503, 'BUSY', error.message) : failureOf(error);
+  return isTransient ? new HttpError(503, 'BUSY', error.message) : failureOf(error);
 }
 
 function certificateEnded(): HttpError {
