@@ -6,7 +6,7 @@ import t from 'tap';
 import { connectCluster } from '../../packages/client/src/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
-import { type Files, journalOf, writeFolder } from '../support/migration-folders.ts';
+import { type Files, journalOf, prismaLock, writeFolder } from '../support/migration-folders.ts';
 
 t.setTimeout(120_000);
 
@@ -85,4 +85,139 @@ t.test('a baseline records files that could not run, which then stop nothing', a
   t.match(await migrate('new', files), { code: 2, err: /1_a.sql, line 2: VACUUM.*1 of 3/ });
   const { out } = await dqlited(['database', 'list', '--json', '-s', address]);
   t.notOk(JSON.parse(out).some(({ name }) => name === 'new'));
+});
+
+/** Each step fails if it runs twice, and `t` shows which have run. */
+const steps = ['CREATE TABLE t (a)', 'ALTER TABLE t ADD b', 'ALTER TABLE t ADD c'];
+const columnsOf = async (name: string) =>
+  (await values(name, "SELECT name FROM pragma_table_info('t')")).join('');
+const stepsIn = (names: string[], textOf = (sql: string) => sql): Files =>
+  Object.fromEntries(names.map((name, at) => [name, textOf(steps[at])]));
+const inSubfolders = (...names: string[]) => stepsIn(names.map((name) => `${name}/migration.sql`));
+
+const drizzle = {
+  ...stepsIn(['0_a.sql', '1_b.sql', '2_c.sql']),
+  ...journalOf('0_a', '1_b', '2_c'),
+};
+const drizzleOne = {
+  ...inSubfolders('20240101000000_a', '20240101000001_b', '20240101000001_c'),
+  '20240101000000_a/snapshot.json': '{}',
+};
+const prisma = { ...inSubfolders('0_a', '20250110093000_b', '20250215_c'), ...prismaLock };
+const dbmate = stepsIn(
+  ['01_a.sql', '02_b.sql', '03_c.sql'],
+  (sql) => `-- migrate:up\n${sql}\n-- migrate:down`,
+);
+const goose = stepsIn(['009_a.sql', '010_b.sql', '011_c.sql'], (sql) => `-- +goose Up\n${sql}`);
+
+const tableOf = (name: string, columns: string) => (rows?: string) =>
+  `CREATE TABLE ${name} (${columns}); ${rows ? `INSERT INTO ${name} VALUES ${rows};` : ''}`;
+const ofDrizzle = tableOf('__drizzle_migrations', 'created_at numeric');
+const ofDrizzleOne = tableOf('__drizzle_migrations', 'created_at numeric, name text');
+const ofPrisma = tableOf('_prisma_migrations', 'migration_name, finished_at, rolled_back_at');
+const ofDbmate = tableOf('schema_migrations', 'version varchar(128)');
+const ofGoose = tableOf('goose_db_version', 'id, version_id, is_applied');
+
+t.test("a database is adopted where its tool's history ends", async (t) => {
+  const histories: [Files, string][] = [
+    [drizzle, ofDrizzle('(1), (2)')],
+    [drizzle, ofDrizzle('(1), (2), (2)')],
+    [drizzleOne, ofDrizzle('(1704067200123), (1704067201456)')],
+    [drizzleOne, ofDrizzleOne("(0, '20240101000000_a'), (0, '20240101000001_b')")],
+    [
+      prisma,
+      ofPrisma(`('0_a', 1, NULL), ('20250110093000_b', NULL, 2), ('20250110093000_b', 3, NULL),
+        ('20250215_c', NULL, 4)`),
+    ],
+    [dbmate, ofDbmate("('02'), ('01')")],
+    [goose, ofGoose('(1, 0, 1), (2, 9, 1), (3, 10, 1), (4, 11, 1), (5, 11, 0)')],
+  ];
+  for (const [at, [files, history]] of histories.entries()) {
+    const name = `history-${at}`;
+    await cluster.database(name).exec(`${history} CREATE TABLE t (a, b)`);
+    t.match(await migrate(name, files), { code: 0, err: /lists the files up to \w+_b\b/ }, history);
+    t.equal(await columnsOf(name), 'abc');
+    t.strictSame(await values(name, 'SELECT count(*) FROM dqlited_migrations'), [3]);
+  }
+  await cluster.database('unused').exec(ofGoose('(1, 0, 1)'));
+  t.match(await migrate('unused', goose, '--baseline', '011_c.sql'), { code: 0 });
+  t.equal(await columnsOf('unused'), 'abc', 'with only an empty history, a database is new');
+});
+
+t.test('any other history needs a baseline', async (t) => {
+  const histories: [Files, string, RegExp][] = [
+    [drizzle, ofDrizzle(), /lists none: /],
+    [drizzle, ofDrizzle('(1), (3)'), /lists 2_c.sql, but not 1_b.sql: /],
+    [drizzle, ofDrizzle('(1), (2), (3), (4)'), /lists "4", which is not in the folder: /],
+    [drizzleOne, ofDrizzleOne("(0, '20240101000000_a'), (0, '20240101000001_c')"), /, but not/],
+    [prisma, ofPrisma("('0_a', 1, NULL), ('20250110093000_b', NULL, NULL)"), /_b as failed/],
+    [prisma, ofDrizzle('(1)'), /no record of migrations: /],
+    [dbmate, 'CREATE TABLE schema_migrations (file);', /no record of migrations: /],
+    [dbmate, "CREATE VIEW schema_migrations AS SELECT '01' version;", /no record of migrations: /],
+  ];
+  for (const [at, [files, history, err]] of histories.entries()) {
+    const name = `unclear-${at}`;
+    await cluster.database(name).exec(`${history} CREATE TABLE t (a)`);
+    t.match(await migrate(name, files), { code: 1, err }, history);
+    t.match(await migrate(name, files, '--baseline', Object.keys(files)[0]), { code: 0 });
+    t.equal(await columnsOf(name), 'abc');
+  }
+});
+
+t.test('a baseline overrules the history of one database, but not those of many', async (t) => {
+  const databases = {
+    active: `${ofDrizzle('(1), (2)')} CREATE TABLE t (a, b)`,
+    ahead: `${ofDrizzle('(1), (2), (3)')} CREATE TABLE t (a, b, c)`,
+    dormant: `${ofDrizzle('(1)')} CREATE TABLE t (a)`,
+    pushed: `${ofDrizzle('(1)')} CREATE TABLE t (a, b)`,
+  };
+  for (const [name, sql] of Object.entries(databases))
+    await cluster.database(`fleet-${name}`).exec(sql);
+  const folder = writeFolder(join(base, 'fleet'), drizzle);
+  const each = (...flags: string[]) =>
+    dqlited(['migrate', '--each', 'fleet-*', folder, ...flags, '-s', address]);
+  const baseline = ['--baseline', '1_b.sql'];
+
+  t.match(await each('--dry-run'), {
+    code: 0,
+    out: /fleet-ahead +2_c.sql \(baseline\) +0\nfleet-dormant +0_a.sql \(baseline\) +2 +1_b.sql\n/,
+    err: /^fleet-dormant, fleet-pushed: its table __drizzle_migrations lists the files up to 0_a/m,
+  });
+  t.match(JSON.parse((await each('--rehearse', '--json')).out), [
+    { outcome: 'migrates', applied: ['2_c.sql'] },
+    { outcome: 'migrates', applied: { length: 0 } },
+    { outcome: 'migrates', applied: ['1_b.sql', '2_c.sql'] },
+    { outcome: 'fails', file: '1_b.sql' },
+  ]);
+  const stop = /^fleet-dormant, fleet-pushed: --baseline names 1_b.sql, but .* omit --baseline/m;
+  t.match(await each(...baseline, '--dry-run'), { code: 1, err: stop });
+  t.match(await each(...baseline, '--rehearse'), { code: 1, out: /--baseline names 1_b.sql/ });
+  const { code, err } = await each(...baseline);
+  t.equal(code, 1);
+  t.match(err, stop);
+  t.match(err, /1 migrated, 0 already up to date, 3 failed/);
+
+  t.match(await migrate('fleet-pushed', drizzle, ...baseline), {
+    code: 0,
+    err: /^fleet-pushed: warning: --baseline names 1_b.sql, but .* up to 0_a.sql/,
+  });
+  t.match(await each(), { code: 0, err: /2 migrated, 2 already up to date/ });
+  for (const name of Object.keys(databases)) t.equal(await columnsOf(`fleet-${name}`), 'abc', name);
+});
+
+t.test('a script beside the migrations does not run after a baseline', async (t) => {
+  const reset = { 'reset.sql': 'DROP TABLE t; CREATE TABLE t (empty)' };
+  await cluster.database('script').exec('CREATE TABLE t (a)');
+  t.match(await migrate('script', { '1.sql': steps[0], ...reset }, '--baseline', '1.sql'), {
+    code: 2,
+    err: /reset.sql is not named like 1.sql/,
+  });
+  t.equal(await columnsOf('script'), 'a');
+
+  await cluster.database('prisma').exec('CREATE TABLE t (a, b, c)');
+  t.match(await migrate('prisma', { ...prisma, ...reset }, '--baseline', '20250215_c'), {
+    code: 0,
+    err: /^ignoring what Prisma would not run: reset.sql\n/,
+  });
+  t.equal(await columnsOf('prisma'), 'abc');
 });

@@ -8,11 +8,18 @@ import { forwardSql, markerToolOf } from '../../src/cli/migrate/migration-marker
 import { planOf } from '../../src/cli/migrate/migration-plan.ts';
 import type { Statement } from '../../src/cli/sql/script-reader.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { type Files, journalOf, writeFolder } from '../support/migration-folders.ts';
+import {
+  atlasSumOf,
+  type Files,
+  journalOf,
+  prismaLock,
+  writeFolder,
+} from '../support/migration-folders.ts';
 
 const base = await temporaryDirectory(t);
 let count = 0;
 
+const noBaseline = { files: [], overrulesHistory: true };
 const read = (files: Files) => readMigrationFolder(writeFolder(join(base, `${count++}`), files));
 const named = (...names: string[]): Files => Object.fromEntries(names.map((name) => [name, '']));
 
@@ -24,7 +31,7 @@ async function plan(files: Files, applied: Record<string, string> = {}) {
       createHash('sha256').update(text).digest('hex'),
     ]),
   );
-  return planOf({ hashes, hasTables: hashes.size > 0 }, await read(files), []);
+  return planOf({ hashes, hasTables: hashes.size > 0 }, await read(files), noBaseline);
 }
 
 const pendingOf = async (files: Files, applied?: Record<string, string>) =>
@@ -95,6 +102,60 @@ t.test('a layout runs its forward files, and lists the other SQL files', async (
   }
 });
 
+t.test("a tool's marks decide which files run, and in which order", async (t) => {
+  const inFolders = (file: string, ...names: string[]) => names.map((name) => `${name}/${file}`);
+  const collated = ['1_a', '10_b', '20250110093000_c', '20250215_d', '20250215_d_e', 'init'];
+  const ofPrisma = inFolders('migration.sql', ...collated);
+  const ofDiesel = inFolders('up.sql', '20230101000000_a', '2024-01-01-120000_b', '20240102_c');
+  const counted = inFolders('up.sql', '1_a', '10_b', '2_c');
+  const ofAtlas = ['10_b.sql', '1_a.sql', '2_c.sql', 'views.sql'];
+  const [goose, sqlMigrate] = ['-- +goose Up', '-- +migrate Up'];
+  const layouts: [marks: Files, run: string[], ignored: string[]][] = [
+    [prismaLock, ofPrisma, ['3_x.sql', '4_x/up.sql', 'reset.sql']],
+    [named('1_a/snapshot.json'), ofPrisma, ['reset.sql']],
+    [{}, ofDiesel, ['3_x.sql', '4_x/migration.sql', 'reset.sql']],
+    [named('.diesel_lock'), counted, ['reset.sql']],
+    [named('2_c/metadata.toml'), counted, ['reset.sql']],
+    [atlasSumOf(...ofAtlas), ofAtlas, ['3_x/up.sql', 'reset.sql']],
+    [{ '1_a.sql': goose }, ['1_a.sql'], ['2_x/up.sql', 'reset.sql']],
+    [{ '1_a.sql': sqlMigrate, 'b.sql': sqlMigrate }, ['1_a.sql', 'b.sql'], ['reset.sql']],
+    [{}, inFolders('migration.sql', '2_a', '10_b'), []],
+    [prismaLock, ['2_a.sql', '10_b.sql'], []],
+    [atlasSumOf('2_a.up.sql', '10_b.up.sql'), ['2_a.up.sql', '10_b.up.sql'], []],
+  ];
+  for (const [marks, run, ignored] of layouts) {
+    const folder = await read({ ...named(...run, ...ignored), ...marks });
+    t.strictSame(
+      [
+        folder.migrations.map(({ name, refusal }) => refusal ?? name),
+        folder.ignored.map(({ name }) => name),
+      ],
+      [run, ignored],
+    );
+  }
+  await t.rejects(
+    plan({ ...named('1.sql', '2.sql'), ...atlasSumOf('1.sql') }),
+    /2.sql is not in atlas.sum/,
+  );
+});
+
+t.test('a database goes on in the order by number, if it has begun that', async (t) => {
+  const [first, second, ninth, tenth] = [1, 2, 9, 10].map((n) => `${n}_a/migration.sql`);
+  const files = { ...named(first, second, ninth, tenth), ...prismaLock };
+  t.strictSame(await pendingOf(files, { [first]: '', [second]: '' }), [ninth, tenth]);
+  t.strictSame(await pendingOf(files, { [first]: '', [tenth]: '' }), [second, ninth]);
+  await t.rejects(plan(files, { [first]: '', [ninth]: '' }), /is pending, but sorts before/);
+});
+
+t.test('an unnumbered script that was applied may stay or go, but not run again', async (t) => {
+  const applied = { '1.sql': 'SELECT 1', 'seed.sql': 'SELECT 2' };
+  const files = { '1.sql': 'SELECT 1', '2.sql': '' };
+  t.strictSame(await pendingOf({ ...files, ...applied }, applied), ['2.sql']);
+  t.strictSame(await pendingOf(files, applied), ['2.sql']);
+  await t.rejects(plan({ ...files, '3_seed.sql': 'SELECT 2' }, applied), /seed.sql was applied/);
+  await t.rejects(plan(files, { 'init.sql': 'SELECT 3' }), /init.sql was applied/);
+});
+
 t.test('links to files and folders are followed', async (t) => {
   const target = writeFolder(join(base, 'target'), { 'up.sql': 'SELECT 1' });
   const directory = writeFolder(join(base, 'links'), named('3.sql'));
@@ -144,9 +205,63 @@ t.test('a name that merely has such a word runs', async (t) => {
     '4_undo_log.sql',
     '20240101_drill_down.sql',
     '20240101_sign_up.sql',
-    'after_sales.sql',
   ];
   t.strictSame(await pendingOf(named(...names)), names);
+  t.strictSame(await pendingOf(named('after_sales.sql')), ['after_sales.sql']);
+});
+
+t.test('an unnumbered file is refused beside numbered ones, and only there', async (t) => {
+  for (const [migration, script] of [
+    ['0001_a.sql', 'schema.sql'],
+    ['0001_a.sql', '_reset.sql'],
+    ['0001_a.sql', 'seed_2024.sql'],
+    ['0001_a.sql', 'v2_schema.sql'],
+    ['1_a.up.sql', 'seed.up.sql'],
+    ['1_a/migration.sql', 'reset.sql'],
+    ['1_a/up.sql', 'reset/up.sql'],
+    ['V1__a.sql', 'reset.sql'],
+    ['m1.sql', 'reset.sql'],
+    ['db-patch-1.sql', 'reset.sql'],
+    ['users/migration.sql', 'reset.sql'],
+  ]) {
+    const message = await plan(named(migration, script)).then(String, (error) => error.message);
+    t.ok(message.startsWith(`${script} is not named like ${migration}`), message);
+  }
+  for (const names of [
+    ['add_oauth2.sql', 'users.sql'],
+    ['patch-2.sql', 'patch-10.sql'],
+  ])
+    t.strictSame(await pendingOf(named(...names)), names);
+});
+
+t.test('after an up heading, any reverse heading that SQL follows is refused', async (t) => {
+  const textOf = (up: string, down: string): string => `${up}\nSELECT 1;\n${down}\nSELECT 2;`;
+  for (const [up, down] of [
+    ['-- UP', '-- DOWN (rollback)'],
+    ['-- Up', '-- Down: undo the above'],
+    ['-- Up migration', '-- Rollback SQL'],
+    ['-- ==== up ====', '-- Undo migration'],
+    ['-- Up: rename notes', '-- To roll back:\n-- mind the rows'],
+    ['-- UP rename notes', '/* Revert the rename */'],
+    ['/*\n * Migration 2\n * 1. Upgrade\n */', '/*\n * Migration 2\n * 2. Downgrade it\n */'],
+    ['-- 002 notes (up)', '-- 002 notes (down)'],
+    ['-- Migrate up', '-- Reverse of the above'],
+  ])
+    await t.rejects(statementsOf(textOf(up, down)), /begins a down section/, down);
+  await t.rejects(statementsOf('-- Up\n-- Down: undo\n-- all of it\nSELECT 1'), /line 2: /);
+  for (const text of [
+    textOf('-- Prices', '-- Revert the discount'),
+    textOf('-- Set up prices', '-- Revert the discount'),
+    textOf('-- up votes', '-- down votes'),
+    textOf('-- Rollback: by hand', '-- Up'),
+    textOf('-- Up', '-- Download counts'),
+    textOf('-- +goose Up\n-- Up', '-- Revert the discount'),
+    '-- Up\nSELECT 1;\nSELECT 2;\n-- Down (by hand)\n-- DROP TABLE t;',
+    '-- Up\nSELECT 1;\nSELECT\n  -- down votes\n  2;',
+  ])
+    t.equal((await statementsOf(text)).length, 2, text);
+  const ofPrisma = { '1/migration.sql': textOf('-- Up', '-- Undo the discount'), ...prismaLock };
+  t.strictSame(await pendingOf(ofPrisma), ['1/migration.sql'], 'Prisma has no sections');
 });
 
 t.test('a file that its tool would not simply run once is refused', async (t) => {

@@ -24,3 +24,11 @@ export function journalOf(...tags: string[]): Files {
   }));
   return { 'meta/_journal.json': JSON.stringify({ version: '7', dialect: 'sqlite', entries }) };
 }
+
+/** The file by which a folder is Prisma's. */
+export const prismaLock: Files = { 'migration_lock.toml': 'provider = "sqlite"\n' };
+
+/** Returns an `atlas.sum` that lists the given files, with hashes that mean nothing. */
+export function atlasSumOf(...names: string[]): Files {
+  return { 'atlas.sum': ['h1:AA==', ...names.map((name) => `${name} h1:AA==`), ''].join('\n') };
+}

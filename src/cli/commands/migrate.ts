@@ -52,7 +52,7 @@ export function addMigrateCommand(program: Command, terminal: Terminal): void {
     .option('--each', 'migrate all databases that match the pattern, in which * is any text')
     .option(
       '--baseline <FILE>',
-      'for a database that another tool has migrated: record the files up to this one as applied, without running them',
+      'for a database whose history is unknown: record the files up to this one as applied, without running them',
     )
     .option('--dry-run', 'show which databases are at which step, and change nothing')
     .addOption(
@@ -65,8 +65,8 @@ export function addMigrateCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Files apply in the order of their names, or of meta/_journal.json if drizzle-kit wrote the folder. Rollback SQL is
-ignored: *.down.sql files, and sections such as "-- migrate:down".
+Files apply as the folder's tool would apply them, or else by number. Rollback SQL
+is ignored: *.down.sql files, and sections such as "-- migrate:down".
 Each file runs in one transaction, which also records it in the table
 dqlited_migrations. After a failure, run the command again to continue.
 --timeout applies to each file in each database.
@@ -84,7 +84,9 @@ Examples:
         throw new UsageError(`"${target}" looks like a pattern: add --each`);
       const folder = await readMigrationFolder(directory);
       for (const line of describeIgnored(folder.ignored)) say(terminal, line);
-      const baseline = baselineOf(folder.migrations, options.baseline);
+      // One database's table is stale after `drizzle-kit push`, but no one file is right for many that differ.
+      const files = baselineOf(folder.migrations, options.baseline);
+      const baseline = { files, overrulesHistory: !each };
       // A wrong address fails here at once, whereas the migration itself waits out a failover.
       if (!each) await leaderFor(options).withConnection(async () => {});
       const names = each ? await databasesMatching(options, target) : [target];
@@ -142,6 +144,7 @@ class MigrateRun {
     });
     const records = conflicts.length + checked.filter(([, plan]) => hasRecord(plan)).length;
     const isFolderAtFault = conflicts.length > records / 2;
+    this.#sayGrouped(checked.flatMap(([name, { note }]) => (note ? [[name, note]] : [])));
     // A rehearsal has these in its report.
     if (isFolderAtFault || !this.#options.rehearse) this.#sayGrouped([...this.#failures]);
     if (this.#options.dryRun) return this.#show(checked);

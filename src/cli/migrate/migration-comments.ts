@@ -10,6 +10,7 @@ export interface Comment {
   readonly beginsLine: boolean;
   /** Whether it stands on a line of its own, or after a complete statement. */
   readonly standsAlone: boolean;
+  readonly isWithinStatement: boolean;
   readonly followsSql: boolean;
   /** Whether there is SQL between the previous comment and this one. */
   readonly isAfterSql: boolean;
@@ -68,6 +69,7 @@ class CommentFinder {
           line: this.#line,
           beginsLine: this.#beginsLine,
           standsAlone: this.#isLineStart || this.#last !== 'part',
+          isWithinStatement: this.#last === 'part',
           followsSql: this.#last !== 'nothing',
           isAfterSql: this.#isAfterSql,
         });

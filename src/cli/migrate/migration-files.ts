@@ -62,6 +62,8 @@ export interface MigrationFile extends Pick<Migration, 'name' | 'hash' | 'refusa
   readonly tool: MarkerTool | undefined;
   /** Whether the text has dbmate's down marker anywhere. */
   readonly mentionsDown: boolean;
+  /** See `Layout.runsWholeFiles`. */
+  readonly runsWhole?: boolean | undefined;
 }
 
 /**
@@ -128,7 +130,7 @@ async function* itemsOf(file: MigrationFile): AsyncGenerator<ScriptItem[]> {
     }
   }
   const reader = new ScriptReader();
-  for await (const bytes of forwardSql(hashed(path), tool, refuserOf(file)))
+  for await (const bytes of forwardSql(hashed(path), tool, refuserOf(file), file.runsWhole))
     yield reader.push(bytes);
   if (hash.digest() !== file.hash)
     throw new Failure(`${path} changed while the command was running: run it again`);

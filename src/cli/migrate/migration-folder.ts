@@ -8,7 +8,8 @@ import {
   migrationOf,
   readMigrationFile,
 } from './migration-files.ts';
-import { compareNames, flywayName, isCode, isTest, refusalsByName } from './migration-names.ts';
+import { type HistoryTable, journalName, layoutOf } from './migration-layouts.ts';
+import { compareNames, flywayName, isCode, isDown, isTest } from './migration-names.ts';
 import { UnreadableMigrations } from './migration-text.ts';
 
 /** An SQL file that is not a migration. */
@@ -25,21 +26,14 @@ export interface MigrationFolder {
   /** In the order in which they apply. */
   readonly migrations: readonly Migration[];
   readonly ignored: readonly IgnoredFile[];
+  /** The same migrations in the order of release 0.9.0, if that may be another. */
+  readonly formerOrder: readonly Migration[] | undefined;
+  readonly history: HistoryTable | undefined;
 }
 
-/** The files that a layout takes for migrations, in order, and why it leaves out any other. */
-interface Selection {
-  readonly files: readonly MigrationFile[];
-  /** Why the name of a file keeps it from running. */
-  readonly refusals?: ReadonlyMap<string, string>;
-  readonly reasonFor: (name: string) => string;
-}
-
-const journalName = 'meta/_journal.json';
-const downName = /[./]down\.sql$/i;
 /** A file at the top, or the file of a migration that has its own folder, as with Prisma and Diesel. */
 const migrationPlace = /^[^/]+$|^[^/]+\/(migration|up)(\.down)?\.sql$/i;
-const skippedEntry = /^(\.|node_modules$|lost\+found$)/;
+const skippedEntry = /^(\.(?!diesel_lock$)|node_modules$|lost\+found$)/;
 
 /**
  * Reads a folder. A file that cannot be applied safely is no error yet: see `Migration.refusal`.
@@ -53,23 +47,30 @@ export async function readMigrationFolder(directory: string): Promise<MigrationF
   const files: MigrationFile[] = [];
   for (const path of [...placed, ...programs].sort(compareNames))
     files.push(await readMigrationFile(directory, path));
-  const selection = paths.includes(journalName)
-    ? byJournal(
-        files,
-        await readFile(join(directory, journalName)).then(textOfFile).catch(unreadable),
-      )
-    : byNames(files);
+  const textOf = async (name: string): Promise<string | undefined> =>
+    paths.includes(name)
+      ? readFile(join(directory, name)).then(textOfFile).catch(unreadable)
+      : undefined;
+  const [journalText, sum] = [await textOf(journalName), await textOf('atlas.sum')];
+  const journal = journalText === undefined ? undefined : journalOf(journalText, files);
+  const atlasSum = sum === undefined ? undefined : (sum.normalize().match(/^.+(?= h1:)/gm) ?? []);
+  const layout = layoutOf({ paths, files, journal, atlasSum });
+  const { history, runsWhole, wasByNumber } = layout;
+  const run = files.filter(layout.runs).sort((a, b) => layout.compare(a.name, b.name));
+  const selected = new Set(run.map(({ name }) => name));
+  const refusals = layout.refusals?.([...selected]);
   const migrations: Migration[] = [];
-  for (const file of selection.files)
-    migrations.push(await migrationOf(file, selection.refusals?.get(file.name)));
-  const selected = new Set(migrations.map(({ name }) => name));
+  for (const file of run)
+    migrations.push(await migrationOf({ ...file, runsWhole }, refusals?.get(file.name)));
   const hashes = new Map(files.map(({ hash, name }) => [name, hash]));
+  const reasonFor = (name: string): string => (isDown(name) ? 'down files' : layout.ignores(name));
   const ignored = sqlPaths
     .map((path) => path.normalize())
     .filter((name) => !selected.has(name))
     .sort(compareNames)
-    .map((name) => ({ name, hash: hashes.get(name), reason: selection.reasonFor(name) }));
-  if (migrations.length > 0) return { migrations, ignored };
+    .map((name) => ({ name, hash: hashes.get(name), reason: reasonFor(name) }));
+  const formerOrder = wasByNumber && migrations.toSorted((a, b) => compareNames(a.name, b.name));
+  if (migrations.length > 0) return { migrations, ignored, formerOrder, history };
   const lines = [`${directory} has no .sql files to apply`, ...describeIgnored(ignored)];
   throw new UsageError(lines.join('; '));
 }
@@ -96,56 +97,33 @@ async function pathsIn(directory: string, prefix: string): Promise<string[]> {
   return paths;
 }
 
-function byJournal(files: readonly MigrationFile[], journal: string): Selection {
-  const unlisted = new Map(files.map((file) => [file.name, file]));
-  const listed = tagsOf(journal).map((tag) => {
+function journalOf(text: string, files: readonly MigrationFile[]): Map<string, string> {
+  const journal = new Map<string, string>();
+  for (const { tag, when } of entriesOf(text)) {
     const name = `${tag}.sql`.normalize();
-    const file = unlisted.get(name);
-    if (file !== undefined && unlisted.delete(name)) return file;
-    throw new UsageError(
-      files.some((one) => one.name === name)
-        ? `${journalName} lists ${name} twice: remove one entry`
-        : `${journalName} lists ${name}, which is missing: restore the file, or remove its entry`,
-    );
-  });
-  return { files: listed, reasonFor: () => `what ${journalName} does not list` };
+    if (journal.has(name))
+      throw new UsageError(`${journalName} lists ${name} twice: remove one entry`);
+    if (!files.some((file) => file.name === name))
+      throw new UsageError(
+        `${journalName} lists ${name}, which is missing: restore the file, or remove its entry`,
+      );
+    journal.set(name, String(when));
+  }
+  return journal;
 }
 
-function tagsOf(journal: string): string[] {
+function entriesOf(journal: string): { tag: string; when: unknown }[] {
   let problem = 'it needs "entries", each with a "tag"';
   try {
     const entries: unknown = JSON.parse(journal)?.entries;
     if (Array.isArray(entries) && entries.every((entry) => typeof entry?.tag === 'string'))
-      return entries.map(({ tag }) => tag);
+      return entries;
   } catch (error) {
     problem = (error as SyntaxError).message.replace(/\s+/g, ' ');
   }
   throw new UsageError(
     `${journalName} is damaged (${problem}): repair it, or remove it to apply all files by name`,
   );
-}
-
-function byNames(files: readonly MigrationFile[]): Selection {
-  const isNumbered = (name: string): boolean => /^\d/.test(name);
-  const forward = files.filter(({ name }) => !downName.test(name));
-  const tool = forward.find((file) => file.tool !== undefined && isNumbered(file.name))?.tool;
-  const needsNumber = tool === 'dbmate' || tool === 'goose';
-  const selected = forward.filter(({ name }) =>
-    isCode(name)
-      ? tool === undefined || (tool === 'goose' && name.endsWith('.go'))
-      : !needsNumber || isNumbered(name),
-  );
-  // dbmate compares names as text. It requires both markers in every file, so no other folder is its own.
-  if (selected.every((file) => file.tool === 'dbmate' && file.mentionsDown))
-    selected.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
-  return {
-    files: selected,
-    refusals: refusalsByName(selected.map(({ name }) => name)),
-    reasonFor: (name) => {
-      if (downName.test(name)) return 'down files';
-      return name.includes('/') ? 'files in subfolders' : `files without a number, as ${tool} does`;
-    },
-  };
 }
 
 function unreadable(cause: Error): never {

@@ -33,6 +33,18 @@ const downDirective = /^--\s*([+@]\w+\s+|\w+:)(down|undo|rollback)\s*$/i;
 /** These may also be the heading of a note on how to go back. */
 const rollbackWords =
   /^((migrate|migration) )?(rollback|revert|reverse|downgrade)( migration| script| section)?$/;
+/** What may precede a heading's word on its line: decoration, numbers and filler, or a title. */
+const headingStart = String.raw`(^[^a-z\n]*((migrat\w+|begin|start|step|section|to)[^a-z\n]+)*|[:([] *| - )`;
+/** Matches `-- Up`, `-- Up: add notes` and `-- 002 notes (up)`, but not `-- up to ten`. */
+const upHeading = new RegExp(
+  String.raw`${headingStart}(ups?|upgrade|forwards?|apply)\b(?![ -](?!migration|script|section|sql)[a-z])`,
+  'im',
+);
+/** After an up heading, any words may follow these. */
+const reverseHeading = new RegExp(
+  String.raw`${headingStart}(downs?|downgrade|undo|roll ?back|revert|revers(e|al)|backwards?|teardown)\b`,
+  'im',
+);
 /** The directives of Atlas and Liquibase that decide whether, when or how often SQL runs. */
 const unsupportedDirective =
   /^--\s*(atlas:(txtar|checkpoint|delimiter|import|assert)\b|precondition-\w|ignoreLines:|property\s+name[:=]|changeset\s.*\s((runAlways|runOnChange|ignore):true|failOnError:false|(context|contextFilter|labels|dbms):))/i;
@@ -60,28 +72,35 @@ export async function markerToolOf(file: TextChunks): Promise<MarkerTool | undef
 /**
  * Acts on the comments that mean something to other tools, and yields the SQL to run, in which
  * every line keeps its number.
+ * @param runsWhole whether the folder's tool is known to run a file's sections one after the other
  */
 export async function* forwardSql(
   file: TextChunks,
   tool: MarkerTool | undefined,
   refuse: Refuse,
+  runsWhole = false,
 ): AsyncGenerator<Buffer> {
   const refuseComment = ({ line, text }: Comment, problem: string): never =>
     refuse(line, `"${text}" ${problem}`);
   /** A comment that begins a down section if SQL follows it. */
   let heading: Comment | undefined;
+  let hasUpHeading = false;
   for await (const piece of piecesOf(tool === undefined ? file : upSections(file, tool, refuse))) {
     const bytes = Buffer.from(piece.text, 'latin1');
     for (const comment of piece.comments) {
       if (heading !== undefined && comment.isAfterSql) refuseComment(heading, downSection);
       // At the top of a file, only the last comment before the SQL is its heading.
-      if (!comment.followsSql) heading = undefined;
+      if (!comment.followsSql && !hasUpHeading) heading = undefined;
       // A breakpoint ends a statement even without a semicolon.
       if (comment.text === drizzleBreakpoint) bytes.write(';--', comment.start);
       if (!comment.standsAlone) continue;
       const problem = problemOf(comment.text);
       if (problem !== undefined) refuseComment(comment, problem);
       if (rollbackWords.test(wordsOf(comment.text))) heading ??= comment;
+      if (tool !== undefined || runsWhole || comment.isWithinStatement) continue;
+      const start = comment.text.slice(0, lineStartLength);
+      if (hasUpHeading && reverseHeading.test(start)) heading ??= comment;
+      hasUpHeading ||= upHeading.test(start) || /^\W*UP\b/.test(start);
     }
     if (heading !== undefined && piece.endsWithSql) refuseComment(heading, downSection);
     yield bytes;

@@ -11,6 +11,14 @@ const date = /^20\d\d[._-]?[01]\d[._-]?[0-3]\d$/;
 /** The name of a migration of Flyway, which also looks in subfolders. */
 export const flywayName = /(^|\/)V\d[\d._]*__[^/]*$/;
 
+/** The ways to name migrations, the surest first. The first that any file follows is the folder's. */
+const numberings = [
+  new RegExp(`^\\d|${flywayName.source}`),
+  // As in `m1_a.sql` and `patch-1.sql`.
+  /^[a-z]*\d|[-_. ]v?\d/i,
+  /[./]up\.sql$|\/migration\.sql$/i,
+];
+
 const keepOrMove = 'rename it to run it once as a migration, or move it out of the folder';
 
 /** The names that tell other tools to do something else than to run the file once. */
@@ -37,7 +45,17 @@ const specialNames: readonly (readonly [pattern: RegExp, problem: string])[] = [
 
 /** Compares names in natural order, in which `2_b.sql` precedes `10_a.sql`. */
 export function compareNames(a: string, b: string): number {
-  return collator.compare(stemOf(a), stemOf(b)) || Number(a > b) - Number(a < b);
+  return collator.compare(stemOf(a), stemOf(b)) || compareText(a, b);
+}
+
+/** Compares names character by character, so `10_a.sql` precedes `2_b.sql`. */
+export function compareText(a: string, b: string): number {
+  return Number(a > b) - Number(a < b);
+}
+
+/** Whether a file's name excludes it as the reverse of a migration. */
+export function isDown(name: string): boolean {
+  return /[./]down\.sql$/i.test(name);
 }
 
 /** Whether a file is named like a migration that is a program. */
@@ -62,7 +80,6 @@ export function downNameOf(name: string): string {
 /** Returns the refusals of the files that must not run, to judge by their names. */
 export function refusalsByName(names: readonly string[]): Map<string, string> {
   const byWords = new Map(names.map((name) => [wordsOf(name).join(), name]));
-  const conventional = names.find(isConventional);
 
   const forwardOf = (name: string): string | undefined => {
     const words = wordsOf(name);
@@ -88,8 +105,6 @@ export function refusalsByName(names: readonly string[]): Map<string, string> {
       return `seems to reverse ${forward}: name it ${downNameOf(name)} to exclude it, or give it a number and a name of its own to run it`;
     if (name.endsWith('/up.sql') && names.includes(name.replace(/up\.sql$/, 'migration.sql')))
       return 'has a migration.sql beside it: merge the two, or move one out of the folder';
-    if (conventional !== undefined && !isConventional(name) && !/^V?\d/i.test(name))
-      return `is not named like ${conventional}, so that file's tool would skip it: ${keepOrMove}`;
     return undefined;
   };
 
@@ -101,9 +116,17 @@ export function refusalsByName(names: readonly string[]): Map<string, string> {
   );
 }
 
-/** Whether a file is named as golang-migrate, Diesel or Flyway requires. */
-function isConventional(name: string): boolean {
-  return /[./]up\.sql$/i.test(name) || flywayName.test(name);
+/** Returns the refusals of the files that are not numbered like the others, such as a `reset.sql`. */
+export function refusalsByNumbering(names: readonly string[]): Map<string, string> {
+  const numbering = numberings.find((one) => names.some((name) => one.test(name))) ?? /^/;
+  const model = names.find((name) => numbering.test(name));
+  const others = names.filter((name) => !numbering.test(name));
+  return refusalsOf(others, `is not named like ${model}, so it may be no migration: ${keepOrMove}`);
+}
+
+/** Refuses several files for the same reason. */
+export function refusalsOf(names: readonly string[], problem: string): Map<string, string> {
+  return new Map(names.map((name) => [name, `${name} ${problem}`]));
 }
 
 function stemOf(name: string): string {

@@ -1,13 +1,16 @@
 import { Failure, UsageError } from '../../base/errors.ts';
+import { adoptionOf, type Baseline } from './adoption.ts';
 import type { Migration } from './migration-files.ts';
 import type { MigrationFolder } from './migration-folder.ts';
-import { compareNames, downNameOf } from './migration-names.ts';
+import { compareNames, downNameOf, refusalsByNumbering } from './migration-names.ts';
 
 /** What a database says about its migrations. */
 export interface Applied {
   /** The hashes of the recorded files, keyed by name. */
   readonly hashes: ReadonlyMap<string, string>;
   readonly hasTables: boolean;
+  /** The rows of the history table of the folder's tool. Only read if nothing is recorded. */
+  readonly history?: readonly (readonly string[])[] | undefined;
 }
 
 /** What remains to be done in one database. */
@@ -17,6 +20,8 @@ export interface Plan {
   /** The files to record without running them. */
   readonly baseline: readonly Migration[];
   readonly pending: readonly Migration[];
+  /** What the user should know about the choice of `baseline`. */
+  readonly note?: string | undefined;
 }
 
 /** Thrown if the folder contradicts a database's record. */
@@ -27,37 +32,41 @@ export class RefusedFile extends UsageError {}
 
 /**
  * Compares a database's record with the folder.
- * @param baseline the files that a database has if it has tables but no record
  * @throws HistoryConflict, RefusedFile, or Failure if the database needs a baseline
  */
 export function planOf(
-  { hashes, hasTables }: Applied,
-  { ignored, migrations }: MigrationFolder,
-  baseline: readonly Migration[],
+  { hashes, hasTables, history }: Applied,
+  folder: MigrationFolder,
+  baseline: Baseline,
 ): Plan {
   if (hashes.size === 0 && hasTables) {
-    if (baseline.length > 0) {
-      const pending = runnable(migrations.slice(baseline.length));
-      return { last: baseline.at(-1)?.name, baseline, pending };
-    }
-    throw new Failure(
-      'it has tables but no record of migrations: name the last file that it already has with --baseline FILE',
-    );
+    const { files, note } = adoptionOf(history, folder, baseline);
+    const pending = runnable(folder.migrations.slice(files.length));
+    return { last: files.at(-1)?.name, baseline: files, pending, note };
   }
+  const isApplied = ({ name }: Migration): boolean => hashes.has(name);
+  const count = folder.migrations.filter(isApplied).length;
+  // A database that is part way through the former order goes on in that.
+  const migrations =
+    [folder.migrations, folder.formerOrder].find((one) => one?.slice(0, count).every(isApplied)) ??
+    folder.migrations;
   const changed = migrations.find(({ hash, name }) => (hashes.get(name) ?? hash) !== hash);
   if (changed !== undefined) {
     throw new HistoryConflict(
       `${changed.name} has changed since it was applied: restore it, and put the change in a new file`,
     );
   }
-  const pending = runnable(migrations.filter(({ name }) => !hashes.has(name)));
+  const pending = runnable(migrations.filter((file) => !isApplied(file)));
   const [next] = pending;
-  const lastAt = migrations.findLastIndex(({ name }) => hashes.has(name));
-  const last = migrations[lastAt]?.name;
+  // Release 0.9.0 ran unnumbered scripts too. They hold no place in the order, and may be removed.
   const names = new Set(migrations.map(({ name }) => name));
+  const scripts = refusalsByNumbering([...names, ...hashes.keys()]);
+  const lastAt = migrations.findLastIndex((file) => isApplied(file) && !scripts.has(file.name));
+  const last = migrations[lastAt]?.name;
   // A recorded file may be ignored by now, under its own name or under the one that its refusal advises.
   const isIgnored = (name: string): boolean =>
-    ignored.some(
+    (scripts.has(name) && lastAt >= 0 && pending.every(({ hash }) => hash !== hashes.get(name))) ||
+    folder.ignored.some(
       (one) =>
         one.name === name || (one.name === downNameOf(name) && one.hash === hashes.get(name)),
     );
@@ -70,7 +79,7 @@ export function planOf(
   // A renamed file would run a second time.
   if (missing.length > 0) {
     throw new HistoryConflict(
-      `${missing.sort(compareNames)[0]} was applied, but is not in the folder, while ${next.name} is pending: restore it, or delete its row from dqlited_migrations`,
+      `${missing.sort(compareNames)[0]} was applied, but is not in the folder, while ${next.name} is pending: restore it, or rename or delete its row in dqlited_migrations`,
     );
   }
   if (migrations.indexOf(next) < lastAt) {

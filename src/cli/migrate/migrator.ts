@@ -11,6 +11,7 @@ import { type NewSession, settingsOf } from '../each-database.ts';
 import type { Statement } from '../sql/script-reader.ts';
 import { StatementSender } from '../sql/statement-sender.ts';
 import type { SqlRunner } from '../sql-runner.ts';
+import type { Baseline } from './adoption.ts';
 import { type Sizes, sizesOf } from './census.ts';
 import type { Migration } from './migration-files.ts';
 import type { MigrationFolder } from './migration-folder.ts';
@@ -27,8 +28,7 @@ import {
 
 export interface MigratorOptions {
   readonly folder: MigrationFolder;
-  /** See `planOf`. */
-  readonly baseline: readonly Migration[];
+  readonly baseline: Baseline;
   readonly leader: LeaderAccess;
   /** The time for one file in one database, including failovers and the wait for the lock. */
   readonly timeoutMs: number;
@@ -47,7 +47,8 @@ const createRecord = `CREATE TABLE IF NOT EXISTS dqlited_migrations (
 /** A tenant could put an endless view in the table's place. */
 const readRecord = `SELECT name, hash FROM dqlited_migrations
   WHERE (SELECT type FROM sqlite_master WHERE name = 'dqlited_migrations') = 'table'`;
-const countTables = `SELECT sum(name = 'dqlited_migrations'), sum(name NOT GLOB 'dqlited_*')
+const countTables = (history = ''): string => `SELECT sum(name = 'dqlited_migrations'),
+  sum(name NOT GLOB 'dqlited_*'), sum(name = ${quotedText(history)})
   FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*'`;
 
 const busyPauseMs = 100;
@@ -166,7 +167,8 @@ export class Migrator {
       const plan = await this.#readPlan(expected.last !== undefined);
       const { baseline, last, pending } = plan;
       if (last === undefined && (await this.#isDropped())) return;
-      if (last !== expected.last || baseline.length !== expected.baseline.length) return plan;
+      if (pending[0] !== expected.pending[0] || baseline.length !== expected.baseline.length)
+        return plan;
       if (file === undefined) {
         await this.#commit(baseline);
         return { last, baseline: [], pending };
@@ -215,12 +217,20 @@ export class Migrator {
 
   /** @param expectsRecord saves a request if it is right */
   async #readPlan(expectsRecord: boolean): Promise<Plan> {
+    const { baseline, folder } = this.#options;
+    const { select = '', table } = folder.history ?? {};
     let rows = expectsRecord ? await this.#query(readRecord).catch(ignoreRefusal) : undefined;
-    const [[hasRecord, tables] = []] = rows?.length ? [] : await this.#query(countTables);
+    const [[hasRecord, tables, hasHistory] = []] = rows?.length
+      ? []
+      : await this.#query(countTables(table));
     if (Number(hasRecord)) rows = await this.#query(readRecord);
     const hashes = new Map(rows?.map(([name = '', hash = '']) => [name, hash]));
-    const { baseline, folder } = this.#options;
-    return planOf({ hashes, hasTables: Number(tables) > 0 }, folder, baseline);
+    const history = Number(hasHistory)
+      ? await this.#query(select).catch(ignoreOtherColumns)
+      : undefined;
+    // A tool that has run nothing yet leaves only its empty table.
+    const hasTables = Number(tables) > (history?.length === 0 ? 1 : 0);
+    return planOf({ hashes, hasTables, history }, folder, baseline);
   }
 
   /** Prepares the session for a file. Returns the checks of its foreign keys, if it needs any. */
@@ -301,6 +311,11 @@ export class Migrator {
 /** Whether nothing remains to be done. */
 export function isDone({ baseline, pending }: Plan): boolean {
   return baseline.length + pending.length === 0;
+}
+
+/** Another tool may have a table of the same name, as with `schema_migrations`. */
+function ignoreOtherColumns(error: unknown): undefined {
+  if (!(error instanceof SqlError && error.message.includes('no such column'))) throw error;
 }
 
 function ignoreRefusal(error: unknown): undefined {

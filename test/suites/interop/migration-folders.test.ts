@@ -2,7 +2,8 @@
 
 /**
  * `dqlited migrate` must leave the same schema and rows as a folder's own tool leaves in an SQLite
- * file. The folder grows by one migration at a time, and rows are added in between.
+ * file. The folder grows by one migration at a time, and rows are added in between. It must also
+ * take over from the tool's own file.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -129,9 +130,15 @@ for (const [name, { apply, filesOf, record, tool }] of Object.entries(tools)) {
       await apply(folder, theirs);
       sqlite(theirs, step.rows);
       await command('migrate', name, folder);
+      if (i === 1) await command('import', `${name}-adopted`, theirs);
       await command('sql', name, step.rows);
     }
     await command('dump', name, ours);
+    t.match(await dqlited(['migrate', `${name}-adopted`, folder, '--dry-run', '-s', address]), {
+      code: 0,
+      out: /\(baseline\) +1 /,
+    });
+    await command('migrate', `${name}-adopted`, folder);
     sqlite(theirs, `DROP TABLE ${record}`);
     sqlite(ours, 'DROP TABLE dqlited_migrations');
     // Whether a tool's own table has left a gap in sqlite_sequence is no part of the result.
