@@ -1,3 +1,6 @@
+/** The table in which the client library records the outcomes of its `exactlyOnce` calls. */
+export const outcomesTable = 'dqlited_outcomes';
+
 /** Quotes a table or column name as an SQL identifier. */
 export function quotedName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;

@@ -8,6 +8,7 @@ import {
   type TransactionControl,
   transactionControlOf,
 } from '../base/sql-kinds.ts';
+import { outcomesTable } from '../base/sql-names.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
@@ -244,6 +245,10 @@ export class SqliteStatement implements Statement {
   #findIntent(): WriteIntent {
     if (this.analyzes) return 'adds';
     if (this.readOnly || this.controls || this.explains || this.writesTemporaryOnly) return 'none';
+    // The records of `exactlyOnce` must not keep a full database from deleting.
+    if (this.inserts && this.table === outcomesTable) return 'none';
+    const { action, table } = this.schemaChange ?? {};
+    if (action === 'create' && table === foldCase(outcomesTable)) return 'none';
     return removals.has(mainKeyword(this.#sqlInPlace())) ? 'removes' : 'adds';
   }
 

@@ -1,4 +1,4 @@
-import { foldedName } from '../base/sql-names.ts';
+import { foldedName, outcomesTable } from '../base/sql-names.ts';
 import { isSameValue, type RowChange, type SqlValue } from '../changes/diff/change.ts';
 import { DatabaseFile } from '../changes/diff/database-file.ts';
 import { PageParents } from '../changes/diff/page-parents.ts';
@@ -117,7 +117,7 @@ export function has(schema: readonly SchemaEntry[], { name, sql }: SchemaEntry):
  * client's record of a write must outlive the write, or a delayed request could repeat it.
  */
 export function isDeclared({ isInternal, name, shadowOf }: SchemaEntry): boolean {
-  return !isInternal && shadowOf === undefined && name !== 'dqlited_outcomes';
+  return !isInternal && shadowOf === undefined && name !== outcomesTable;
 }
 
 export function isEmpty(items: Iterable<unknown>): boolean {

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, connect as dial, type Socket } from 'node:net';
-import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import t, { type Test } from 'tap';
+import { connect, type Database } from '../../packages/client/src/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/server-process.ts';
 import { clientErrorOf } from './client-error.ts';
@@ -15,6 +15,8 @@ import { clientErrorOf } from './client-error.ts';
 type Loss = 'answer' | 'request' | 'late';
 
 let loss: Loss | undefined;
+/** Runs while the client waits for a lost response. */
+let meanwhile: (() => Promise<unknown>) | undefined;
 let arriveLate: () => Promise<void> = async () => {};
 
 /** Proxies a client's connection to the server. */
@@ -26,7 +28,8 @@ function pass(client: Socket, port: number): void {
   server.on('close', () => client.destroy());
   client.on('close', () => isHeld || server.destroy());
   client.on('data', (bytes) => {
-    const lost = bytes.includes('COMMIT') ? loss : undefined;
+    const isEnrollment = bytes.includes('DELETE FROM dqlited_outcomes');
+    const lost = bytes.includes('COMMIT') && !isEnrollment ? loss : undefined;
     if (lost === undefined) return void server.write(bytes);
     loss = undefined;
     isHeld = true;
@@ -39,7 +42,11 @@ function pass(client: Socket, port: number): void {
         server.destroy();
       };
     }
-    client.destroy();
+    if (meanwhile === undefined) return void client.destroy();
+    server.removeAllListeners('data');
+    void once(server, 'data')
+      .then(meanwhile)
+      .then(() => client.destroy());
   });
 }
 
@@ -63,6 +70,12 @@ const writes = {
     database.transaction((tx) => tx.exec('INSERT INTO notes (text) VALUES (?)', [text])),
   batch: (text: string) => database.batch([`INSERT INTO notes (text) VALUES ('${text}')`]),
 };
+
+async function open(t: Test, url: string): Promise<Database> {
+  const opened = await connect(url);
+  t.teardown(() => opened.close());
+  return opened;
+}
 
 const countOf = (text: string) =>
   database.query('SELECT count(*) FROM notes WHERE text = ?', [text]).value();
@@ -98,6 +111,45 @@ t.test('a request that arrives after it was given up has no effect', async (t) =
   t.equal(await countOf('late'), 1);
   await arriveLate();
   t.equal(await countOf('late'), 1);
+});
+
+t.test(
+  'the first write to an empty database, and the first after a loss of the table',
+  async (t) => {
+    for (const what of ['answer', 'request'] as const) {
+      const empty = await open(t, `dqlite://127.0.0.1:${port}/${what}?exactlyOnce=true`);
+      loss = what;
+      await empty.batch(['CREATE TABLE t (v)', 'INSERT INTO t VALUES (1)']);
+      await empty.exec('DROP TABLE dqlited_outcomes');
+      loss = what;
+      await empty.exec('INSERT INTO t VALUES (2)');
+      t.equal(loss, undefined);
+      t.equal(await empty.query('SELECT group_concat(v) FROM t').value(), '1,2');
+    }
+  },
+);
+
+t.test('a write whose record is removed during the doubt is not repeated', async (t) => {
+  t.teardown(() => {
+    meanwhile = undefined;
+  });
+  const write = ['CREATE TABLE IF NOT EXISTS t (v)', 'INSERT INTO t VALUES (1)'];
+  for (const before of ['nothing', 'tables', 'writes']) {
+    for (const isRecreated of [false, true]) {
+      const url = `dqlite://127.0.0.1:${port}/${before}-${isRecreated}`;
+      const plain = await open(t, url);
+      const writer = await open(t, `${url}?exactlyOnce=true`);
+      const other = await open(t, `${url}?exactlyOnce=true`);
+      if (before !== 'nothing') await (before === 'tables' ? plain : writer).exec(write[0]);
+      meanwhile = async () => {
+        await plain.exec('DROP TABLE dqlited_outcomes');
+        if (isRecreated) await other.exec('CREATE TABLE another (v)');
+      };
+      loss = 'answer';
+      t.match(await clientErrorOf(writer.batch(write)), { code: 'connection', retryable: false });
+      t.equal(await plain.query('SELECT count(*) FROM t').value(), 1, url);
+    }
+  }
 });
 
 t.test('without exactlyOnce the write stays in doubt', async (t) => {

@@ -7,7 +7,7 @@ import { refuseNul } from '../../../src/wire/refuse-nul.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import { type Effects, effectsOfText } from './effects.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
-import { commitOf, type WriteId } from './outcomes.ts';
+import type { Writer } from './outcomes.ts';
 import { bound } from './parameters.ts';
 import type { Queries } from './queries.ts';
 import { notExecuted } from './retry.ts';
@@ -74,14 +74,14 @@ export class Batch {
     loan: Loan,
     reading: Reading,
     deadline: Deadline | undefined,
-    write: WriteId | undefined,
+    writer: Writer | undefined,
   ): Promise<Outcome<Row[][]>> {
     const { connection } = loan;
     const results = this.#steps.map((): Row[] => []);
     const ran = loan.run(this.#effects, deadline, () =>
       connection.supportsBatches
-        ? this.#sendSteps(connection, results, reading, deadline, write)
-        : this.#sendScript(connection, deadline, write),
+        ? this.#sendSteps(connection, results, reading, deadline, writer)
+        : this.#sendScript(connection, deadline, writer),
     );
     return orInDoubt(connection, results, ran);
   }
@@ -109,16 +109,18 @@ export class Batch {
     results: readonly Row[][],
     reading: Reading,
     deadline: Deadline | undefined,
-    write: WriteId | undefined,
+    writer: Writer | undefined,
   ): Promise<unknown> {
     const steps = new BatchWriter();
     steps.add(this.#begin, [], true);
+    const record = writer?.record;
+    if (record !== undefined) steps.add(record.sql, record.values, true);
     for (const { text, values } of this.#steps) steps.add(text.sql, values, !text.returnsRows);
     // Rows that are lost with the connection cannot be fetched again, so a batch whose outcome may be
-    // looked up commits only once they have arrived.
-    const commitsLater = write !== undefined && this.returnsRows;
-    const commit = commitOf(write);
-    if (!commitsLater) steps.add(commit.sql, commit.values, true);
+    // looked up commits only once they have arrived. Nor may a lookup create the database for a batch
+    // that has failed.
+    const commitsLater = writer !== undefined && (this.returnsRows || writer.isFounding);
+    if (!commitsLater) steps.add('COMMIT', [], true);
     const wanted = results.filter((_, i) => this.#steps[i]?.text.returnsRows);
     try {
       await connection.batch(steps.finish(), wanted.length, deadline, (query, rows) =>
@@ -127,18 +129,19 @@ export class Batch {
     } catch (error) {
       throw commitsLater || this.onlyReads ? notExecuted(error) : error;
     }
-    return commitsLater && connection.exec(commit.sql, commit.values, deadline);
+    return commitsLater && connection.exec('COMMIT', [], deadline);
   }
 
   /** Joins the statements for a server without BATCH. */
   #sendScript(
     connection: DatabaseConnection,
     deadline: Deadline | undefined,
-    write: WriteId | undefined,
+    writer: Writer | undefined,
   ): Promise<unknown> {
-    const commit = commitOf(write);
-    const texts = [this.#begin, ...this.#steps.map(({ text }) => text.sql), commit.sql];
-    const values = [...this.#steps, commit].flatMap((step) => step.values);
+    const own = this.#steps.map(({ text, values }) => ({ sql: text.sql, values }));
+    const steps = writer?.record === undefined ? own : [writer.record, ...own];
+    const texts = [this.#begin, ...steps.map(({ sql }) => sql), 'COMMIT'];
+    const values = steps.flatMap((step) => step.values);
     // A statement may end in a line comment, so the semicolon must go on a new line.
     return connection.exec(texts.join('\n;'), values, deadline);
   }

@@ -21,7 +21,7 @@ import type {
   SubscriptionOptions,
   TransactionOptions,
 } from './options.ts';
-import { Outcomes, type WriteId } from './outcomes.ts';
+import { Outcomes, type Writer } from './outcomes.ts';
 import { bound } from './parameters.ts';
 import type { Pool } from './pool-share.ts';
 import { type Call, Queries } from './queries.ts';
@@ -166,12 +166,13 @@ export class Database extends Queries {
     const batch = new Batch(statements);
     const { reading } = this;
     const runEach = (transaction: Transaction) => batch.runEach(transaction);
-    const run = (loan: Loan, deadline: Deadline | undefined, write: WriteId | undefined) => {
+    const run = (loan: Loan, deadline: Deadline | undefined, writer: Writer | undefined) => {
       if (loan.connection.supportsBatches || !batch.returnsRows)
-        return batch.send(loan, reading, deadline, write);
+        return batch.send(loan, reading, deadline, writer);
       const mode = batch.onlyReads ? 'deferred' : 'exclusive';
       const repeatsAfter = (): boolean => false;
-      return inTransaction(loan, runEach, { deadline, mode, reading, repeatsAfter, write });
+      const settings = { deadline, isAdded: false, mode, reading, repeatsAfter, writer } as const;
+      return inTransaction(loan, runEach, settings);
     };
     try {
       return (await this.#once(options, run, { writes: !batch.onlyReads })) as Results;
@@ -193,6 +194,15 @@ export class Database extends Queries {
     run: (transaction: Transaction) => Promise<T>,
     options: TransactionOptions = {},
   ): Promise<T> {
+    return this.#transaction(run, options, false);
+  }
+
+  /** @param isAdded see `TransactionSettings` */
+  #transaction<T>(
+    run: (transaction: Transaction) => Promise<T>,
+    options: TransactionOptions,
+    isAdded: boolean,
+  ): Promise<T> {
     const mode = modeOf(options);
     const { reading } = this;
     let hasRun = false;
@@ -207,8 +217,8 @@ export class Database extends Queries {
     };
     return this.#once(
       options,
-      (loan, deadline, write) => {
-        const settings = { deadline, mode, reading, repeatsAfter, write };
+      (loan, deadline, writer) => {
+        const settings = { deadline, isAdded, mode, reading, repeatsAfter, writer };
         const all = () => inTransaction(loan, runOnce, settings);
         return options.readOnly === true ? withoutWrites(loan.connection, deadline, all) : all();
       },
@@ -328,7 +338,8 @@ export class Database extends Queries {
   async execute(call: Call): Promise<ResponseOf<'result'>> {
     const { options, statements } = call;
     this.#sharing.accept(statements, options);
-    if (this.#remembersOutcomeOf(call)) return this.transaction((tx) => tx.execute(call), options);
+    if (this.#remembersOutcomeOf(call))
+      return this.#transaction((tx) => tx.execute(call), options, true);
     const deadline = this.#deadline(options);
     return this.#withConnection(deadline, async (loan) =>
       loan.own(
@@ -355,22 +366,22 @@ export class Database extends Queries {
     run: (
       loan: Loan,
       deadline: Deadline | undefined,
-      write: WriteId | undefined,
+      writer: Writer | undefined,
     ) => Promise<Outcome<T>>,
     { mayRepeat = (): boolean => true, writes = true } = {},
   ): Promise<T> {
     const outcomes = writes ? this.#outcomes : undefined;
     const deadline = this.#deadline(options);
-    const attempt = async (write?: WriteId): Promise<Outcome<T>> =>
+    const attempt = async (writer?: Writer): Promise<Outcome<T>> =>
       this.#withConnection(
         deadline,
         async (loan) => {
           const { inTransaction: isOpen, isAborted } = this.#sharing;
           if (isOpen && !isAborted) throw new ClientError('misuse', manualTransactionOpen);
-          if (write !== undefined) await outcomes?.prepare(loan.connection, deadline);
+          const send = () => run(loan, deadline, writer);
           loan.setInTransaction(true);
           try {
-            return await run(loan, deadline, write);
+            return await (writer?.write(loan.connection, deadline, send) ?? send());
           } finally {
             loan.setInTransaction(false);
           }
@@ -378,12 +389,11 @@ export class Database extends Queries {
         mayRepeat,
       );
     if (outcomes === undefined) return resultOrError(await attempt());
-    return outcomes.withWriter(async (next) => {
+    return outcomes.withWriter(async (writer) => {
       for (;;) {
-        const write = next();
-        const outcome = await attempt(write);
+        const outcome = await attempt(writer);
         if (!('inDoubt' in outcome)) return resultOrError(outcome);
-        const wasExecuted = await this.#wasExecuted(outcomes, write, deadline).catch(() => {
+        const wasExecuted = await this.#wasExecuted(writer, deadline).catch(() => {
           throw outcome.inDoubt;
         });
         if (wasExecuted) return outcome.result;
@@ -398,15 +408,11 @@ export class Database extends Queries {
    * database, to prevent the original write from committing later. It can therefore fail because
    * the database is locked or the disks are full, and is then retried until the deadline.
    */
-  async #wasExecuted(
-    outcomes: Outcomes,
-    write: WriteId,
-    deadline: Deadline | undefined,
-  ): Promise<boolean> {
+  async #wasExecuted(writer: Writer, deadline: Deadline | undefined): Promise<boolean> {
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#withConnection(deadline, ({ connection }) =>
-          outcomes.wasExecuted(write, connection, deadline),
+          writer.wasExecuted(connection, deadline),
         );
       } catch (error) {
         const isFull = error instanceof SqlError && error.wire === sqliteFull;
@@ -453,7 +459,7 @@ export class Database extends Queries {
     const { options, sql, statements, values } = call;
     this.#sharing.accept(statements, options);
     if (this.#remembersOutcomeOf(call)) {
-      return this.transaction(async (tx) => allAtOnce(await tx.read(call)), options);
+      return this.#transaction(async (tx) => allAtOnce(await tx.read(call)), options, true);
     }
     const deadline = this.#deadline(options);
     const runsAnywhere = this.#sharing.areInterchangeable && runsOnAnyConnection(statements);

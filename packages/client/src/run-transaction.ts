@@ -1,12 +1,13 @@
+import { internalHint, refuseLostRowsHint } from '../../../src/base/sql-hints.ts';
 import { type ClientError, InterruptedError, SqlError } from '../../../src/wire/client-error.ts';
 import type { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import { DeadlineRollback } from './deadline-rollback.ts';
-import { commitOf, isInDoubt, type WriteId } from './outcomes.ts';
+import { isInDoubt, type Writer } from './outcomes.ts';
 import { isConflict, notExecuted } from './retry.ts';
 import type { Loan } from './sharing.ts';
 import { Transaction } from './transaction.ts';
-import { rollBack } from './transaction-probe.ts';
+import { endAfter, rollBack } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
 
 /** The BEGIN statement for each transaction mode. */
@@ -27,11 +28,10 @@ export interface TransactionSettings {
   readonly mode: keyof typeof beginOf;
   readonly reading: Reading;
   readonly deadline: Deadline | undefined;
-  /**
-   * The id under which the database records whether this transaction committed. Undefined unless
-   * the `exactlyOnce` option is enabled.
-   */
-  readonly write: WriteId | undefined;
+  /** Records whether this transaction committed. Undefined without the `exactlyOnce` option. */
+  readonly writer: Writer | undefined;
+  /** True if the client has put the transaction around a call that has none. */
+  readonly isAdded: boolean;
   /** Called after a conflict to decide whether to retry. */
   readonly repeatsAfter: (conflict: ClientError) => boolean;
 }
@@ -74,13 +74,16 @@ interface Loss {
 async function attempt<T>(
   loan: Loan,
   run: (transaction: Transaction) => Promise<T>,
-  { deadline, mode, reading, write }: TransactionSettings,
+  settings: TransactionSettings,
 ): Promise<Outcome<T> | Loss> {
+  const { deadline, isAdded, reading, writer } = settings;
   const { connection } = loan;
-  await begin(connection, mode, deadline).catch((error: unknown) => {
+  const hint = isAdded ? internalHint : '';
+  await begin(connection, settings).catch(async (error: unknown) => {
     // BEGIN may have been executed even though the call timed out or was aborted. Close the
     // connection, so that no transaction is left open on it.
     if (error instanceof InterruptedError) connection.close();
+    else if (writer !== undefined) await endAfter(error, connection, internalHint);
     throw notExecuted(error);
   });
   const transaction = new Transaction(loan, reading, deadline);
@@ -97,19 +100,15 @@ async function attempt<T>(
   } catch (error) {
     const lost = transaction.lostServerIn(error);
     if (lost !== undefined) throw lost;
-    await rollBack(connection);
+    await rollBack(connection, hint);
     const conflict = transaction.failureIn(error);
     return isConflict(conflict) ? { conflict, thrown: error } : { thrown: error };
   } finally {
     transaction.end();
   }
-  const commit = commitOf(write);
+  const commit = isAdded ? `${internalHint}${refuseLostRowsHint}COMMIT` : 'COMMIT';
   try {
-    return await orInDoubt(
-      connection,
-      result,
-      connection.exec(commit.sql, commit.values, deadline),
-    );
+    return await orInDoubt(connection, result, connection.exec(commit, [], deadline), hint);
   } catch (error) {
     if (isConflict(error)) return { conflict: error, thrown: error };
     throw error;
@@ -118,11 +117,17 @@ async function attempt<T>(
 
 async function begin(
   connection: DatabaseConnection,
-  mode: TransactionSettings['mode'],
-  deadline: Deadline | undefined,
+  { deadline, isAdded, mode, writer }: TransactionSettings,
 ): Promise<void> {
+  const sql = isAdded ? internalHint + beginOf[mode] : beginOf[mode];
+  const record = writer?.record;
+  // C dqlite binds values only to the first statement of a script.
+  if (record !== undefined && connection.supportsBatches) {
+    await connection.exec(`${sql};${record.sql}`, record.values, deadline);
+    return;
+  }
   try {
-    await connection.exec(beginOf[mode], [], deadline);
+    await connection.exec(sql, [], deadline);
   } catch (error) {
     // C dqlite and older dqlited releases do not support BEGIN CONCURRENT. Fall back to BEGIN
     // IMMEDIATE, which takes the write lock but gives the same results.
@@ -130,6 +135,7 @@ async function begin(
     if (!isUnknown) throw error;
     await connection.exec(beginOf.immediate, [], deadline);
   }
+  if (record !== undefined) await connection.exec(record.sql, record.values, deadline);
 }
 
 /** Calls `run` with `PRAGMA query_only` enabled on the connection. */
@@ -161,20 +167,19 @@ export async function withoutWrites<T>(
 /**
  * Waits for `commit` and returns `result`, marked as in doubt if the outcome of the commit is
  * unknown.
+ * @param hint see `rollBack`
  */
 export async function orInDoubt<T>(
   connection: DatabaseConnection,
   result: T,
   commit: Promise<unknown>,
+  hint = '',
 ): Promise<Outcome<T>> {
   try {
     await commit;
     return { result };
   } catch (error) {
-    // The transaction may still be open after a failed COMMIT, so end it by rolling back or by
-    // closing the connection.
-    if (error instanceof SqlError || isConflict(error)) await rollBack(connection);
-    else connection.close();
+    await endAfter(error, connection, hint);
     if (!isInDoubt(error)) throw error;
     return { result, inDoubt: error };
   }

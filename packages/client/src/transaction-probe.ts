@@ -1,7 +1,8 @@
 import { abortCode, errorTable } from '../../../src/base/error-table.ts';
-import { ClientError, SqlError } from '../../../src/wire/client-error.ts';
+import { BusyError, ClientError, SqlError } from '../../../src/wire/client-error.ts';
 import { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
+import { isConflict } from './retry.ts';
 
 /**
  * The timeout for the statements that probe or roll back a transaction. If it expires, the
@@ -46,14 +47,24 @@ export function isAbort(error: unknown): boolean {
   return error instanceof ClientError && (error.wire === abortCode || error.code === 'busy');
 }
 
-/** Rolls back any open transaction, or closes the connection if that fails. Never rejects. */
-export async function rollBack(connection: DatabaseConnection): Promise<void> {
+/**
+ * Rolls back any open transaction, or closes the connection if that fails. Never rejects.
+ * @param hint goes in front of the ROLLBACK
+ */
+export async function rollBack(connection: DatabaseConnection, hint = ''): Promise<void> {
   if (!connection.usable) return;
   try {
-    await connection.exec('ROLLBACK', [], Deadline.of({ timeoutMs: responseTimeoutMs }));
+    await connection.exec(`${hint}ROLLBACK`, [], Deadline.of({ timeoutMs: responseTimeoutMs }));
   } catch (error) {
     if (!isRefusal(error, 'no transaction is active')) connection.close();
   }
+}
+
+/** Ends the transaction that a failed request may have left open. Never rejects. */
+export async function endAfter(error: unknown, connection: DatabaseConnection, hint = ''): Promise<void> {
+  const wasAnswered = error instanceof SqlError || error instanceof BusyError || isConflict(error);
+  if (wasAnswered) await rollBack(connection, hint);
+  else connection.close();
 }
 
 function isRefusal(error: unknown, reason: string): boolean {

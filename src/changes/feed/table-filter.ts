@@ -1,4 +1,4 @@
-import { foldedName } from '../../base/sql-names.ts';
+import { foldedName, outcomesTable } from '../../base/sql-names.ts';
 import { stepWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { Scope } from '../diff/change.ts';
@@ -7,11 +7,7 @@ import { tableNamesOf } from '../diff/change-finder.ts';
 /** Returns true for the tables that a reader wants. */
 export type TableFilter = (table: string) => boolean;
 
-/**
- * The internal tables that hold the AUTOINCREMENT counters and the outcomes of the client library's
- * `exactlyOnce` calls.
- */
-const bookkeepingTables = ['sqlite_sequence', 'dqlited_outcomes'];
+const bookkeepingTables = ['sqlite_sequence', outcomesTable];
 
 /**
  * Builds a filter that accepts the listed tables, ignoring ASCII case as SQL does. If `tables` is

@@ -1,4 +1,5 @@
 import { ClientError, Database, sql } from '../../../packages/client/src/index.ts';
+import { isInDoubt } from '../../../packages/client/src/outcomes.ts';
 import type { ServerId } from '../../../src/base/ids.ts';
 import type { Random } from '../../../src/base/random.ts';
 import type { Host } from './host.ts';
@@ -18,7 +19,7 @@ const certain: readonly string[] = ['busy', 'notLeader', 'noLeader', 'refused'];
 /**
  * Runs the real client library with `exactlyOnce` in the simulator. Every write has a unique
  * number. Each successful write must appear in the table exactly once, no other write may appear,
- * and no write may end with an unknown outcome.
+ * and no write may end with an unknown outcome, unless the table of outcomes was dropped meanwhile.
  */
 export class OnceClients implements Clients {
   readonly #clock: VirtualClock;
@@ -31,7 +32,10 @@ export class OnceClients implements Clients {
   #confirmed = 0;
   #lastNumber = 0;
   #reads = 0;
+  /** Counts the drops of the table of outcomes that have begun, and those that have ended. */
+  readonly #removals = { begun: 0, ended: 0 };
   #calm = false;
+  #onLostCommit: (() => void) | undefined;
 
   constructor(
     clock: VirtualClock,
@@ -54,6 +58,8 @@ export class OnceClients implements Clients {
   }
 
   start(): void {
+    const { removalPercent } = this.#options;
+    if (removalPercent !== undefined) this.#removeInDoubts(removalPercent);
     for (let client = 0; client < this.#options.clients; client++) void this.#live();
   }
 
@@ -75,21 +81,41 @@ export class OnceClients implements Clients {
   }
 
   async #live(): Promise<void> {
-    const database = new Database({
-      servers: this.#hosts.map(({ address }) => address),
-      database: 'main.db',
-      timeoutMs: Number.POSITIVE_INFINITY,
-      exactlyOnce: true,
-      inProcess: dialIn(this.#clock, this.#random, this.#hosts, () =>
-        this.#calm ? 0 : (this.#options.brokenPercent ?? brokenPercent),
-      ),
-    });
-    await this.#certainly(() => database.exec('CREATE TABLE IF NOT EXISTS writes (number)'));
+    const database = this.#connect(true, () =>
+      this.#calm ? 0 : (this.#options.brokenPercent ?? brokenPercent),
+    );
+    const create = () => database.exec('CREATE TABLE IF NOT EXISTS writes (number)');
+    while (!(await this.#certainly(create)));
     for (;;) {
       await this.#think();
       if (this.#random.int(0, this.#calm ? 1 : 3) === 0) await this.#read(database);
       else await this.#write(database, ++this.#lastNumber);
     }
+  }
+
+  #connect(exactlyOnce: boolean, brokenPercent: () => number): Database {
+    return new Database({
+      servers: this.#hosts.map(({ address }) => address),
+      database: 'main.db',
+      timeoutMs: Number.POSITIVE_INFINITY,
+      exactlyOnce,
+      inProcess: dialIn(this.#clock, this.#random, this.#hosts, brokenPercent, (request) => {
+        if (request.includes('COMMIT')) this.#onLostCommit?.();
+      }),
+    });
+  }
+
+  /** Drops the table now and then, as soon as a COMMIT has lost its connection. */
+  #removeInDoubts(percent: number): void {
+    const remover = this.#connect(false, () => 0);
+    this.#onLostCommit = () => {
+      if (this.#random.int(0, 99) >= percent) return;
+      this.#removals.begun++;
+      void remover
+        .exec('DROP TABLE IF EXISTS dqlited_outcomes')
+        .catch(() => {})
+        .then(() => this.#removals.ended++);
+    };
   }
 
   async #write(database: Database, number: number): Promise<void> {
@@ -103,19 +129,21 @@ export class OnceClients implements Clients {
     const isDone = await this.#certainly(
       ways[this.#random.int(0, ways.length - 1)] as () => Promise<unknown>,
     );
-    (isDone ? this.#written : this.#refused).add(number);
+    if (isDone !== undefined) (isDone ? this.#written : this.#refused).add(number);
   }
 
   /**
-   * Runs `work`. Returns false if it definitely had no effect, and throws if its outcome is
-   * unknown.
+   * Runs `work`. Returns false if it definitely had no effect, and undefined if a drop of the table
+   * explains why its outcome is unknown.
    */
-  async #certainly(work: () => Promise<unknown>): Promise<boolean> {
+  async #certainly(work: () => Promise<unknown>): Promise<boolean | undefined> {
+    const { ended } = this.#removals;
     try {
       await work();
       return true;
     } catch (error) {
       if (error instanceof ClientError && certain.includes(error.code)) return false;
+      if (isInDoubt(error) && this.#removals.begun > ended) return undefined;
       throw new Violation(`a write is in doubt: ${String(error)}`);
     }
   }

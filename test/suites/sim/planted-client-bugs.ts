@@ -18,12 +18,24 @@ export const clientBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'packages/client/src/outcomes.ts',
     patches: [
       {
-        find: 'number = CASE WHEN number < excluded.number THEN excluded.number END, executed = 1',
-        replace: 'number = excluded.number, executed = 1',
+        find: '(SELECT ?2 FROM dqlited_outcomes WHERE writer = ?1 AND number < ?2)',
+        replace: '?2',
       },
     ],
     why: 'the client has sent the write again, and the late request executes it, too',
     world: 'connections of exactly-once clients break often',
+    violates: ['writes happen once'],
+  },
+  'a missing record counts as proof that a write was not executed': {
+    file: 'packages/client/src/outcomes.ts',
+    patches: [
+      {
+        find: "throw new ClientError('protocol', 'the write has no record in the table dqlited_outcomes');",
+        replace: 'return false;',
+      },
+    ],
+    why: 'the table was removed after the write, and another client has created it again',
+    world: 'the table of outcomes is removed while writes are in doubt',
     violates: ['writes happen once'],
   },
 };

@@ -30,6 +30,8 @@ export interface ClientOptions {
    * library. Overrides the default in once-clients.ts.
    */
   readonly brokenPercent?: number;
+  /** The percentage of such a client's doubts during which the table of outcomes is dropped. */
+  readonly removalPercent?: number;
 }
 
 /**

@@ -365,6 +365,12 @@ const sqlScenarios = {
     raft: noSnapshots,
     clients: { clients: 2, maxThinkMs: 4, brokenPercent: 25 },
   },
+  'the table of outcomes is removed while writes are in doubt': {
+    kind: 'once',
+    faultyMs: 2000,
+    raft: noSnapshots,
+    clients: { clients: 3, maxThinkMs: 4, brokenPercent: 15, removalPercent: 50 },
+  },
   'exclusive leases change hands while leaders fail': {
     kind: 'leases',
     faultyMs: 8000,

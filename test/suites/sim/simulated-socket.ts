@@ -17,20 +17,23 @@ const resetMs = 20;
 /**
  * Returns the function with which the client library connects to these servers.
  * @param brokenPercent returns the percentage of requests that lose their connection
+ * @param onBreak called with each of those requests
  */
 export function dialIn(
   clock: VirtualClock,
   random: Random,
   hosts: readonly Host<SqlService>[],
   brokenPercent: () => number,
+  onBreak: (request: Buffer) => void = () => {},
 ): (endpoint: Endpoint) => Socket {
   return (endpoint) => {
     const host = hosts.find(({ address }) => {
       const own = parseAddress(address);
       return own !== undefined && JSON.stringify(own) === JSON.stringify(endpoint);
     });
+    const socket = new SimulatedSocket(clock, random, host, brokenPercent).on('broken', onBreak);
     // The cast is safe because the client uses the socket only as a stream.
-    return new SimulatedSocket(clock, random, host, brokenPercent) as Duplex as Socket;
+    return socket as Duplex as Socket;
   };
 }
 
@@ -91,6 +94,7 @@ class SimulatedSocket extends Duplex {
       if (arrives) link?.send(chunk);
       link?.hangUp();
     });
+    this.emit('broken', chunk);
     this.#break('ECONNRESET');
   }
 
