@@ -377,6 +377,11 @@ const ownErrors = {
     message: 'NAME needs the permission "pages" to write to "DATABASE" through dqlited run',
     doc: 'Committing raw pages is [a permission of its own](run.md#permissions). Nothing was stored.',
   },
+  mayNotEditSchema: {
+    wire: 23,
+    message: 'this edit of the schema needs the permission "pages"',
+    doc: 'See [Permissions](security.md#permissions). The statement changed nothing.',
+  },
   mayNotChangeCluster: {
     wire: 23,
     message: 'NAME may not change the cluster',

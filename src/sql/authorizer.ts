@@ -19,20 +19,15 @@ export const deny = 1;
 /** Compiles a pragma to a statement that does nothing. */
 export const ignore = 2;
 
-/**
- * A virtual table that exposes the raw pages of the database file. Writing to it could corrupt the
- * database.
- */
-const rawPageTable = 'sqlite_dbpage';
-
 /** A function of the engine `sqlite-full` that takes and returns addresses in SQLite's memory. */
 const pointerFunction = 'fts3_tokenizer';
 
 /**
  * The authorizer callback, which SQLite calls during compilation to check whether a client's
  * statement may perform an action. `first` and `second` point to the action's arguments, or are 0.
+ * `through` is not 0 in a trigger.
  */
-export function authorize(memory: WasmMemory, code: number, first: number, second: number): number {
+export function authorize(memory: WasmMemory, code: number, first: number, second: number, through: number): number {
   switch (code) {
     case action.pragma:
       return second !== 0 && pragmaTraits(text(memory, first)).denied ? deny : allow;
@@ -42,7 +37,8 @@ export function authorize(memory: WasmMemory, code: number, first: number, secon
     case action.insert:
     case action.update:
     case action.delete:
-      return text(memory, first) === rawPageTable ? deny : allow;
+      // A trigger would escape `editSchema`, or run with the permissions of whoever fires it.
+      return through !== 0 && text(memory, first) === 'sqlite_master' ? deny : allow;
     case action.function:
       return text(memory, second) === pointerFunction ? deny : allow;
     default:

@@ -34,6 +34,8 @@ export class ConnectionSession {
   isMaintenance = false;
   /** Set when a stand-in for foreign code stops a statement. The executor resets it. */
   hasReachedForeignCode = false;
+  /** Returns true if the client's direct edits of the schema are checked. See `editSchema`. */
+  lacksPages: (() => boolean) | undefined;
   /** Returns the error for `PRAGMA delete_database` if the client may not drop the database. */
   refusalToDrop: (() => DqliteError | undefined) | undefined;
   /**

@@ -264,6 +264,9 @@ export class SqliteConnection implements CoreConnection {
     const { core, uses } = this;
     if (call.name === 'compile_options' && core.threadsHave?.isOtherBuild === true)
       core.verdict = needsThreadError();
+    // After this, a rollback no longer makes SQLite forget the tables that it removes.
+    if (call.name === 'writable_schema' && call.argument === 'reset' && this.file.transaction)
+      this.file.schemaEpoch = undefined;
     if (uses.paused) return false;
     const emulated = emulatePragma(this, call);
     uses.notePragma(call, emulated !== undefined);

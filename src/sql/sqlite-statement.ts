@@ -5,6 +5,7 @@ import {
   firstKeyword,
   foldCase,
   mainKeyword,
+  pragmaOf,
   type TransactionControl,
   transactionControlOf,
 } from '../base/sql-kinds.ts';
@@ -32,6 +33,7 @@ import {
   runInTransaction,
 } from './rebuild/table-rebuild.ts';
 import { tablesRead, tablesVisited } from './rebuild/tables-read.ts';
+import { editSchema } from './schema-edits.ts';
 import {
   refreshFullTextIndexes,
   refreshPlannedTables,
@@ -112,6 +114,8 @@ export class SqliteStatement implements Statement {
   /** True while the statement is partway through its rows. */
   #hasBegun = false;
   readonly #changesSchema: boolean;
+  /** True if it writes `sqlite_schema` or the schema's version directly. */
+  readonly #editsSchema: boolean;
   /** True if, outside a transaction, a step needs nothing but SQLite's own. */
   readonly #isPlain: boolean;
   readonly #stepper: Stepper | undefined;
@@ -186,8 +190,10 @@ export class SqliteStatement implements Statement {
       /^(ALTER|VACUUM)$/.test(firstKeyword(this.#sqlInPlace()) ?? '');
     this.#setsLike = isPragma && isLikePragma(this.sql);
     this.#changesSchema = connection.uses.changesSchema;
+    const setsVersion = isPragma && pragmaOf(this.sql)?.name === 'schema_version';
+    this.#editsSchema = isClientWrite && (setsVersion || (this.#changesSchema && this.changesRows));
     const refreshes = this.#showsSchema || this.#checksIntegrity || this.analyzes;
-    const changesTables = this.#reparsesTables || this.schemaChange !== undefined;
+    const changesTables = this.#reparsesTables || this.#editsSchema || !!this.schemaChange;
     this.#isPlain = !(refreshes || changesTables || this.#setsLike || this.controls);
     this.#stepper = this.readOnly
       ? undefined
@@ -379,6 +385,10 @@ export class SqliteStatement implements Statement {
 
   #run(): boolean {
     const connection = this.#connection;
+    if (this.#editsSchema && connection.session.lacksPages?.() === true) {
+      editSchema(connection, this, () => this.#step());
+      return false;
+    }
     const change = this.schemaChange;
     if (change?.action !== 'drop' || !connection.holds('PRAGMA foreign_keys')) return this.#step();
     const reports = dropTable(connection, change, this.sql, () => this.#step());

@@ -370,6 +370,11 @@ export function refusalToDrop(identity: Identity, database: string): DqliteError
   return DqliteError.refusal('mayNotManage', identity.name, textOfName(database));
 }
 
+/** Returns true if the client lacks the permission `pages`. */
+export function lacksPages({ rights }: Identity, database: string): boolean {
+  return rights !== undefined && rights.commitsPages?.(database) !== true;
+}
+
 /** @throws DqliteError `mayOnlyRead`, `mayNotCommitPages` */
 export function checkCommitsPages({ name, rights }: Identity, database: string): void {
   if (rights === undefined) return;
@@ -400,6 +405,7 @@ export const accessErrors: ReadonlySet<DqliteError['code']> = new Set([
     'mayNotSpeakRaft',
     'memberNeedsCertificate',
     'mayNotCommitPages',
+    'mayNotEditSchema',
     'mayNotManage',
     'mayNotRevokeHolders',
     'tokenRevoked',

@@ -15,6 +15,7 @@ import {
   concernsOpenDatabase,
   type DatabaseUser,
   type Identity,
+  lacksPages,
   manages,
   readerOf,
   refusalToDrop,
@@ -278,6 +279,7 @@ export class Session implements MemoryHolder, Requester {
     });
     this.#administers = administers;
     this.#database.restrict(readOnlyFor);
+    this.#database.connection.session.lacksPages = () => lacksPages(this.identity, name);
   }
 
   /**

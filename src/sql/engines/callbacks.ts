@@ -51,7 +51,7 @@ export function callbacksFor(
     ...fileCallbacks(vfs),
     ...placeholder.callbacks,
     authorize: (connection, code, first, second, database, through) => {
-      const result = authorize(memory, code, first, second);
+      const result = authorize(memory, code, first, second, through);
       if (result !== resultCode.ok) return result;
       return compiles(connection, code, first, second, database, through);
     },

@@ -299,7 +299,7 @@ export class SqliteCore {
   }
 
   /** Wraps SQLite's SQL functions and compiler. Call this once, before any statement of a client. */
-  patch({ attachIndex, locations, rawColumnIndex, stride }: PrivateLayout): void {
+  patch({ attachIndex, locations, rawModule, stride }: PrivateLayout): void {
     const { build } = this;
     this.packer = packerFor(build, stride);
     beforeRandomFunctions(build, locations, () => this.beforeDraw());
@@ -308,8 +308,8 @@ export class SqliteCore {
     hookAttach(build, attachIndex, (pointer, isMemory) => {
       this.connectionAt(pointer).attachments.lastIsMemory = isMemory;
     });
-    if (rawColumnIndex !== undefined)
-      hookRawPages(build, rawColumnIndex, (pointer) => this.connectionAt(pointer));
+    if (rawModule !== undefined)
+      hookRawPages(build, rawModule, (pointer) => this.connectionAt(pointer));
     hookCompiler(build, this.compileBudget, (pointer) =>
       this.checks.refusesAction(this.#connections.get(pointer)),
     );

@@ -44,8 +44,8 @@ export interface PrivateLayout {
   readonly locations: readonly FunctionLocation[];
   /** See `findAttach`. */
   readonly attachIndex: number;
-  /** The index of the `xColumn` of `sqlite_dbpage`. Undefined if the build lacks that table. */
-  readonly rawColumnIndex: number | undefined;
+  /** The address of the `sqlite3_module` of `sqlite_dbpage`. Undefined if the build lacks that table. */
+  readonly rawModule: number | undefined;
 }
 
 /** Returns the error for a build of SQLite whose functions cannot be wrapped. */

@@ -9,6 +9,7 @@ import {
   type PrivateLayout,
   unsupportedBuild,
 } from './function-locations.ts';
+import { moduleLayout } from './raw-pages-hook.ts';
 import { layoutProbe, strideOfValues } from './value-layout.ts';
 
 /** All instances of a build have the same layout, so only the first is probed. */
@@ -30,8 +31,8 @@ export function privateLayoutOf(core: SqliteCore): PrivateLayout {
     latin1At(build.memory.bytes, build.api.sqlite3_column_text(row, 0)),
   );
   const locations = findFunctions(build, connection.pointer, new Set(names));
-  const rawColumnIndex = findRawColumn(connection);
-  const layout = { stride, locations, attachIndex: findAttach(build), rawColumnIndex };
+  const rawModule = findRawModule(connection);
+  const layout = { stride, locations, attachIndex: findAttach(build), rawModule };
   connection.holds('SELECT 1 FROM sqlite_schema');
   if (!connection.schemas.hasKnownLayout)
     throw unsupportedBuild('its schema has an unknown layout');
@@ -50,11 +51,8 @@ function hasKnownPager(connection: CoreConnection): boolean {
   );
 }
 
-/** The offset of `xColumn` in `sqlite3_module`. */
-const xColumnAt = 44;
-
 /** EXPLAIN shows the address of a `sqlite3_vtab`, whose first field points to its module. */
-function findRawColumn(connection: CoreConnection): number | undefined {
+function findRawModule(connection: CoreConnection): number | undefined {
   const { api, memory, table } = connection.core.build;
   const textsOf = (sql: string, column: number): string[] =>
     rowsOf(connection, sql, (row) => latin1At(memory.bytes, api.sqlite3_column_text(row, column)));
@@ -62,8 +60,8 @@ function findRawColumn(connection: CoreConnection): number | undefined {
   const operands = textsOf('EXPLAIN SELECT data FROM sqlite_dbpage', 5);
   const address = /\bvtab:([\dA-F]+)/.exec(operands.join())?.[1];
   const module = address === undefined ? 0 : memory.readUint32(Number.parseInt(address, 16));
-  const index = module && memory.readUint32(module + xColumnAt);
-  if (index < table.length && table.get(index)?.length === 3) return index;
+  const index = module && memory.readUint32(module + moduleLayout.xColumnAt);
+  if (index < table.length && table.get(index)?.length === 3) return module;
   throw unsupportedBuild('its sqlite_dbpage was not found');
 }
 

@@ -4,16 +4,20 @@ import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteBuild } from './build.ts';
 import { instantiate } from './small-modules.ts';
 
+/** Offsets in `sqlite3_module`. */
+export const moduleLayout = { xColumnAt: 44, xUpdateAt: 52 } as const;
+
 /**
- * Makes `sqlite_dbpage` show free pages as every other reader sees them. This wraps the module's
- * `xColumn`, because the authorizer sees neither a cached statement nor a table of another name.
- * @param index the method's index in the function table
+ * Makes `sqlite_dbpage` read-only, and show free pages as every other reader sees them. This changes
+ * the module, because the authorizer sees neither a cached statement nor a table of another name.
  */
 export function hookRawPages(
-  { api, table }: SqliteBuild,
-  index: number,
+  { api, memory, table }: SqliteBuild,
+  module: number,
   connectionAt: (pointer: number) => { readonly file: MainFile; holds(sql: string): boolean },
 ): void {
+  memory.writeInt32(module + moduleLayout.xUpdateAt, 0);
+  const index = memory.readUint32(module + moduleLayout.xColumnAt);
   const column = table.get(index) as (...parameters: number[]) => number;
   const call = (cursor: number, context: number, number: number): number => {
     const connection = connectionAt(api.sqlite3_context_db_handle(context));

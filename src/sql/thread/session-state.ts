@@ -13,9 +13,9 @@ export interface SessionState {
   connection?: ConnectionState;
   /** See `Connection.readOnlyFor`. */
   readOnlyFor?: string;
-  /** See `ConnectionSession.isMaintenance`. */
-  isMaintenance?: true;
   /** See `ConnectionSession`. */
+  isMaintenance?: true;
+  lacksPages?: true;
   plannedTables?: readonly string[];
   hasAnalyzed?: boolean;
   statisticsEpoch?: number;
@@ -37,6 +37,7 @@ export function captureSession(
   const session: SessionState = { counts, connection, statisticsEpoch, dataVersionBase };
   if (readOnlyFor !== undefined) session.readOnlyFor = readOnlyFor;
   if (isMaintenance) session.isMaintenance = true;
+  if (own.lacksPages?.() === true) session.lacksPages = true;
   if (plannedTables.size > 0) session.plannedTables = [...plannedTables];
   return session;
 }
@@ -47,6 +48,7 @@ export function restoreSession(to: Connection, session: SessionState, settings: 
   to.session = Object.assign(new ConnectionSession(), {
     plannedTables: new Set(plannedTables),
     isMaintenance: session.isMaintenance === true,
+    lacksPages: () => session.lacksPages === true,
     statisticsEpoch,
     dataVersionBase,
   } satisfies Partial<ConnectionSession>);
