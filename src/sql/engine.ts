@@ -506,8 +506,9 @@ export interface Statement extends ParameterSink {
   /**
    * Resets the statement so that it can run again, keeping its bindings. Does not rethrow the error
    * from the last run.
+   * @param discards outside a transaction, rolls back an unfinished write instead of committing it
    */
-  reset(): void;
+  reset(discards?: boolean): void;
   finalize(): void;
   /** Returns the name of a result column. Column indexes start at 0. */
   columnName(column: number): Uint8Array;

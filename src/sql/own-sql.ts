@@ -3,7 +3,6 @@ import { quotedName } from '../base/sql-names.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { type Statement, storageClass } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
-import { undoingSql } from './savepoint.ts';
 
 /** An SQL value. Integers are represented as BigInts. */
 export type SqlValue = null | bigint | number | string | Uint8Array;
@@ -49,7 +48,10 @@ export function ownRows(
  * any write, they see the newest version of the database.
  */
 export function atomically<Result>(connection: CoreConnection, work: () => Result): Result {
-  const undoing = undoingSql(connection, 'dqlited_own');
+  // Releasing the outermost savepoint is a commit, which would replicate pages even after ROLLBACK TO.
+  const undoing = connection.autocommit
+    ? ['ROLLBACK']
+    : ['ROLLBACK TO dqlited_own', 'RELEASE dqlited_own'];
   runOwn(connection, 'SAVEPOINT dqlited_own');
   try {
     const result = work();

@@ -83,6 +83,7 @@ export class Run {
    */
   complete(maxRowsBytes: number | undefined): void {
     const { statement } = this;
+    let isRejected = true;
     try {
       if (maxRowsBytes === undefined) {
         if (statement.step() && !statement.confirms) throw DqliteError.of('rowsYielded');
@@ -90,19 +91,20 @@ export class Run {
         for (this.encode(); !this.isDone; this.encode())
           if (this.#to.length > maxRowsBytes) throw DqliteError.of('returningTooLarge');
       }
+      isRejected = false;
     } finally {
-      statement.reset();
+      statement.reset(isRejected);
     }
   }
 }
 
 /**
- * Calls `work`, which must run and reset the statement. A write that returns rows gets a savepoint,
- * because the server may reject those rows after it has written. A replay needs the savepoint too,
- * since it makes FTS5 flush its changes.
+ * Calls `work`, which must run and reset the statement. The server may reject the rows of a write
+ * after it has written. Outside a transaction, the commit hook then rolls it back. Inside one, that
+ * takes a savepoint, which a replay needs too, since it makes FTS5 flush its changes.
  */
 export function undoably(connection: Connection, statement: Statement, work: () => void): void {
   const hasRows = statement.columnCount > 0 || statement.mayGainColumn === true;
-  if (hasRows && isWrite(statement)) Savepoint.of(connection).run(work);
+  if (hasRows && isWrite(statement) && !connection.autocommit) Savepoint.of(connection).run(work);
   else work();
 }

@@ -1,21 +1,9 @@
 import type { Connection, Statement } from './engine.ts';
 import { isFailedConstraint } from './sqlite-failures.ts';
 
-/**
- * Returns the statements that undo and end a savepoint that is about to begin. Releasing the
- * outermost savepoint is a commit, which would replicate the touched pages even after ROLLBACK TO.
- */
-export function undoingSql(connection: Connection, name: string): string[] {
-  return connection.autocommit ? ['ROLLBACK'] : [`ROLLBACK TO ${name}`, `RELEASE ${name}`];
-}
-
 const savepoints = new WeakMap<Connection, Savepoint>();
 
-/**
- * Wraps a write in a savepoint so that it can be undone. The server may reject a statement with
- * RETURNING after it has already written, for example because its rows are too large. Outside a
- * transaction, SQLite would otherwise commit those changes.
- */
+/** Wraps a write of an open transaction in a savepoint, so that it can be undone alone. */
 export class Savepoint {
   readonly #connection: Connection;
   readonly #statements = new Map<string, Statement>();
@@ -42,34 +30,35 @@ export class Savepoint {
    * FAIL must preserve the earlier rows. All statements must have been reset.
    */
   run<T>(work: () => T): T {
-    const undoing = undoingSql(this.#connection, 'dqlited');
     this.#run('SAVEPOINT dqlited');
     let result: T;
     try {
       result = work();
     } catch (error) {
-      if (isFailedConstraint(error)) this.#keep(undoing);
-      else this.#undo(undoing);
+      if (isFailedConstraint(error)) this.#keep();
+      else this.#undo();
       throw error;
     }
-    this.#keep(undoing);
+    this.#keep();
     return result;
   }
 
-  #keep(undoing: readonly string[]): void {
+  #keep(): void {
     // There is nothing to undo if no transaction is open. After some errors, SQLite has already
     // rolled back everything, including the savepoint.
     if (this.#connection.autocommit) return;
     try {
       this.#run('RELEASE dqlited');
     } catch (error) {
-      this.#undo(undoing);
+      this.#undo();
       throw error;
     }
   }
 
-  #undo(undoing: readonly string[]): void {
-    if (!this.#connection.autocommit) for (const sql of undoing) this.#run(sql);
+  #undo(): void {
+    if (this.#connection.autocommit) return;
+    this.#run('ROLLBACK TO dqlited');
+    this.#run('RELEASE dqlited');
   }
 
   #run(sql: string): void {

@@ -469,9 +469,10 @@ export class SqliteStatement implements Statement {
     this.#reads = undefined;
   }
 
-  reset(): void {
+  reset(discards = false): void {
     this.#hasBegun = false;
-    if (this.#pointer !== 0) this.#connection.core.reset(this.#pointer);
+    if (this.#pointer !== 0) this.#connection.core.reset(this.#pointer, discards);
+    if (discards && !this.#connection.core.broken) releaseLeftoverSnapshot(this.#connection);
   }
 
   finalize(): void {

@@ -7,7 +7,7 @@ import { instantiate } from '../../sql/engines/small-modules.ts';
  */
 export function pointerTo(
   core: SqliteCore,
-  type: 'call' | 'finish' | 'compare' | 'connect' | 'commit',
+  type: 'call' | 'finish' | 'compare' | 'connect',
   callback: (...words: number[]) => unknown,
 ): number {
   const typed = instantiate('userCallbacks', { callback })[type] as WebAssembly.ExportValue;

@@ -71,8 +71,6 @@ function additionsOf(core: SqliteCore, names: readonly ForeignName[]): ((db: num
     stop();
     return resultCode.interrupt;
   });
-  // SQLite ignores some errors, such as those of ALTER TABLE under `writable_schema`.
-  const refusesCommit = pointerTo(core, 'commit', () => core.verdict !== undefined);
   const module = memory.allocate(moduleLayout.bytes);
   memory.bytes.fill(0, module, module + moduleLayout.bytes);
   // With the same method for both, the module also stands in for a table-valued function. SQLite
@@ -94,6 +92,5 @@ function additionsOf(core: SqliteCore, names: readonly ForeignName[]): ((db: num
     };
     return additions[kind];
   };
-  // This returns the argument of the previous hook, which is 0 like SQLITE_OK.
-  return [...names.map(additionOf), (db) => more.sqlite3_commit_hook(db, refusesCommit, 0)];
+  return names.map(additionOf);
 }

@@ -22,6 +22,7 @@ export const apiNames = [
   'sqlite3_limit',
   'sqlite3_set_authorizer',
   'sqlite3_progress_handler',
+  'sqlite3_commit_hook',
   'sqlite3_get_autocommit',
   'sqlite3_txn_state',
   'sqlite3_db_status',
@@ -72,7 +73,6 @@ export type SqliteApi = Readonly<
 
 /** The C API functions that this server uses to add SQL functions and table-valued functions. */
 export const extensionNames = [
-  'sqlite3_commit_hook',
   'sqlite3_create_collation',
   'sqlite3_create_function',
   'sqlite3_create_window_function',

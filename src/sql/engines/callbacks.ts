@@ -29,7 +29,7 @@ type Callback = (...parameters: number[]) => number;
 
 /**
  * Creates the callbacks that SQLite invokes: the methods of `sqlite3_vfs`, `sqlite3_io_methods` and
- * `sqlite3_module`, and the authorizer. Their signatures are declared in callbacks.wat.
+ * `sqlite3_module`, the authorizer and the commit hook. Their signatures are declared in callbacks.wat.
  */
 export function callbacksFor(
   vfs: Vfs,
@@ -38,6 +38,7 @@ export function callbacksFor(
   ioMethods: number,
   compiles: CompileWatcher,
   placeholder: PlaceholderModule,
+  refusesCommit: () => boolean,
 ) {
   const callbacks = {
     xOpen: (_vfs, name, file, flags, flagsTarget) => {
@@ -50,6 +51,7 @@ export function callbacksFor(
     ...fileSystemCallbacks(vfs, memory, host),
     ...fileCallbacks(vfs),
     ...placeholder.callbacks,
+    refusesCommit: () => Number(refusesCommit()),
     authorize: (connection, code, first, second, database, through) => {
       const result = authorize(memory, code, first, second, through);
       if (result !== resultCode.ok) return result;

@@ -33,6 +33,9 @@
   ;; sqlite3_set_authorizer
   (func (export "authorize") (import "js" "authorize") (param i32 i32 i32 i32 i32 i32) (result i32))
 
+  ;; sqlite3_commit_hook
+  (func (export "refusesCommit") (import "js" "refusesCommit") (param i32) (result i32))
+
   ;; The file methods that take a 64-bit offset or size.
   (import "js" "xRead" (func $read (param i32 i32 i32 f64) (result i32)))
   (import "js" "xWrite" (func $write (param i32 i32 i32 f64) (result i32)))

@@ -205,12 +205,13 @@ export class SqliteCore {
   /** The open connections, keyed by their `sqlite3 *`. */
   readonly #connections = new Map<number, CoreConnection>();
   readonly #byFile = new Map<MainFile, CoreConnection>();
-  readonly #callbacks: Readonly<Record<'authorize' | 'progress', number>>;
+  readonly #callbacks: Readonly<Record<'authorize' | 'progress' | 'refusesCommit', number>>;
   readonly #makeConnection: MakeConnection;
   /** A pointer to the string "main", which serves as both the file name and the schema name. */
   readonly #fileName: number;
   /** The address of two pointer-sized slots for the output parameters of C functions. */
   readonly #results: number;
+  #isDiscarding = false;
 
   constructor(
     build: SqliteBuild,
@@ -260,8 +261,10 @@ export class SqliteCore {
       return pragma !== undefined && connection?.interceptPragma(pragma) ? ignore : allow;
     };
     this.placeholder = new PlaceholderModule(build);
+    // SQLite ignores some errors, such as those of ALTER TABLE under `writable_schema`.
+    const refusesCommit = (): boolean => this.#isDiscarding || this.verdict !== undefined;
     const pointers = build.install({
-      ...callbacksFor(this.vfs, memory, this.replayableHost, ioMethods, compiles, this.placeholder),
+      ...callbacksFor(this.vfs, memory, this.replayableHost, ioMethods, compiles, this.placeholder, refusesCommit),
       progress: this.meter.tick,
     });
     registerVfs(build, pointers, ioMethods);
@@ -318,13 +321,14 @@ export class SqliteCore {
   }
 
   /**
-   * Installs the authorizer on a connection. Must be called before it runs any client statement.
+   * Installs the authorizer and the commit hook. Must be called before any client statement runs.
    */
   admitClients(connection: CoreConnection): void {
     this.#byFile.set(connection.file, connection);
     const { api } = this.build;
     const { pointer } = connection;
     api.sqlite3_set_authorizer(pointer, this.#callbacks.authorize, pointer);
+    api.sqlite3_commit_hook(pointer, this.#callbacks.refusesCommit, 0);
   }
 
   /**
@@ -479,13 +483,16 @@ export class SqliteCore {
     return resultCode.noMemory;
   }
 
-  reset(statement: number): void {
+  /** See `Statement.reset`. */
+  reset(statement: number, discards = false): void {
     this.#check();
+    this.#isDiscarding = discards;
     try {
       this.build.api.sqlite3_reset(statement);
     } catch (error) {
       throw this.#brokenBy(error);
     }
+    this.#isDiscarding = false;
     this.functionMemory?.statementEnded();
   }
 

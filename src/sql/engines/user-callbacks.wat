@@ -7,6 +7,4 @@
   ;; https://www.sqlite.org/c3ref/create_collation.html
   (func (export "compare") (import "js" "callback") (param i32 i32 i32 i32 i32) (result i32))
   ;; https://www.sqlite.org/vtab.html#the_xconnect_method
-  (func (export "connect") (import "js" "callback") (param i32 i32 i32 i32 i32 i32) (result i32))
-  ;; https://www.sqlite.org/c3ref/commit_hook.html
-  (func (export "commit") (import "js" "callback") (param i32) (result i32)))
+  (func (export "connect") (import "js" "callback") (param i32 i32 i32 i32 i32 i32) (result i32)))

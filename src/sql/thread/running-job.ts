@@ -242,11 +242,8 @@ export class RunningJob {
   #write({ connection }: ThreadConnection, statement: Statement, wantsRows: boolean): void {
     const { format, maxRowsBytes } = this.#job;
     const run = new Run(statement, this.#output.rows, format);
-    const complete = (): void => run.complete(wantsRows ? maxRowsBytes : undefined);
     try {
-      // Outside a transaction, the pages of a rejected write simply never reach the main thread.
-      if (connection.autocommit) complete();
-      else undoably(connection, statement, complete);
+      undoably(connection, statement, () => run.complete(wantsRows ? maxRowsBytes : undefined));
     } catch (error) {
       this.#output.rows.truncate(0);
       if (!isFailedConstraint(error) || !connection.autocommit) throw error;
