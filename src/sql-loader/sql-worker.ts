@@ -8,7 +8,7 @@ import { headroomWaiter, type SharedHeadroom } from '../runtime/process/shared-h
 import type { EngineLimits } from '../sql/engines/limits.ts';
 import { sqlThreadLimits } from '../sql/engines/limits.ts';
 import { Lanes } from '../sql/thread/lanes.ts';
-import { type FromSqlThread, type ToSqlThread, transferListOf } from '../sql/thread/messages.ts';
+import { type ThreadMessage, type ToSqlThread, transferListOf } from '../sql/thread/messages.ts';
 import { CEntries } from '../sql-extensions/foreign/c-extensions.ts';
 import type { Definition } from '../sql-extensions/user/definitions.ts';
 import { messageOf } from '../sql-extensions/user/user-code.ts';
@@ -65,7 +65,7 @@ export type Trial = LoadedExtensions & { readonly foreign: ReturnType<typeof des
 
 /** A message posted by an SQL thread (see `SqlThreadEvents`). */
 export type SqlWorkerMessage =
-  | FromSqlThread
+  | ThreadMessage
   | { readonly type: 'ready' }
   | { readonly type: 'strayError'; readonly extension: string | undefined; readonly text: string }
   /** Names the C file that the second word of `RunningModule` refers to from now on. */

@@ -27,7 +27,13 @@ const pointerFunction = 'fts3_tokenizer';
  * statement may perform an action. `first` and `second` point to the action's arguments, or are 0.
  * `through` is not 0 in a trigger.
  */
-export function authorize(memory: WasmMemory, code: number, first: number, second: number, through: number): number {
+export function authorize(
+  memory: WasmMemory,
+  code: number,
+  first: number,
+  second: number,
+  through: number,
+): number {
   switch (code) {
     case action.pragma:
       return second !== 0 && pragmaTraits(text(memory, first)).denied ? deny : allow;

@@ -36,6 +36,8 @@ export class ConnectionSession {
   hasReachedForeignCode = false;
   /** Returns true if the client's direct edits of the schema are checked. See `editSchema`. */
   lacksPages: (() => boolean) | undefined;
+  /** Restarts the statement timeout. It is called after each statement of a replay. */
+  onReplayed: (() => void) | undefined;
   /** Returns the error for `PRAGMA delete_database` if the client may not drop the database. */
   refusalToDrop: (() => DqliteError | undefined) | undefined;
   /**

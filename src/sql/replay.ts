@@ -65,6 +65,7 @@ export function replayStatement(
   } finally {
     session.plannedTables = plannedTables;
   }
+  connection.session.onReplayed?.();
   if (failure !== outcome.failure) throw differs('another error');
   // Check that the transaction is still open. A matching error message does not prove it, because
   // RAISE(ABORT) and RAISE(ROLLBACK) can have the same message. If the transaction was rolled back,

@@ -114,7 +114,8 @@ async function live(t: Test, event: string, isWarm: boolean, exactlyOnce: boolea
 
 for (const event of Object.keys(events)) {
   t.test(`after ${event}, every call gives the same result with and without`, async (t) => {
-    for (const isWarm of [true, false]) {
+    // A new client cannot tell what a command has done to the database, and commands are slow.
+    for (const isWarm of ['restore', 'import', 'rename'].includes(event) ? [true] : [true, false]) {
       const [plain, once] = await Promise.all(
         [false, true].map((on) => live(t, event, isWarm, on)),
       );

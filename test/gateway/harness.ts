@@ -92,6 +92,8 @@ export interface HarnessOptions {
   readonly moving?: 'all' | 'some' | 'long' | 'none';
   /** The latency of each message to or from an SQL thread. */
   readonly threadDelayMs?: number;
+  /** See `inlineSqlThreads`. */
+  readonly threadTickMs?: number;
   readonly clientPacingBytes?: number;
   /** If true, SQL threads run wa-sqlite instead of sqlite-wasm, the default build of SQLite. */
   readonly otherEngine?: boolean;
@@ -171,6 +173,7 @@ export class Harness {
         options.otherEngine === true ? makeOtherEngine : threads,
         {},
         foreign !== undefined,
+        options.threadTickMs,
       ),
       clock: this.clock,
       store: this.store,

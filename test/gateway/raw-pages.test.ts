@@ -101,7 +101,9 @@ t.test('a table that was rolled back does not stay in a reloaded schema', async 
   const { open } = await shop('none');
   const [client, other] = [await open(), await open()];
   const version = Number(await client.query('PRAGMA schema_version'));
-  await client.exec('BEGIN; CREATE TABLE x (a); PRAGMA writable_schema=RESET; DELETE FROM x; ROLLBACK');
+  await client.exec(
+    'BEGIN; CREATE TABLE x (a); PRAGMA writable_schema=RESET; DELETE FROM x; ROLLBACK',
+  );
   await other.exec(`PRAGMA schema_version = ${version + 1}`);
   t.equal(await client.query('SELECT * FROM x'), 'failure 1 no such table: x');
 });

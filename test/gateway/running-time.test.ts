@@ -26,6 +26,19 @@ function stoppedAfter(
   return undefined;
 }
 
+t.test('a replay on the main thread restarts the timeout for each statement', (t) => {
+  const limits = { ...defaultSessionLimits, statementTimeoutMs: 100 };
+  const running = new RunningTime(clock, limits, new MainThreadBudget(3000), () => false);
+  running.start(true);
+  const stops = [60, 60, 100].map((ms) => {
+    running.restartTimeout();
+    now += ms;
+    return running.mustStop();
+  });
+  t.strictSame(stops, [false, false, true]);
+  t.end();
+});
+
 t.test('a statement leaves the main thread soon, also when each of its steps takes long', (t) => {
   t.equal(stoppedAfter(Array(1000).fill(0.125)), 3);
   // If the progress handler is called only every 2 ms, as in a DELETE from an indexed table, the

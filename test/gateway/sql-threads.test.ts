@@ -4,6 +4,8 @@ import t, { type Test } from 'tap';
 import { request } from '../support/wire.ts';
 import { Harness, type HarnessOptions, show } from './harness.ts';
 
+const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
+
 for (const otherEngine of [false, true]) {
   t.test(otherEngine ? 'with wa-sqlite' : 'with sqlite-wasm', (t) => {
     tests(t, otherEngine);
@@ -131,8 +133,8 @@ function tests(t: Test, otherEngine: boolean): void {
       const { harness } = await open({ statementTimeoutMs: 1000 });
       for (let thread = 0; thread < 4; thread++) {
         const holder = await harness.open(`database ${thread}`);
-        await holder.exec('BEGIN');
-        await holder.exec('CREATE TABLE t(v)');
+        holder.stalled = true;
+        holder.send(request.querySql(`${endless} SELECT x FROM c`));
       }
       const late = await harness.open();
       late.send(request.querySql('SELECT count(*) FROM t'));
@@ -143,6 +145,67 @@ function tests(t: Test, otherEngine: boolean): void {
       t.equal(await late.rows(), busy);
     },
   );
+
+  t.test('idle transactions lend their threads to the statements of others', async (t) => {
+    const { client, harness } = await open();
+    const holders = await Promise.all([1, 2, 3, 4, 5, 6].map((n) => harness.open(`other ${n}`)));
+    for (const holder of holders)
+      t.match(await holder.exec('BEGIN; CREATE TABLE t(v); INSERT INTO t VALUES (1)'), /^result/);
+    t.equal(await client.exec("INSERT INTO t(v) VALUES ('a')"), 'result 1 1');
+    t.equal(await client.query('SELECT v FROM t'), 'a');
+    t.equal(harness.pool.size, 4);
+    for (const holder of holders) {
+      await holder.exec('INSERT INTO t VALUES (2); COMMIT');
+      t.equal(await holder.query('SELECT sum(v) FROM t'), '3');
+    }
+  });
+}
+
+t.test('a transaction gets its thread back before the statements that wait for one', async (t) => {
+  const harness = new Harness({ moving: 'all', maxThreads: 1 });
+  const [holder, first, second] = await Promise.all(['a', 'b', 'c'].map((n) => harness.open(n)));
+  await holder.exec('BEGIN; CREATE TABLE t(v)');
+  for (const reader of [first, second]) {
+    reader.stalled = true;
+    reader.send(request.querySql(`${endless} SELECT x FROM c`));
+    await harness.settle();
+  }
+  t.equal(await holder.exec('COMMIT'), 'nothing');
+  first.send(request.interrupt());
+  first.drain();
+  t.match(await holder.next(), { kind: 'result' });
+});
+
+t.test('each statement of a replay has its own timeout', async (t) => {
+  const limits = { statementTimeoutMs: 100 };
+  const harness = new Harness({ moving: 'long', threadTickMs: 1, limits });
+  const client = await harness.open();
+  await client.exec(`CREATE TABLE t(v); BEGIN; ${'INSERT INTO t VALUES (1);'.repeat(500)}`);
+  t.equal(harness.pool.size, 0);
+  client.send(request.execSql("INSERT INTO t VALUES (zeroblob(1100000) || 'x'); COMMIT"));
+  await harness.advance(400);
+  t.equal(client.messages.length, 0, 'the replay takes longer than the timeout');
+  await harness.advance(5000);
+  t.equal(show(await client.next()), 'result 501 1');
+});
+
+for (const moving of ['none', 'all'] as const) {
+  t.test(`a write whose rows fail commits nothing (moving ${moving})`, async (t) => {
+    const harness = new Harness({ moving, limits: { maxReturningBytes: 4096 } });
+    const client = await harness.open();
+    await client.exec('CREATE TABLE t(v UNIQUE); INSERT INTO t VALUES (1)');
+    await client.exec('CREATE TEMP TABLE own(v)');
+    const { length } = harness.consensus.proposed;
+    t.match(await client.query('INSERT INTO t VALUES (2), (1) RETURNING v'), 'UNIQUE');
+    for (const table of ['t', 'own']) {
+      const insert = `INSERT INTO ${table} VALUES (2), (3), (4), (5) RETURNING zeroblob(5000)`;
+      t.match(await client.query(insert), 'RETURNING is too large');
+      t.match(await client.exec(insert), /^failure/);
+    }
+    t.equal(harness.consensus.proposed.length, length);
+    t.match(await client.query('INSERT OR FAIL INTO t VALUES (2), (1) RETURNING v'), 'UNIQUE');
+    t.equal(await client.query('SELECT v FROM t UNION ALL SELECT v FROM own'), '1 2');
+  });
 }
 
 t.test('a write without parameters that took long the last time begins on a thread', async (t) => {

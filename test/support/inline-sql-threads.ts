@@ -1,7 +1,7 @@
 import type { Clock } from '../../src/base/clock.ts';
 import type { Engine } from '../../src/sql/engine.ts';
 import { Lanes } from '../../src/sql/thread/lanes.ts';
-import type { FromSqlThread, ToSqlThread } from '../../src/sql/thread/messages.ts';
+import type { ThreadMessage, ToSqlThread } from '../../src/sql/thread/messages.ts';
 import type { CreateSqlThread } from '../../src/sql/thread/thread-pool.ts';
 import { PageStore, type PageStoreLimits } from '../../src/vfs/page-store.ts';
 import { SharedPages } from '../../src/vfs/pool/shared-pages.ts';
@@ -14,12 +14,14 @@ function fails(): never {
 /**
  * Emulates SQL threads on the current thread. Each has its own engine, and messages arrive in a
  * later turn of the clock.
+ * @param tickMs the time that a thread spends between two looks at its clock, which delays its messages
  */
 export function inlineSqlThreads(
   clock: Clock,
   makeEngine: () => Engine,
   limits: Partial<PageStoreLimits> = {},
   hasForeignCode = false,
+  tickMs = 0,
 ): CreateSqlThread {
   return (events) => {
     let ended = false;
@@ -27,19 +29,29 @@ export function inlineSqlThreads(
       clock.nextTurn(() => {
         if (!ended) run();
       });
+    let [nowMs, begunMs] = [0, 0];
+    const post = (message: ThreadMessage): void => {
+      const send = (): void => later(() => events.heard(message));
+      if (nowMs === begunMs) send();
+      else clock.after(nowMs - begunMs, send);
+    };
     const lanes = new Lanes(
       {
         engine: makeEngine(),
-        now: () => 0,
+        now: () => (nowMs += tickMs),
         hasForeignCode,
         pages: new SharedPages({ read: fails, checksum: fails, isWholeBatch: fails, ask: fails }),
-        post: (message: FromSqlThread) => later(() => events.heard(message)),
+        post,
       },
       () => threadStore(new PageStore(limits).limits, fails),
     );
     later(() => events.ready());
     return {
-      post: (message: ToSqlThread) => later(() => lanes.handle(message)),
+      post: (message: ToSqlThread) =>
+        later(() => {
+          begunMs = nowMs;
+          lanes.handle(message);
+        }),
       terminate: () => {
         if (ended) return;
         ended = true;

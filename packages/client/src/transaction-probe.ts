@@ -61,7 +61,11 @@ export async function rollBack(connection: DatabaseConnection, hint = ''): Promi
 }
 
 /** Ends the transaction that a failed request may have left open. Never rejects. */
-export async function endAfter(error: unknown, connection: DatabaseConnection, hint = ''): Promise<void> {
+export async function endAfter(
+  error: unknown,
+  connection: DatabaseConnection,
+  hint = '',
+): Promise<void> {
   const wasAnswered = error instanceof SqlError || error instanceof BusyError || isConflict(error);
   if (wasAnswered) await rollBack(connection, hint);
   else connection.close();

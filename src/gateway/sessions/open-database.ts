@@ -123,6 +123,7 @@ export class OpenDatabase {
     connection.session.refusalToDrop = options.refusalToDrop;
     connection.session.dataVersionBase = database.committedVersion;
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
+    connection.session.onReplayed = () => running.restartTimeout();
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
     const observer = fork ? undefined : shared.observe?.(() => this.#lifetime, connection);

@@ -136,6 +136,11 @@ export class RunningTime {
     this.#checkAt = (now + checkIntervalMs) as Instant;
   }
 
+  /** Gives the next statement of a replay a timeout of its own. The time budget covers them all. */
+  restartTimeout(): void {
+    if (this.#stopAt !== never) this.#stopAt = (this.#clock.now() + this.timeoutMs) as Instant;
+  }
+
   /** Gives up the time budget of a statement that moves to an SQL thread without being tried. */
   forfeit(): void {
     this.#overBudget = true;

@@ -264,7 +264,15 @@ export class SqliteCore {
     // SQLite ignores some errors, such as those of ALTER TABLE under `writable_schema`.
     const refusesCommit = (): boolean => this.#isDiscarding || this.verdict !== undefined;
     const pointers = build.install({
-      ...callbacksFor(this.vfs, memory, this.replayableHost, ioMethods, compiles, this.placeholder, refusesCommit),
+      ...callbacksFor(
+        this.vfs,
+        memory,
+        this.replayableHost,
+        ioMethods,
+        compiles,
+        this.placeholder,
+        refusesCommit,
+      ),
       progress: this.meter.tick,
     });
     registerVfs(build, pointers, ioMethods);

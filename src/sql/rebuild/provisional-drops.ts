@@ -219,6 +219,7 @@ function repeat(connection: CoreConnection, write: RecordedWrite): void {
   } finally {
     statement.finalize();
   }
+  connection.session.onReplayed?.();
 }
 
 /** Rolls back a transaction that no longer holds what its client has been told, and throws. */

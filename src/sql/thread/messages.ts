@@ -151,6 +151,9 @@ export type ToSqlThread =
  */
 export type FromSqlThread = ({ readonly type: 'rows'; readonly id: number } & Rows) | Done | Failed;
 
+/** Any message from a thread. `replayed` only restarts the statement timeout. */
+export type ThreadMessage = FromSqlThread | { readonly type: 'replayed'; readonly id: number };
+
 /** Complete protocol messages for the client. */
 export interface Rows {
   readonly bytes: Uint8Array;
@@ -237,7 +240,7 @@ export function failure(id: number, name: ErrorName, culprit?: string): FromSqlT
 export const transferBytes = 128 * 1024;
 
 /** Returns the buffers to transfer with a message. Its sender must not use them again. */
-export function transferListOf(message: ToSqlThread | FromSqlThread): ArrayBuffer[] {
+export function transferListOf(message: ToSqlThread | ThreadMessage): ArrayBuffer[] {
   if (message.type === 'run') return ifLarge(message.job.sql).concat(ifLarge(message.job.values));
   if (message.type === 'done') return ifLarge(message.rows?.bytes);
   return message.type === 'rows' ? ifLarge(message.bytes) : [];

@@ -21,10 +21,10 @@ import type {
   Done,
   Ended,
   Failed,
-  FromSqlThread,
   Job,
   Reason,
   Rows,
+  ThreadMessage,
 } from './messages.ts';
 import { addSettings, captureEffects, restoreSession } from './session-state.ts';
 import type { ThreadConnection } from './thread-connection.ts';
@@ -34,8 +34,8 @@ import { firstSettingsOf } from './warm-connections.ts';
 const slices = { bytes: 64 * 1024, ahead: 2 } as const;
 
 /**
- * A job starts no further statement after this time, or with this much buffered. The statement
- * timeout, which counts from a job's last message, therefore applies to a single statement.
+ * A job starts no further statement after this time, or with this much buffered, and a replay sends
+ * a message this often. The timeout, which counts from the last message, thus applies per statement.
  */
 const following = { ms: 10, bytes: 256 * 1024 } as const;
 
@@ -49,7 +49,7 @@ export interface ThreadDependencies {
   /** Returns true if the thread should be replaced. */
   readonly isSpent?: () => boolean;
   readonly pages: SharedPages;
-  readonly post: (message: FromSqlThread) => void;
+  readonly post: (message: ThreadMessage) => void;
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number;
   /** Wraps a file descriptor as the spill file for the pages that the thread writes. */
@@ -97,6 +97,13 @@ export class RunningJob {
   #stop: DqliteError | undefined;
   /** The table of the statement that is being replayed. */
   #replaying: string | undefined;
+  #reportsAt = 0;
+  readonly #onReplayed = (): void => {
+    const { now, post } = this.#thread;
+    if (now() < this.#reportsAt) return;
+    this.#reportsAt = now() + following.ms;
+    post({ type: 'replayed', id: this.assignment.id });
+  };
 
   constructor(thread: ThreadContext, lane: Lane, assignment: Assignment) {
     const { id, job } = assignment;
@@ -109,6 +116,7 @@ export class RunningJob {
     this.#source = new StatementSource(steps === undefined ? job : noText, steps);
     this.#executions = new ExecutionLog(thread.now);
     this.#done = { type: 'done', id };
+    this.#reportsAt = thread.now() + following.ms;
     this.#kind = job.kind;
     this.#before = job.session.counts;
   }
@@ -140,6 +148,7 @@ export class RunningJob {
     const used = lane.connect(this.assignment);
     const { connection } = used;
     connection.onProgress(() => this.#shouldStop());
+    connection.session.onReplayed = this.#onReplayed;
     if (lane.transaction === undefined) {
       try {
         this.#restore(used);
@@ -174,6 +183,7 @@ export class RunningJob {
     // The settings may have changed during the transaction, so each replayed statement applies its own.
     restoreSession(connection, session, firstSettingsOf(this.#job));
     connection.session.isLockedOut = () => uncommitted !== undefined;
+    connection.session.onReplayed = this.#onReplayed;
     let drift = 0n;
     for (const text of transaction) {
       this.#replaying = text.table ?? '';

@@ -79,8 +79,8 @@ export interface ThreadStatement {
   /** Returns the next message from the thread, or undefined if none has arrived. */
   take(): FromSqlThread | undefined;
   /**
-   * Resumes the waiter when the next message arrives. Only call this after `take` has returned
-   * undefined.
+   * Resumes the waiter when the next message arrives, or a replay has advanced. Only call this after
+   * `take` has returned undefined.
    */
   wait(waiter: Waiter): Wait;
   /** Acknowledges that the client has read one batch of rows. */

@@ -19,6 +19,8 @@ export interface ThreadView {
 export interface PoolView {
   readonly threads: ReadonlySet<ThreadView>;
   readonly maxThreads: number;
+  /** True with foreign code. */
+  readonly hasGroups?: boolean;
   readonly hasMemory: () => boolean;
 }
 
@@ -40,6 +42,10 @@ export function mayOpenLane(pool: PoolView, thread: ThreadView, job: JobView): b
   const { hasMemory, maxThreads, threads } = pool;
   if (thread.lanes.size === 0)
     return threads.size <= maxThreads || groupSize(pool, job) < maxThreads;
+  if (!pool.hasGroups) {
+    const mayGrow = threads.size < maxThreads && hasMemory();
+    return !mayGrow && ![...threads].some(({ isVacant }) => isVacant);
+  }
   if (mayGrowFor(pool, job) && hasMemory()) return false;
   return holdsPlain(thread) === job.isPlain || groupSize(pool, job) === 0;
 }

@@ -4,7 +4,7 @@ import type { Instant } from '../../base/ids.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import { PendingWait, type Wait, type Waiter } from '../waiter.ts';
 import { Durations } from './known-texts.ts';
-import type { FromSqlThread } from './messages.ts';
+import type { FromSqlThread, ThreadMessage } from './messages.ts';
 import type { LongStatement, ThreadStatement } from './sql-threads.ts';
 
 /** The operations that a job requests from its pool. */
@@ -128,13 +128,13 @@ export class ThreadJob implements ThreadStatement {
   }
 
   /** Called by the pool when a message arrives from the thread. */
-  onMessage(message: FromSqlThread): void {
-    if (message.type !== 'rows') {
+  onMessage(message: ThreadMessage): void {
+    if (message.type === 'done' || message.type === 'failed') {
       this.#running = false;
       this.#open = message.transaction !== undefined;
       if (this.#abandoned && this.#open) this.#pool.rollBack(this);
     }
-    this.#messages.push(message);
+    if (message.type !== 'replayed') this.#messages.push(message);
     const wait = this.#wait;
     this.#wait = undefined;
     wait?.resume();

@@ -5,7 +5,7 @@ import type { PageStore } from '../../vfs/page-store.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { WrittenPages } from '../../vfs/versions/database-view.ts';
 import { KnownTexts, type Text } from './known-texts.ts';
-import { type Assignment, type FromSqlThread, failure } from './messages.ts';
+import { type Assignment, failure, type ThreadMessage } from './messages.ts';
 import type { PooledLane, SqlThread } from './pooled-thread.ts';
 import { PooledThread } from './pooled-thread.ts';
 import type { ForeignCodeKind, LongStatement, SqlThreads, ThreadStatement } from './sql-threads.ts';
@@ -19,7 +19,7 @@ export interface SqlThreadEvents {
    * Called when the thread is ready to run statements. No statements are sent to it before then.
    */
   ready(): void;
-  heard(message: FromSqlThread): void;
+  heard(message: ThreadMessage): void;
   /**
    * Called when the thread cannot read a page from disk, so that the main thread can try to load
    * it. `slot` identifies the page. See `BufferPool.tryAgain`.
@@ -99,8 +99,8 @@ const briefWaitMs = 5;
 
 /**
  * The pool of SQL threads. Each thread runs one job at a time, in that job's `Lane`. An explicit
- * transaction occupies its thread until it ends. With foreign code, even short transactions are on
- * threads, and may be many more, so a thread serves other lanes between their statements.
+ * transaction stays on its thread until it ends. If there can be no further thread, that one serves
+ * other lanes between the transaction's statements.
  *
  * Threads are started and stopped one at a time, because doing so takes CPU time from the main
  * thread. One spare thread is kept, so that the next long statement does not have to wait for one
@@ -158,7 +158,8 @@ export class ThreadPool implements SqlThreads {
     this.#deps = deps;
     this.foreignCode = deps.foreignCode ?? 'none';
     const hasMemory = (): boolean => deps.hasMemory?.(this.#threads.size) ?? true;
-    this.#view = { threads: this.#threads, maxThreads: deps.maxThreads, hasMemory };
+    const hasGroups = this.foreignCode !== 'none';
+    this.#view = { threads: this.#threads, maxThreads: deps.maxThreads, hasGroups, hasMemory };
     const { clock, hasRequests = () => false, processors = Number.POSITIVE_INFINITY } = deps;
     this.#slices = new TimeSlices(clock, processors, hasRequests);
     deps.store.memory.isReadElsewhere = () => this.isBusy;
@@ -249,6 +250,7 @@ export class ThreadPool implements SqlThreads {
     if (this.#lanes.size > 0) free.sort((one, other) => one.lanes.size - other.lanes.size);
     for (const thread of free) {
       if (this.#queue.size === 0) return;
+      if (this.#resumesOn(thread)) continue;
       if (this.#mustWaitForMemory()) {
         this.#dispatchLater();
         return;
@@ -270,6 +272,16 @@ export class ThreadPool implements SqlThreads {
       });
       if (job !== undefined) this.#assign(job, thread);
     }
+  }
+
+  /** A plain transaction that has lent out its thread gets it back before any other job. */
+  #resumesOn(thread: PooledThread): boolean {
+    for (const { parked } of thread.lanes) {
+      if (parked?.isPlain !== true || !this.#queue.delete(parked)) continue;
+      this.#assign(parked, thread);
+      return true;
+    }
+    return false;
   }
 
   /** See `briefWaitMs`. */
@@ -332,9 +344,9 @@ export class ThreadPool implements SqlThreads {
 
   /** Runs the next statement of a transaction. */
   #continue(job: ThreadJob): void {
-    const thread = this.#threadOf(job);
+    const thread = this.#lanes.get(job.owner)?.thread;
     job.history = this.#texts.of(job.statement.job);
-    if (thread !== undefined) this.#assign(job, thread);
+    if (job.isPlain && thread !== undefined && thread.job === undefined) this.#assign(job, thread);
     else {
       this.#queue.add(job);
       this.#dispatch();
@@ -447,11 +459,11 @@ export class ThreadPool implements SqlThreads {
     this.#dispatch();
   }
 
-  #onMessage(thread: PooledThread, message: FromSqlThread): void {
+  #onMessage(thread: PooledThread, message: ThreadMessage): void {
     const { job } = thread;
     const lane = job && this.#lanes.get(job.owner);
     if (job?.id !== message.id || lane === undefined) return;
-    if (message.type === 'rows') {
+    if (message.type === 'rows' || message.type === 'replayed') {
       job.onMessage(message);
       return;
     }
@@ -474,7 +486,7 @@ export class ThreadPool implements SqlThreads {
       job.release();
     } else {
       lane.parked = job;
-      if (this.foreignCode !== 'none') this.#free(thread);
+      this.#free(thread);
     }
     const hasTrapped =
       hasCalledC && message.type === 'failed' && message.code === 'engineRestarted';
@@ -584,7 +596,6 @@ export class ThreadPool implements SqlThreads {
     const { number, thread } = lane;
     thread.handle.post({ type: 'rollBack', lane: number });
     this.#leave(lane, job);
-    if (thread.job === job) this.#free(thread);
     this.#dispatch();
   }
 
