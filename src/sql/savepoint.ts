@@ -44,8 +44,7 @@ export class Savepoint {
   }
 
   #keep(): void {
-    // There is nothing to undo if no transaction is open. After some errors, SQLite has already
-    // rolled back everything, including the savepoint.
+    // After some errors, SQLite has already rolled back everything, including the savepoint.
     if (this.#connection.autocommit) return;
     try {
       this.#run('RELEASE dqlited');

@@ -376,15 +376,11 @@ export function lacksPages({ rights }: Identity, database: string): boolean {
 }
 
 /** @throws DqliteError `mayOnlyRead`, `mayNotCommitPages` */
-export function checkCommitsPages({ name, rights }: Identity, database: string): void {
-  if (rights === undefined) return;
-  const writes = rights.rightTo(database) === 'write';
-  if (writes && rights.commitsPages?.(database) === true) return;
-  throw DqliteError.refusal(
-    writes ? 'mayNotCommitPages' : 'mayOnlyRead',
-    name,
-    textOfName(database),
-  );
+export function checkCommitsPages(identity: Identity, database: string): void {
+  const writes = readerOf(identity, database) === undefined;
+  if (writes && !lacksPages(identity, database)) return;
+  const error = writes ? 'mayNotCommitPages' : 'mayOnlyRead';
+  throw DqliteError.refusal(error, identity.name, textOfName(database));
 }
 
 /**

@@ -37,8 +37,7 @@ export function callbacksFor(
   host: EngineHost,
   ioMethods: number,
   compiles: CompileWatcher,
-  placeholder: PlaceholderModule,
-  refusesCommit: () => boolean,
+  core: { placeholder: PlaceholderModule; isDiscarding: boolean; verdict: Error | undefined },
 ) {
   const callbacks = {
     xOpen: (_vfs, name, file, flags, flagsTarget) => {
@@ -50,8 +49,9 @@ export function callbacksFor(
     },
     ...fileSystemCallbacks(vfs, memory, host),
     ...fileCallbacks(vfs),
-    ...placeholder.callbacks,
-    refusesCommit: () => Number(refusesCommit()),
+    ...core.placeholder.callbacks,
+    // SQLite ignores some errors, such as those of ALTER TABLE under `writable_schema`.
+    refusesCommit: () => Number(core.isDiscarding || core.verdict !== undefined),
     authorize: (connection, code, first, second, database, through) => {
       const result = authorize(memory, code, first, second, through);
       if (result !== resultCode.ok) return result;

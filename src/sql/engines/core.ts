@@ -176,6 +176,8 @@ export class SqliteCore {
   /** The address just past the last statement that `prepare` compiled. */
   tail = 0;
   broken = false;
+  /** True while `reset` discards a write. */
+  isDiscarding = false;
   /** Encodes result rows inside the WebAssembly instance. Set by `patch`. */
   packer: RowPacker | undefined;
   /**
@@ -211,7 +213,6 @@ export class SqliteCore {
   readonly #fileName: number;
   /** The address of two pointer-sized slots for the output parameters of C functions. */
   readonly #results: number;
-  #isDiscarding = false;
 
   constructor(
     build: SqliteBuild,
@@ -261,18 +262,8 @@ export class SqliteCore {
       return pragma !== undefined && connection?.interceptPragma(pragma) ? ignore : allow;
     };
     this.placeholder = new PlaceholderModule(build);
-    // SQLite ignores some errors, such as those of ALTER TABLE under `writable_schema`.
-    const refusesCommit = (): boolean => this.#isDiscarding || this.verdict !== undefined;
     const pointers = build.install({
-      ...callbacksFor(
-        this.vfs,
-        memory,
-        this.replayableHost,
-        ioMethods,
-        compiles,
-        this.placeholder,
-        refusesCommit,
-      ),
+      ...callbacksFor(this.vfs, memory, this.replayableHost, ioMethods, compiles, this),
       progress: this.meter.tick,
     });
     registerVfs(build, pointers, ioMethods);
@@ -491,16 +482,15 @@ export class SqliteCore {
     return resultCode.noMemory;
   }
 
-  /** See `Statement.reset`. */
   reset(statement: number, discards = false): void {
     this.#check();
-    this.#isDiscarding = discards;
+    this.isDiscarding = discards;
     try {
       this.build.api.sqlite3_reset(statement);
     } catch (error) {
       throw this.#brokenBy(error);
     }
-    this.#isDiscarding = false;
+    this.isDiscarding = false;
     this.functionMemory?.statementEnded();
   }
 

@@ -19,7 +19,8 @@ const certain: readonly string[] = ['busy', 'notLeader', 'noLeader', 'refused'];
 /**
  * Runs the real client library with `exactlyOnce` in the simulator. Every write has a unique
  * number. Each successful write must appear in the table exactly once, no other write may appear,
- * and no write may end with an unknown outcome, unless the table of outcomes was dropped meanwhile.
+ * and no write may end with an unknown outcome, unless the table of outcomes was dropped since its
+ * client's last one.
  */
 export class OnceClients implements Clients {
   readonly #clock: VirtualClock;
@@ -34,6 +35,8 @@ export class OnceClients implements Clients {
   #reads = 0;
   /** Counts the drops of the table of outcomes that have begun, and those that have ended. */
   readonly #removals = { begun: 0, ended: 0 };
+  /** How many of those drops had ended before each client's last successful write. */
+  readonly #survived = new Map<Database, number>();
   #calm = false;
   #onLostCommit: (() => void) | undefined;
 
@@ -85,7 +88,7 @@ export class OnceClients implements Clients {
       this.#calm ? 0 : (this.#options.brokenPercent ?? brokenPercent),
     );
     const create = () => database.exec('CREATE TABLE IF NOT EXISTS writes (number)');
-    while (!(await this.#certainly(create)));
+    while (!(await this.#certainly(create, database)));
     for (;;) {
       await this.#think();
       if (this.#random.int(0, this.#calm ? 1 : 3) === 0) await this.#read(database);
@@ -128,6 +131,7 @@ export class OnceClients implements Clients {
     ];
     const isDone = await this.#certainly(
       ways[this.#random.int(0, ways.length - 1)] as () => Promise<unknown>,
+      database,
     );
     if (isDone !== undefined) (isDone ? this.#written : this.#refused).add(number);
   }
@@ -136,14 +140,16 @@ export class OnceClients implements Clients {
    * Runs `work`. Returns false if it definitely had no effect, and undefined if a drop of the table
    * explains why its outcome is unknown.
    */
-  async #certainly(work: () => Promise<unknown>): Promise<boolean | undefined> {
+  async #certainly(work: () => Promise<unknown>, writer?: Database): Promise<boolean | undefined> {
     const { ended } = this.#removals;
     try {
       await work();
+      if (writer !== undefined) this.#survived.set(writer, ended);
       return true;
     } catch (error) {
       if (error instanceof ClientError && certain.includes(error.code)) return false;
-      if (isInDoubt(error) && this.#removals.begun > ended) return undefined;
+      const survived = (writer && this.#survived.get(writer)) ?? 0;
+      if (isInDoubt(error) && this.#removals.begun > survived) return undefined;
       throw new Violation(`a write is in doubt: ${String(error)}`);
     }
   }
