@@ -248,6 +248,7 @@ const sharedWithClient = {
     'row-patch',
     'savepoints',
     'signals',
+    'sql-hints',
     'sql-kinds',
     'sql-lexer',
     'sql-names',
