@@ -49,7 +49,7 @@ const imports = {
     'protocol vfs sql replica gateway/ports gateway/access gateway/waiting gateway/reads gateway/writes gateway/sessions gateway/requests observe',
   client: 'protocol wire',
   admin: 'formats protocol vfs runtime/native client wire wire/queries',
-  'archive/store': '',
+  'archive/store': 'storage',
   'archive/format': 'archive/store protocol storage vfs',
   'archive/restore': 'runtime/process archive/format protocol replica runtime/native storage vfs',
   'archive/lease': 'archive/format archive/store',

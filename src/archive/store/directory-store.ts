@@ -1,6 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
+import { keepOwner } from '../../storage/disk/node-disk.ts';
 import { codeOf } from './error-code.ts';
 import type { ObjectStore, StoredObject } from './object-store.ts';
 
@@ -58,11 +59,12 @@ export class DirectoryStore implements ObjectStore {
   async put(name: string, bytes: Buffer): Promise<void> {
     const path = join(this.#root, name);
     const directory = dirname(path);
-    await mkdir(directory, { recursive: true, mode: 0o700 });
+    await this.#create(directory);
     const temporary = join(directory, `${temporaryPrefix}${randomUUID()}`);
     try {
       const file = await open(temporary, 'wx', 0o600);
       try {
+        await keepOwner(temporary, file.fd);
         await file.writeFile(bytes);
         await file.datasync();
       } finally {
@@ -113,6 +115,17 @@ export class DirectoryStore implements ObjectStore {
       if (!one.name.startsWith(temporaryPrefix)) continue;
       const stats = await stat(join(this.#root, name)).catch(ifMissing);
       if (stats !== undefined && stats.mtimeMs < beforeMs) await this.remove(name);
+    }
+  }
+
+  /** Creates the missing directories of a path. Those below the root get their parent's owner. */
+  async #create(directory: string): Promise<void> {
+    const first = await mkdir(directory, { recursive: true, mode: 0o700 });
+    if (first === undefined) return;
+    let path = this.#root;
+    for (const name of relative(path, directory).split(sep).filter(Boolean)) {
+      path = join(path, name);
+      if (path.length >= first.length) await keepOwner(path);
     }
   }
 }
