@@ -2,13 +2,13 @@
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { pendingErasures } from '../../src/archive/erasure/erasure-pass.ts';
-import { holderOf } from '../../src/archive/format/holder.ts';
-import { firstTimeline, isSettled } from '../../src/archive/format/names.ts';
+import { encodeHolder, holderOf } from '../../src/archive/format/holder.ts';
+import { firstTimeline, isSettled, writerName } from '../../src/archive/format/names.ts';
 import { pack, unpack } from '../../src/archive/format/packing.ts';
 import { removeExpired } from '../../src/archive/writer/expiry.ts';
 import { importScratchOf } from '../../src/protocol/internal-files.ts';
@@ -71,12 +71,15 @@ t.test('in a directory', async (t) => {
     const { code, err, out } = await erase('app', '--yes');
     t.match({ code, err }, { code: 2, err: /has had 3 databases: choose with --id/ });
     const ids = [...out.matchAll(/dropped +(\d+)/g)].map(([, id]) => id);
-    t.match(await erase('app', '--id', ids[1]), { code: 2, err: /add --yes/ });
-    t.match(await erase('app', '--id', '1', '--yes'), { code: 2, err: /has the ID "1"/ });
-    t.match(await erase('app', 'typo', '--all-dropped', '--yes'), {
-      code: 2,
-      err: /no database "typo"/,
-    });
+    const refusals = await Promise.all([
+      erase('app', '--id', ids[1]),
+      erase('app', '--id', '1', '--yes'),
+      erase('app', 'typo', '--all-dropped', '--yes'),
+    ]);
+    t.match(
+      refusals,
+      [/add --yes/, /has the ID "1"/, /no database "typo"/].map((err) => ({ code: 2, err })),
+    );
     t.equal(await restored(store, ...second.flags), second.marker);
     t.match(await erase('app', '--id', ids[1], '--yes'), {
       code: 0,
@@ -105,11 +108,98 @@ t.test('in a directory', async (t) => {
     t.equal(await restored(store, ...flags), marker);
     t.match(await erase('before', '--id', /--id (\d+)/.exec(err)[1], '--yes'), {
       code: 0,
-      err: /its new name "after"/,
+      err: /its new name "after".*but see above/s,
     });
     t.match(await restored(store, ...flags), /has been erased/);
     t.equal(await restored(store, '--database', 'after'), marker);
   });
+
+  await t.test('former names are erased only if they are listed', async (t) => {
+    const { flags, marker } = await create('trial');
+    // This has the same first page, and is dropped just after the copy.
+    const twin = await create('twin');
+    await must(
+      'sql',
+      'trial',
+      'INSERT INTO t VALUES (zeroblob(50000)); DELETE FROM t WHERE rowid = 2',
+    );
+    await must(
+      'sql',
+      'twin',
+      'INSERT INTO t VALUES (zeroblob(50000)); DELETE FROM t WHERE rowid = 2',
+    );
+    await must('database', 'rename', 'trial', 'pilot');
+    await drop('twin');
+    await must('database', 'rename', 'pilot', 'acme');
+    const successor = await create('trial');
+    await drop('acme');
+    await must('backup', 'snapshot');
+    const eraseIn = (from: ErasureStore, ...args: string[]) =>
+      from.run('backup', 'erase', ...args, '--yes');
+    const asksFor = (names: string) => ({
+      code: 2,
+      err: new RegExp(`renamed from ${names}, and .*--keep-former-names`),
+    });
+    const isClean = { code: 0, err: /found nothing left/ };
+
+    const atOnce = await store.copy(t);
+    t.match(await eraseIn(atOnce, 'acme'), asksFor('"pilot", "trial"'));
+    t.match(await eraseIn(atOnce, 'acme', 'pilot'), asksFor('"trial"'));
+    t.strictSame(await (await atOnce.archive()).erasedTenures('acme'), []);
+    t.match(await eraseIn(atOnce, 'acme', 'pilot', 'trial'), isClean);
+    t.strictSame(await atOnce.holdersOf(marker), []);
+    t.equal(await restored(atOnce, ...twin.flags), twin.marker);
+    t.equal(await restored(atOnce, '--database', 'trial'), successor.marker);
+
+    const inSteps = await store.copy(t);
+    t.match(await eraseIn(inSteps, 'acme', 'pilot', '--keep-former-names'), {
+      code: 0,
+      err: /its former name "trial".*but see above/s,
+    });
+    t.equal(await restored(inSteps, ...flags), marker);
+    t.match(await eraseIn(inSteps, 'acme'), asksFor('"trial"'), 'the erasure records the renames');
+    t.match(await eraseIn(inSteps, 'acme', 'trial'), isClean);
+    t.strictSame(await inSteps.holdersOf(marker), []);
+  });
+
+  await t.test('a lease that is neither released nor renewed makes it fail', async (t) => {
+    const { marker } = await create('stalled');
+    await drop('stalled');
+    await must('backup', 'snapshot');
+    const copy = await store.copy(t);
+    const archive = await copy.archive();
+    const holder = { ...(await holderOf(archive)), completeMs: Date.now() - 3_600_000 };
+    copy.put(writerName(archive.cluster), encodeHolder(holder));
+    copy.isClusterGone = false;
+    t.match(await copy.run('backup', 'erase', 'stalled', '--yes'), {
+      code: 1,
+      err: /accepted.*no server has confirmed.*--cluster-gone/s,
+    });
+    t.strictSame(await copy.holdersOf(marker), []);
+    t.match(await copy.run('backup', 'erase', 'stalled', '--cluster-gone'), {
+      code: 0,
+      err: /found nothing left/,
+    });
+  });
+
+  await t.test(
+    'an archive that is unmounted meanwhile does not pass for a clean one',
+    async (t) => {
+      for (const unmountAt of [0, changesToAccept(1)]) {
+        const copy = await store.copy(t);
+        const away = join(await temporaryDirectory(t), 'away');
+        const unmount = (count: number): void => {
+          if (count !== unmountAt) return;
+          renameSync(copy.location.to, away);
+          mkdirSync(copy.location.to);
+        };
+        t.match(await copy.runWatched(unmount, 'backup', 'erase', 'stalled', '--yes'), {
+          code: 1,
+          err: /lacks the record of this erasure/,
+        });
+      }
+    },
+  );
 
   await t.test('a failed import is erased, even if no database had the name', async (t) => {
     await create('retried');
@@ -167,7 +257,7 @@ t.test('in a directory', async (t) => {
     copy.put(name, copy.objects().get(name).subarray(0, -5));
     t.match(await copy.run('backup', 'erase', 'torn', '--yes'), {
       code: 0,
-      err: /removed a damaged/,
+      err: /removed a damaged.*a rename to "torn", whose creation .*but see above/s,
     });
     t.strictSame(await copy.holdersOf(marker), []);
   });
@@ -206,7 +296,7 @@ t.test('in a directory', async (t) => {
     await drop('late');
     await untilArchived(cluster, node, undefined);
     await cluster.kill();
-    t.match(await store.runWatched(accepts, 'backup', 'erase', 'late', '--yes'), {
+    t.match(await store.runWatched(accepts, 'backup', 'erase', 'late', '--yes', '--cluster-gone'), {
       err: /accepted/,
     });
     t.not((await store.holdersOf(marker)).length, 0);
@@ -310,25 +400,20 @@ t.test('in a bucket', async (t) => {
     t.strictSame(audited(), ['app', 'slow', 'prompt']);
   });
 
-  await t.test('old versions keep the command from claiming success', async (t) => {
+  await t.test('the commands say what old versions may hold', async (t) => {
     await cluster.stop();
-    const { cluster: name } = await store.archive();
     t.ok((await holderOf(await store.archive())).released);
-    const version = (key: string, isLatest: boolean) =>
-      `<Version><Key>path/${name}/${key}</Key><IsLatest>${isLatest}</IsLatest><LastModified>${new Date().toISOString()}</LastModified></Version>`;
-    const eraseWith = (versions: string | undefined) => {
-      bucket.intercept = ({ fail, response }) => {
-        response.setHeader('x-amz-version-id', '7');
-        if (!response.req.url.includes('versions')) return false;
-        if (versions === undefined) return fail(403, 'AccessDenied');
-        return response.end(`<ListVersionsResult>${versions}</ListVersionsResult>`);
-      };
-      return store.run('backup', 'erase', 'app', '--yes');
-    };
-    const remains = { code: 1, err: /remains in old versions/ };
-    t.match(await eraseWith(version('log/1', true) + version('log/1', false)), remains);
-    t.match(await eraseWith(undefined), remains, 'even if they cannot be listed');
-    t.match(await eraseWith(version('log/1', true) + version('writer', false)), { code: 0 });
+    const erase = (name: string) => store.run('backup', 'erase', name, '--yes');
+    t.match(await erase('app'), { code: 0, err: /found nothing left/ });
+    t.match(await store.run('check', 'backup'), { code: 0, out: /delete +ok/ });
+    bucket.intercept = ({ response }) => void response.setHeader('x-amz-version-id', '7');
+    const advice = /old versions of objects.*delete the noncurrent versions/;
+    t.match(await erase('app'), {
+      code: 0,
+      err: new RegExp(`${advice.source}.*but see above`, 's'),
+    });
+    t.match(await erase('expired'), { code: 2, err: advice });
+    t.match(await store.run('check', 'backup'), { code: 0, out: /expiry frees nothing/ });
   });
 });
 

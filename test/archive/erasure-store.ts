@@ -41,6 +41,8 @@ const commandEnvironment = { ...mockEnvironment, AWS_ACCESS_KEY_ID: 'command' };
 export class ErasureStore {
   readonly location: ArchiveLocation;
   readonly bucket: MockBucket | undefined;
+  /** Set for a copy, whose lease nobody renews, so that an erasure needs --cluster-gone. */
+  isClusterGone = false;
 
   static async create(t: Test, isBucket: boolean, keyFile?: string): Promise<ErasureStore> {
     const bucket = isBucket ? await MockBucket.start(t) : undefined;
@@ -68,7 +70,12 @@ export class ErasureStore {
 
   /** Runs a command that reads the archive. */
   run(...args: string[]): ReturnType<typeof dqlited> {
-    return dqlited([...args, '--from', this.location.to, ...this.#access], commandEnvironment);
+    return dqlited(this.#commandLine(args), commandEnvironment);
+  }
+
+  #commandLine(args: readonly string[]): string[] {
+    const gone = this.isClusterGone && args[1] === 'erase' ? ['--cluster-gone'] : [];
+    return [...args, ...gone, '--from', this.location.to, ...this.#access];
   }
 
   archive(): ReturnType<typeof findArchive> {
@@ -112,6 +119,7 @@ export class ErasureStore {
   async copy(t: Test, objects = this.objects()): Promise<ErasureStore> {
     const copy = await ErasureStore.create(t, this.bucket !== undefined, this.location.keyFile);
     for (const [name, bytes] of objects) copy.put(name, bytes);
+    copy.isClusterGone = true;
     return copy;
   }
 
@@ -170,15 +178,7 @@ export class ErasureStore {
    */
   async runKilled(count: number, ...args: string[]): Promise<string | null> {
     const preload = join(import.meta.dirname, 'kill-at-change.cjs');
-    const all = [
-      '--require',
-      preload,
-      program,
-      ...args,
-      '--from',
-      this.location.to,
-      ...this.#access,
-    ];
+    const all = ['--require', preload, program, ...this.#commandLine(args)];
     const env = { ...commandEnvironment, KILL_AT_CHANGE: String(count) };
     const child = spawn(process.execPath, all, { env, stdio: 'ignore' });
     let seen = 0;

@@ -273,7 +273,6 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
     );
     t.strictSame(await store.holdersOf(markerOf(1)), [], 'after a failover');
     if (memberCount > 1) await cluster.start(writer);
-    await until(isReady, () => 'the next writer has asked the members');
 
     t.match(await eraseHalf(0, write), { code: 0, err: /found nothing left/ });
     t.strictSame(await store.holdersOf(marker), [], 'as soon as the command has ended');

@@ -5,7 +5,7 @@ import type { Index } from '../../base/ids.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Archive } from '../format/archive.ts';
 import { type Holder, holderOf } from '../format/holder.ts';
-import { draftsOf, indexInId, numberOf } from '../format/names.ts';
+import { draftsOf, indexInId, isPending, numberOf } from '../format/names.ts';
 import type { Timeline } from '../format/timeline.ts';
 import { renewalMs } from '../lease/writer-lease.ts';
 import type { FoundTenure } from './archived-databases.ts';
@@ -98,6 +98,33 @@ export async function refuseIfRepeated(
       `timeline ${numberOf(timeline.name)} has begun meanwhile, and may hold the data: run the command again once \`dqlited backup list\` shows it`,
     );
   }
+}
+
+/**
+ * Reads the records of these tenures back. The empty mount point of a file system that has been
+ * unmounted would otherwise pass for an archive with nothing left.
+ * @param before the lease when the tenures were found
+ * @throws Failure unless the same archive is still there, and records each erasure as done
+ */
+export async function confirmErasure(
+  archive: Archive,
+  found: readonly FoundTenure[],
+  before: Holder | undefined,
+): Promise<void> {
+  const holder = await holderOf(archive);
+  const { createdMs = before?.health?.createdMs } = holder?.health ?? {};
+  const isSame = !before || (holder !== undefined && createdMs === before.health?.createdMs);
+  const done = new Set<string>();
+  for (const timeline of await archive.timelines()) {
+    for (const { tenures } of (await timeline.erasures()).filter((one) => !isPending(one)))
+      for (const { name, until } of tenures) done.add(`${timeline.name} ${until} ${name}`);
+  }
+  const isDone = ({ tenure, timeline }: FoundTenure): boolean =>
+    done.has(`${timeline.name} ${tenure.until} ${tenure.name}`);
+  if (isSame && found.every(isDone)) return;
+  throw new Failure(
+    'the archive lacks the record of this erasure, so the data may remain: check that the archive is mounted, and run the command again',
+  );
 }
 
 /** Returns the index from which on a timeline has none of these tenures. */

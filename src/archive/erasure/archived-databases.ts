@@ -9,7 +9,7 @@ import { Unreadable } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
 import { spansOf } from '../restore/periods.ts';
 import { type Boundary, type ScanObserver, TimelineScan } from '../restore/timeline-scan.ts';
-import { type Creation, findRenames } from './renames.ts';
+import { type Creation, findRenames, isRenameOf, mayCopy } from './renames.ts';
 
 /**
  * `unclear`: the archive does not show whether the database was dropped or renamed.
@@ -22,7 +22,8 @@ export interface FoundTenure {
   readonly timeline: Timeline;
   readonly tenure: Tenure;
   state: State;
-  newName?: string;
+  /** Set if it may be the renamed copy of a database that the archive cannot restore. */
+  isOriginUnclear?: boolean;
 }
 
 /** One of the databases that a name has had. */
@@ -36,11 +37,52 @@ export interface ArchivedDatabase {
 }
 
 /**
- * Finds every database that has had one of these names, including those that are erased already. A
- * name that exists on both sides of a hole in the archive is taken to have kept its database.
+ * Finds every database that has had one of these names, including those that are erased already, and
+ * those that renames link with them.
+ * @param others the names to which renames have led so far
  * @throws UsageError if a key is missing
  */
 export async function findDatabases(
+  timelines: readonly Timeline[],
+  names: readonly string[],
+  clock: Clock,
+  others: readonly string[] = [],
+): Promise<ArchivedDatabase[]> {
+  const known = new Set([...names, ...others]);
+  const all = await databasesNamed(timelines, [...known], clock);
+  const named = all.filter(({ name }) => names.includes(name));
+  const found = [...named, ...linkedWith(named, all, ['from', 'to'])];
+  const missing = found
+    .flatMap(({ tenures }) => tenures.flatMap(({ tenure }) => tenure.renames ?? []))
+    .flatMap(({ from, to }) => [from, to])
+    .filter((name) => !known.has(name));
+  if (missing.length === 0) return all.filter((one) => found.includes(one));
+  return findDatabases(timelines, names, clock, [...others, ...missing]);
+}
+
+/** Follows the renames of some databases, back to their former names or on to their later ones. */
+export function linkedWith<T extends ArchivedDatabase>(
+  start: readonly T[],
+  all: readonly T[],
+  ends: readonly ('from' | 'to')[],
+): T[] {
+  const [reached, linked] = [new Set(start), new Set<T>()];
+  for (const { name, tenures } of reached) {
+    for (const { tenure, timeline } of tenures) {
+      for (const rename of tenure.renames ?? []) {
+        if (!ends.some((end) => rename[end] !== name)) continue;
+        const isPartner = (one: FoundTenure): boolean =>
+          one.timeline === timeline && one.tenure.name !== name && isRenameOf(one.tenure, rename);
+        const partner = all.find((one) => one.tenures.some(isPartner));
+        if (partner !== undefined) for (const set of [reached, linked]) set.add(partner);
+      }
+    }
+  }
+  return [...linked];
+}
+
+/** A name that exists on both sides of a hole in the archive is taken to have kept its database. */
+async function databasesNamed(
   timelines: readonly Timeline[],
   names: readonly string[],
   clock: Clock,
@@ -141,16 +183,18 @@ async function tenuresIn(
   const creations: Creation[] = [];
   /** The tenures that have begun, and not ended yet. */
   const open = new Map<string, Omit<Tenure, 'until'>>();
+  /** The tenures of all other names. */
+  const others: FoundTenure[] = [];
   let hasDamage = await timeline.hasDamaged();
   const end = (name: string, state: State, until: Index, untilMs?: number): void => {
     const begun = open.get(name);
-    if (begun) found.get(name)?.push({ timeline, tenure: { ...begun, until, untilMs }, state });
+    if (begun)
+      (found.get(name) ?? others).push({ timeline, tenure: { ...begun, until, untilMs }, state });
     open.delete(name);
   };
   const begin = (name: string, { index, timeMs }: Boundary, isCreated: boolean): void => {
     if (isCreated) creations.push({ name, index, timeMs });
-    const ends = found.get(name)?.map(({ tenure }) => tenure.until);
-    if (ends === undefined) return;
+    const ends = found.get(name)?.map(({ tenure }) => tenure.until) ?? [];
     const from = (Math.max(-1, ...ends.filter((until) => until < index)) + 1) as Index;
     open.set(name, { name, from, seen: index, seenMs: timeMs, isCreated });
   };
@@ -173,13 +217,21 @@ async function tenuresIn(
   const until = (Math.max(scan.index, (await spansOf(timeline)).at(-1)?.last ?? 0) + 1) as Index;
   for (const name of open.keys()) end(name, lastState, until);
   for (const all of found.values()) all.sort((a, b) => a.tenure.until - b.tenure.until);
-  const dropped = [...found.values()].flat().filter(({ state }) => state === 'dropped');
+  const own = [...found.values()].flat().filter(({ state }) => state !== 'erased');
+  const ownCreations = creations.filter(({ name }) => found.has(name));
+  const origins = others.filter(({ tenure }) => ownCreations.some((one) => mayCopy(one, tenure)));
+  const dropped = [...own, ...origins].filter(({ state }) => state === 'dropped');
   const tenures = dropped.map(({ tenure }) => tenure);
-  const renames = await findRenames(timeline, tenures, creations, clock);
-  for (const one of dropped) {
-    const newName = renames.get(one.tenure);
-    if (newName === null) one.state = 'unclear';
-    else if (newName !== undefined) Object.assign(one, { state: 'renamed', newName });
+  const inferred = await findRenames(timeline, tenures, creations, clock);
+  const recorded = filter.tenures.flatMap(({ renames = [] }) => renames);
+  const renames = [...recorded, ...inferred.values()].filter((one) => one !== null);
+  const unclear = tenures.filter((one) => inferred.get(one) === null);
+  for (const one of own) {
+    const { name, seen: index, seenMs: timeMs } = one.tenure;
+    one.tenure.renames = renames.filter((rename) => isRenameOf(one.tenure, rename));
+    one.isOriginUnclear = unclear.some((other) => mayCopy({ index, name, timeMs }, other));
+    if (one.tenure.renames.some(({ from }) => from === name)) one.state = 'renamed';
+    else if (unclear.includes(one.tenure)) one.state = 'unclear';
   }
   return { found, hasDamage, isEndKnown: scan.holes.length === 0 };
 }

@@ -2,34 +2,43 @@ import type { Clock } from '../../base/clock.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Archive } from '../format/archive.ts';
 import { type Holder, holderOf } from '../format/holder.ts';
-import { wakeMs } from '../restore/restore-plan.ts';
+import { renewalMs } from '../lease/writer-lease.ts';
 import { takeoverMs } from './acceptance.ts';
 
 const pollMs = 500;
 /** A shorter wait is not worth a request to the cluster. */
 const minHurriedMs = 2000;
+/** Even a lease that looks old is watched for this long, because its writer's clock may be wrong. */
+const minWatchMs = 2 * renewalMs;
 
 /**
- * Waits until the writer has had its chance to archive every write from before `beforeMs`. With a
- * long --backup-interval, a database can be created and dropped without the archive showing it yet.
- * @param hurry asks the writer not to wait for the end of its interval
+ * Waits until the lease is released, or a renewal shows that every write from before this call is
+ * archived. Returns false if neither happens. A lease that rests proves nothing, since its writer may
+ * have stalled with the first write after it.
+ * @param hurry asks the writer not to wait for the end of its interval or rest
  */
 export async function untilCaughtUp(
   archive: Archive,
-  beforeMs: number,
   clock: Clock,
   hurry: (holder: Holder) => Promise<void>,
-): Promise<void> {
-  for (const startedAt = clock.now(); ; ) {
+): Promise<boolean> {
+  const startedAt = clock.now();
+  let last: { readonly version: string; readonly askedAt: number } | undefined;
+  for (let isAlive = false; ; await sleep(clock, pollMs)) {
+    const askedAt = clock.now();
     const holder = await holderOf(archive);
-    if (holder === undefined || holder.released) return;
-    const { ageMs = 0, completeMs, idleUntilMs = 0, intervalMs = 0, restMs = 0 } = holder;
-    if (beforeMs <= (completeMs ?? 0)) return;
-    const stoppedMs = (completeMs ?? beforeMs) + ageMs + restMs + takeoverMs;
-    const idleMs = beforeMs <= idleUntilMs ? wakeMs : intervalMs;
-    const leftMs = Math.min(intervalMs, idleMs, stoppedMs - beforeMs) - (clock.now() - startedAt);
-    if (leftMs <= 0) return;
-    if (leftMs > minHurriedMs) await hurry(holder);
-    await sleep(clock, Math.min(pollMs, leftMs));
+    if (holder?.released) return true;
+    const { ageMs, completeMs = 0, intervalMs = 0, renewal, restMs = 0, run } = holder ?? {};
+    const version = `${run}/${renewal}`;
+    if (last !== undefined && last.version !== version) {
+      // The renewal came after the previous read, so no wall clocks have to agree.
+      if (ageMs !== undefined && last.askedAt - ageMs >= startedAt) return true;
+      isAlive = true;
+    }
+    last = { version, askedAt };
+    const patienceMs = Math.max(takeoverMs, restMs + minWatchMs) + (isAlive ? intervalMs : 0);
+    const isOld = !isAlive && Date.now() - completeMs - (ageMs ?? 0) > patienceMs;
+    if (askedAt - startedAt > (isOld ? minWatchMs : patienceMs)) return false;
+    if (holder !== undefined && Math.max(intervalMs, restMs) > minHurriedMs) await hurry(holder);
   }
 }

@@ -43,18 +43,17 @@ export async function pendingErasures(archive: Archive): Promise<string[]> {
  *
  * Each step replaces one object with what readers already see of it, under the same name, or removes
  * one that no reader can use. The pass can therefore stop anywhere, and several can run at once.
- * @returns when the last of the due erasures was accepted
  */
 export async function finishErasures(
   archive: Archive,
   timelines: readonly Timeline[],
   isDue: (erasure: StoredErasure) => boolean,
   listener: PassListener,
-): Promise<number> {
+): Promise<void> {
   const due = new Map<Timeline, StoredErasure[]>();
   for (const timeline of timelines) due.set(timeline, (await timeline.erasures()).filter(isDue));
   const all = [...due.values()].flat();
-  if (all.length === 0) return 0;
+  if (all.length === 0) return;
   const abandoned = all.flatMap((one) => one.abandoned);
   // From here on, a snapshot from before the drop is either listed or cannot be completed.
   await removeUnused(archive, abandoned);
@@ -73,7 +72,6 @@ export async function finishErasures(
     for (const one of erasures.filter(names.isPending))
       await timeline.writeErasureStep(one, 'done');
   }
-  return acceptedMs;
 }
 
 /** Removes what no restore reads, except for the parts that an upload in progress may need. */

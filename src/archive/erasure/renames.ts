@@ -1,7 +1,7 @@
 // The log has no record of a rename, which copies a database under its write lock, and then drops it.
 // A rename is therefore recognized by its effect: between the last write and the drop, a database was
-// created whose first page is what a copy of this one would get. That page holds the size, and a schema
-// cookie that each copy raises, so it tells a copy from a sibling that has the same template.
+// created with the pages that a copy of this one would get. A copy that is followed by a drop looks the
+// same, so this is no proof.
 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,8 +11,9 @@ import type { Index } from '../../base/ids.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { importTargetOf } from '../../protocol/internal-files.ts';
 import { freeSpaceOf } from '../../storage/disk/free-space.ts';
+import { Freelist } from '../../vfs/freelist.ts';
 import { differBeyondSize, replacePageOne } from '../../vfs/page-one.ts';
-import type { Tenure } from '../format/erasure.ts';
+import type { Rename, Tenure } from '../format/erasure.ts';
 import type { Timeline } from '../format/timeline.ts';
 import {
   type DatabaseFile,
@@ -29,8 +30,21 @@ const maxDelayMs = 600_000;
 /** The commit that created a database. */
 export type Creation = Pick<ReplayedCommit, 'index' | 'name' | 'timeMs'>;
 
+/** Returns true if a creation may be the copy with which a dropped database was renamed. */
+export function mayCopy({ index, name, timeMs }: Creation, one: Tenure): boolean {
+  // An import ends by copying its scratch database, which is no rename.
+  const isImport = (importTargetOf(name) ?? importTargetOf(one.name)) !== undefined;
+  const isInTime = (one.untilMs ?? 0) - timeMs <= maxDelayMs;
+  return one.seen < index && index < one.until && isInTime && !isImport;
+}
+
+/** Returns true if a rename begins or ends this tenure. */
+export function isRenameOf({ name, seen, until }: Tenure, { from, index, to }: Rename): boolean {
+  return index === seen ? to === name : from === name && seen < index && index < until;
+}
+
 /**
- * Returns the new name of each of these dropped databases that was renamed, or null if the archive
+ * Returns the rename of each of these dropped databases that has had one, or null if the archive
  * cannot tell. One replay serves them all, and it is needed only if there are candidates.
  */
 export async function findRenames(
@@ -38,16 +52,10 @@ export async function findRenames(
   dropped: readonly Tenure[],
   creations: readonly Creation[],
   clock: Clock,
-): Promise<Map<Tenure, string | null>> {
-  const mayCopy = ({ index, name, timeMs }: Creation, one: Tenure): boolean =>
-    // An import ends by copying its scratch database, which is no rename.
-    (importTargetOf(name) ?? importTargetOf(one.name)) === undefined &&
-    one.seen < index &&
-    index < one.until &&
-    (one.untilMs ?? 0) - timeMs <= maxDelayMs;
+): Promise<Map<Tenure, Rename | null>> {
   const copies = creations.filter((copy) => dropped.some((one) => mayCopy(copy, one)));
   const suspects = dropped.filter((one) => copies.some((copy) => mayCopy(copy, one)));
-  const found = new Map<Tenure, string | null>();
+  const found = new Map<Tenure, Rename | null>();
   if (copies[0] === undefined) return found;
   const indexes = new Set(copies.map(({ index }) => index));
   const last = Math.max(...suspects.map(({ until }) => until)) as Index;
@@ -76,7 +84,7 @@ export async function findRenames(
           mayCopy(commit, one) &&
           isCopy(fileOf(name), fileOf(one.name))
         )
-          found.set(one, name);
+          found.set(one, { from: one.name, to: name, index });
       }
     };
     return restoreFromIntact(plan, Object.assign(files, { observe }), clock);
@@ -89,10 +97,19 @@ export async function findRenames(
 }
 
 function isCopy(copy: DatabaseFile, original: DatabaseFile): boolean {
-  if (copy.pageCount !== original.pageCount) return false;
-  const [actual, expected] = [Buffer.alloc(pageBytes), Buffer.alloc(pageBytes)];
-  copy.copyPage(1, actual, 0);
-  original.copyPage(1, expected, 0);
-  replacePageOne(expected, undefined, original.pageCount);
-  return !differBeyondSize(actual, expected);
+  const { pageCount } = original;
+  if (copy.pageCount !== pageCount) return false;
+  const pageOf = (file: DatabaseFile, number: number): Buffer => {
+    const page = Buffer.alloc(pageBytes);
+    file.copyPage(number, page, 0);
+    return page;
+  };
+  const expected = pageOf(original, 1);
+  replacePageOne(expected, undefined, pageCount);
+  if (differBeyondSize(pageOf(copy, 1), expected)) return false;
+  // Siblings from one template often have the same first page. A copy differs only in free pages.
+  const free = Freelist.of({ pageCount, page: (number) => pageOf(original, number) });
+  for (let number = 2; number <= pageCount; number++)
+    if (!free.has(number) && !pageOf(copy, number).equals(pageOf(original, number))) return false;
+  return true;
 }

@@ -25,6 +25,16 @@ export interface Tenure {
   readonly until: Index;
   /** Undefined if the database outlasts the timeline. */
   readonly untilMs?: number | undefined;
+  /** The renames to and from this name, which the log no longer shows once it is erased. */
+  renames?: readonly Rename[];
+}
+
+/** A rename that has been inferred from the log. The names are decoded as Latin-1. */
+export interface Rename {
+  readonly from: string;
+  readonly to: string;
+  /** The commit that created the database under its new name. */
+  readonly index: Index;
 }
 
 /** The JSON contents of an object under `erased/`. */

@@ -14,6 +14,8 @@ export interface ObjectStore {
    * compare and write.
    */
   readonly lacksConditions?: boolean;
+  /** Set once the store has shown that it keeps replaced and removed objects as old versions. */
+  readonly keepsVersions?: boolean;
   /** Set if requests cost nothing. */
   readonly isFree?: boolean;
   /**
@@ -37,9 +39,4 @@ export interface ObjectStore {
   remove(name: string): Promise<void>;
   /** Removes what unfinished writes from before a time have left below a directory. */
   removeUnfinished?(directory: string, beforeMs: number): Promise<void>;
-  /**
-   * Returns true if the store may still keep a replaced or removed object that was written before a
-   * time, and whose name lies in `directory` and sorts before `end`.
-   */
-  keepsOldVersions?(directory: string, end: string, beforeMs: number): Promise<boolean>;
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
-import type { ObjectVersion, S3Client } from '@aws-sdk/client-s3';
+import type { S3Client } from '@aws-sdk/client-s3';
 import { Failure, UsageError } from '../../base/errors.ts';
 import type { AwsCredentials } from './aws-credentials.ts';
 import { type Amazon, loadAmazon } from './load-amazon.ts';
@@ -175,19 +175,6 @@ export class S3Requests {
       const sizes = new Map(Contents.map(({ Key, Size }) => [Key, Size]));
       return { keys, sizes, isTruncated: IsTruncated === true, token: token || undefined };
     });
-  }
-
-  /** Lists all versions of the objects below `prefix`. Throws the same errors as `send`. */
-  async *versions(prefix: string): AsyncGenerator<ObjectVersion> {
-    for (let position = {}; ; ) {
-      const input = { Bucket: this.#bucket.name, Prefix: prefix, ...position };
-      const page = await this.#withRetries((client, amazon) =>
-        client.send(new amazon.ListObjectVersionsCommand(input)),
-      );
-      yield* page.Versions ?? [];
-      if (!page.IsTruncated || page.NextKeyMarker === undefined) return;
-      position = { KeyMarker: page.NextKeyMarker, VersionIdMarker: page.NextVersionIdMarker };
-    }
   }
 
   /** Returns the error for a "200 OK" response that did not come from an S3 server. */

@@ -30,6 +30,10 @@ export class S3Store implements ObjectStore {
     return this.#dialect === 'none';
   }
 
+  get keepsVersions(): boolean {
+    return this.#requests.hasSeenVersion;
+  }
+
   async *list(directory: string, after = ''): AsyncGenerator<string> {
     for await (const { name } of this.#entries(directory, after)) yield name;
   }
@@ -108,23 +112,6 @@ export class S3Store implements ObjectStore {
 
   async remove(name: string): Promise<void> {
     await unlessRefused([404], this.#requests.send({ method: 'DELETE', key: this.#prefix + name }));
-  }
-
-  async keepsOldVersions(directory: string, end: string, beforeMs: number): Promise<boolean> {
-    let isListed = false;
-    try {
-      for await (const one of this.#requests.versions(`${this.#prefix}${directory}/`)) {
-        if ((one.Key ?? '') >= this.#prefix + end) return false;
-        if (one.IsLatest === false && (one.LastModified?.getTime() ?? 0) < beforeMs) return true;
-        isListed = true;
-      }
-    } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
-      if (error.status === 501) return false;
-      isListed = false;
-    }
-    // The credentials need not allow that listing.
-    return !isListed && this.#requests.hasSeenVersion;
   }
 
   async #put(request: Omit<S3Request, 'method'>): Promise<string> {

@@ -51,6 +51,9 @@ export async function checkStore(store: ObjectStore): Promise<StoreFinding[]> {
     await attempt('delete', async () => {
       await store.remove(name);
       if (await isListed()) throw new Error(`the object ${name} is still there`);
+      return store.keepsVersions
+        ? 'the bucket keeps old versions, so expiry frees nothing: add a lifecycle rule that deletes noncurrent versions'
+        : undefined;
     }),
   ];
 }

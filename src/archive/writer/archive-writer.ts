@@ -273,6 +273,8 @@ export class ArchiveWriter {
   flush(): Index | undefined {
     if (!this.#lease.held) return undefined;
     this.#mustFlush = true;
+    // Commands learn from the next renewal that the archive is complete.
+    this.#lease.wake();
     this.#collecting.runSoon();
     this.#erasures.makeDue();
     this.#erasing.runSoon();

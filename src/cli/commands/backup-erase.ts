@@ -19,6 +19,8 @@ export function addEraseCommand(backup: Command, terminal: Terminal): void {
       (id: string, earlier: string[] = []) => [...earlier, id],
     )
     .option('--all-dropped', 'erase every dropped database that has had one of the names')
+    .option('--keep-former-names', 'keep the backups from before a database was renamed')
+    .option('--cluster-gone', 'confirm that no server will write this archive again')
     .addOption(yesOption('erasing'))
     .addOption(
       serversOption(
@@ -29,9 +31,10 @@ export function addEraseCommand(backup: Command, terminal: Terminal): void {
       'after',
       `
 A live database is never erased, and all other databases keep every restore point. The command needs the archive's
-credentials and keys, but no running server. It succeeds once a final check finds nothing left. If it is interrupted,
-run it again. If the cluster is running, the command also asks it to record the erasure in its audit trail.
---servers, --timeout and the TLS and token options apply only to that request.
+credentials and keys. It succeeds once it has read back its record of the erasure, unless the cluster has neither stopped
+cleanly nor confirmed that the archive has its latest writes. If it is interrupted, run it again. It asks a running
+cluster to archive those writes, and to record the erasure in its audit trail.
+--servers, --timeout and the TLS and token options apply only to these requests.
 
 Example:
   dqlited backup erase tenant-acme --from s3://bucket/path`,
