@@ -78,66 +78,6 @@ t.test('a revocation ends the earlier tokens of one database, to the second', as
   );
 });
 
-t.test('a handover completes the drops that wait for the end of their second', async (t) => {
-  const leader = await cluster.leader();
-  const onLeader = new Caller(leader.address, ops);
-  const onFollower = new Caller(
-    cluster.addresses.find((one) => one !== leader.address),
-    ops,
-  );
-  const drops: Record<string, (name: string) => Promise<string>> = {
-    route: (name) => onLeader.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
-    forwarded: (name) => onFollower.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
-    pragma: (name) => onFollower.http(name, 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'),
-    command: (name) => onLeader.command('database', 'drop', name, '--yes'),
-    rename: (name) => onLeader.command('database', 'rename', name, 'handed-over'),
-  };
-  for (const name of Object.keys(drops)) await create(name);
-  const connection = await onLeader.connect(false);
-  t.teardown(() => connection.close());
-  const before = audited('database dropped').length;
-  await until(
-    () => Date.now() % 1000 < 200,
-    () => 'a second begins',
-  );
-  const outcomes = Object.entries(drops).map(([name, drop]) => drop(name));
-  await until(
-    () => audited('database dropped').length === before + outcomes.length,
-    () => 'the leader has proposed the drops',
-  );
-  await connection.ask({ kind: 'transfer', id: 0n }, 'empty');
-  t.match(await Promise.all(outcomes), [
-    /^200 {"totals":{/,
-    /^200 {"totals":{/,
-    /^200 /,
-    /^0 dropped/,
-    /^0 rename is now/,
-  ]);
-});
-
-t.test('a writer may create and copy with the commands, but not with the client', async (t) => {
-  const writer = as(alice);
-  t.match(await writer.command('database', 'create', 'tenant-own'), /^0/);
-  t.match(await writer.command('database', 'copy', 'tenant-own', 'tenant-own2'), /^0/);
-  t.match(await writer.command('database', 'create', 'elsewhere'), /^1 .*may not/);
-  t.match(await writer.command('database', 'drop', 'tenant-own2', '--yes'), /^1 .*may not/);
-  const connection = await writer.connect();
-  t.teardown(() => connection.close());
-  await t.rejects(
-    manage(connection, { action: 'create', name: 'tenant-own3' }, undefined),
-    /may not/,
-  );
-  for (const name of ['tenant-own', 'tenant-own2'])
-    await admin.command('database', 'drop', name, '--yes');
-});
-
-t.test('a rename leaves no copy of an import to the next tenant of the name', async (t) => {
-  await create('shop');
-  await admin.http('.dqlited-import-shop', "CREATE TABLE t AS SELECT 'card'");
-  t.match(await admin.command('database', 'rename', 'shop', 'former-shop'), /^0/);
-  t.match(await admin.http('v1/namespaces/.dqlited-import-shop/stats'), /^404/);
-});
-
 t.test('an administrator ends all tokens of one holder', async (t) => {
   const [his, hers] = ['bob', 'bobby'].map((sub) => tokenFor([], { p: undefined, sub }));
   t.match(await admin.command('access', 'revoke', '--name', 'bob'), /^0 revoked/);
@@ -502,6 +442,66 @@ t.test('statement-timeout stops a tenant on every server and in every protocol',
   await set(name, 'statement-timeout', '1ms');
   const long = write.replace('FROM c)', 'FROM c LIMIT 500000)');
   t.match(await migrate(manager, name, 2, long), /^0/, "a manager's migration is exempt");
+});
+
+t.test('a handover completes the drops that wait for the end of their second', async (t) => {
+  const leader = await cluster.leader();
+  const onLeader = new Caller(leader.address, ops);
+  const onFollower = new Caller(
+    cluster.addresses.find((one) => one !== leader.address),
+    ops,
+  );
+  const drops: Record<string, (name: string) => Promise<string>> = {
+    route: (name) => onLeader.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
+    forwarded: (name) => onFollower.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
+    pragma: (name) => onFollower.http(name, 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'),
+    command: (name) => onLeader.command('database', 'drop', name, '--yes'),
+    rename: (name) => onLeader.command('database', 'rename', name, 'handed-over'),
+  };
+  for (const name of Object.keys(drops)) await create(name);
+  const connection = await onLeader.connect(false);
+  t.teardown(() => connection.close());
+  const before = audited('database dropped').length;
+  await until(
+    () => Date.now() % 1000 < 200,
+    () => 'a second begins',
+  );
+  const outcomes = Object.entries(drops).map(([name, drop]) => drop(name));
+  await until(
+    () => audited('database dropped').length === before + outcomes.length,
+    () => 'the leader has proposed the drops',
+  );
+  await connection.ask({ kind: 'transfer', id: 0n }, 'empty');
+  t.match(await Promise.all(outcomes), [
+    /^200 {"totals":{/,
+    /^200 {"totals":{/,
+    /^200 /,
+    /^0 dropped/,
+    /^0 rename is now/,
+  ]);
+});
+
+t.test('a writer may create and copy with the commands, but not with the client', async (t) => {
+  const writer = as(alice);
+  t.match(await writer.command('database', 'create', 'tenant-own'), /^0/);
+  t.match(await writer.command('database', 'copy', 'tenant-own', 'tenant-own2'), /^0/);
+  t.match(await writer.command('database', 'create', 'elsewhere'), /^1 .*may not/);
+  t.match(await writer.command('database', 'drop', 'tenant-own2', '--yes'), /^1 .*may not/);
+  const connection = await writer.connect();
+  t.teardown(() => connection.close());
+  await t.rejects(
+    manage(connection, { action: 'create', name: 'tenant-own3' }, undefined),
+    /may not/,
+  );
+  for (const name of ['tenant-own', 'tenant-own2'])
+    await admin.command('database', 'drop', name, '--yes');
+});
+
+t.test('a rename leaves no copy of an import to the next tenant of the name', async (t) => {
+  await create('shop');
+  await admin.http('.dqlited-import-shop', "CREATE TABLE t AS SELECT 'card'");
+  t.match(await admin.command('database', 'rename', 'shop', 'former-shop'), /^0/);
+  t.match(await admin.http('v1/namespaces/.dqlited-import-shop/stats'), /^404/);
 });
 
 t.test('revocations and limits hold after a restart, and a restore to before them', async (t) => {
