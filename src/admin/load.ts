@@ -33,8 +33,8 @@ export interface LoadTarget {
   readonly database: string;
   /** The server checks this under the write lock, at the moment of the replacement. */
   readonly replaces: Replaces;
-  /** The settings that a new database gets, or the name of the database that has them. */
-  readonly template?: Settings | string | undefined;
+  /** The settings that a new database gets. */
+  readonly template?: Settings | undefined;
   /** Called in each attempt once the database is open. A later drop makes the attempt fail. */
   readonly onOpen?: (() => Promise<unknown>) | undefined;
   /** Called with the number of pages that the leader has acknowledged. */
@@ -43,8 +43,6 @@ export interface LoadTarget {
 
 /** The result of a successful load. */
 export interface Loaded {
-  /** See `PagesDigest.content`. */
-  readonly content: bigint;
   /** Whether the database already had a schema. */
   readonly hasReplaced: boolean;
 }
@@ -76,12 +74,12 @@ async function loadPages(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
       await to.onOpen?.();
       upload = new Upload(connection, file.pageCount, digest, to);
       await upload.sendAll(file.pages());
-      return { content: digest.content, hasReplaced: cookie !== 0n };
+      return { hasReplaced: cookie !== 0n };
     });
   } catch (error) {
     if (upload?.isComplete !== true || !isUncertain(error)) throw error;
     if (!(await didLoadCommit(to, cookie, digest.content, error as Error))) throw error;
-    return { content: digest.content, hasReplaced: cookie !== 0n };
+    return { hasReplaced: cookie !== 0n };
   }
 }
 
@@ -119,7 +117,6 @@ async function didLoadCommit(
 }
 
 function templateOf({ database, template }: LoadTarget): LoadTemplate | undefined {
-  if (typeof template === 'string') return { name: nameOfText(template) };
   const settings = Object.entries(template ?? {}).map(([name, value]) => ({ name, value }));
   return settings.length === 0 ? undefined : { name: nameOfText(database), settings };
 }

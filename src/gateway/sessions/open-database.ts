@@ -161,9 +161,8 @@ export class OpenDatabase {
         this.#configuredFor = replica.lifetime;
       },
       beforeProposal: ({ deletes }) => {
-        if (fork !== undefined) return;
-        if (deletes) options.onDropping();
-        else if (!replica.replicated && database.speculativeCount === 1) options.onCreating();
+        const creates = !replica.replicated && database.speculativeCount === 1;
+        if (fork === undefined && (deletes || creates)) options.onNamePassing(deletes);
       },
       onDropped: (report) => {
         if (fork === undefined) shared.onDropped?.(textOfName(database.name), report);

@@ -17,10 +17,8 @@ export interface OpenOptions {
   readonly isMaintenance: () => boolean;
   /** See `ConnectionSession.refusalToDrop`. */
   readonly refusalToDrop: Connection['session']['refusalToDrop'];
-  /** Called before a transaction that creates the database is proposed. */
-  readonly onCreating: () => void;
-  /** Called before a transaction that drops the database is proposed. */
-  readonly onDropping: () => void;
+  /** Called before a transaction that creates or drops the database is proposed. */
+  readonly onNamePassing: (isDrop: boolean) => void;
   /**
    * Identifies the client, so that the SQL threads can be shared fairly among clients. See
    * `LongStatement`.

@@ -269,8 +269,8 @@ export class Session implements MemoryHolder, Requester {
       isMaintenance: () =>
         administers && !this.isAdHoc && manages(this.identity, importTargetOf(name) ?? name),
       refusalToDrop: () => this.#announceDrop(name),
-      onCreating: () => dropScratchOf(this.shared, name),
-      onDropping: () => beforeDrop(this, name),
+      onNamePassing: (isDrop) =>
+        isDrop ? beforeDrop(this, name) : dropScratchOf(this.shared, name),
       requester: this,
       trace: this.trace,
       client: this.login.userOrHost,
