@@ -3,18 +3,27 @@
 
 import { DqliteError } from '../../base/errors.ts';
 import { settingsDatabase } from '../../protocol/database-settings.ts';
+import type { UsageTotals } from '../../protocol/database-usage.ts';
 import { importScratchOf, importTargetOf } from '../../protocol/internal-files.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { isDropping } from '../../replica/internal-databases.ts';
 import { firstValidSecond } from '../waiting/revocation-time.ts';
-import type { Session } from './session.ts';
+import type { SessionLogin } from './session-login.ts';
 import type { Shared } from './shared.ts';
+
+/** The part of a `Session` that its drop uses and fills in. */
+interface Dropper {
+  readonly shared: Shared;
+  readonly login: SessionLogin;
+  finalTotals: UsageTotals | null;
+  revokedBefore: number | undefined;
+}
 
 /**
  * Audits a drop, and removes what belongs to the database. The entries precede the drop in the log, so
  * a crash in between leaves nothing to the next database of that name.
  */
-export function beforeDrop(session: Session, name: string): void {
+export function beforeDrop(session: Dropper, name: string): void {
   const { clock, machine, servesTokens, usageMeter } = session.shared;
   session.finalTotals = usageMeter?.latestTotalsOf(name) ?? null;
   session.login.audit('database dropped', { database: textOfName(name), ...session.finalTotals });
