@@ -249,15 +249,15 @@ function printList() {
 }
 
 /**
- * Groups jobs into tasks, in the order in which they start. In some directories, the short test
- * files run in one shared process, so each such directory is one task. Every other job is a task of
- * its own.
+ * Groups jobs into tasks, in the order in which they start. The files of a directory that share a
+ * process are one task. Every other job is a task of its own.
  */
 function tasksFor(jobs) {
   const groups = new Map();
   for (const job of orderSeed === undefined ? jobs : shuffled(jobs, orderSeed)) {
     const directory = !job.part && sharedDirectory(job.plan);
-    const name = directory ? [directory, job.engine].filter(Boolean).join(' on ') : job.name;
+    const node = job.nodeVersion && `Node.js ${job.nodeVersion}`;
+    const name = directory ? [directory, node, job.engine].filter(Boolean).join(' on ') : job.name;
     groups.set(name, [...(groups.get(name) ?? []), job]);
   }
   const tasks = [...groups].map(([name, members]) =>
@@ -271,15 +271,20 @@ function tasksFor(jobs) {
 
 function sharedTask(name, jobs) {
   const allowedSkips = jobs.flatMap(({ plan }) => plan.allowedSkips);
-  const plan = { kind: 'short', traits: new Set(), allowedSkips };
+  const plan = { traits: new Set(jobs.flatMap(({ plan }) => [...plan.traits])), allowedSkips };
   const files = jobs.map(({ plan }) => plan.file);
-  return testTask({ name, plan, jobs }, ['scripts/runner/shared-process.mjs', ...files]);
+  return onItsNode(testTask({ name, plan, jobs }, ['scripts/runner/shared-process.mjs', ...files]));
 }
 
 function ownTask(job) {
-  const { name, plan, part, nodeVersion } = job;
+  const { name, plan, part } = job;
   const task = testTask({ name, plan, jobs: [job] }, [compiledPath(plan.file)]);
   task.environment.TEST_PART = part && `${part}/${plan.parts}`;
+  return onItsNode(task);
+}
+
+function onItsNode(task) {
+  const { nodeVersion } = task.jobs[0];
   if (nodeVersion === undefined) return task;
   const { command, missing } = nodeRelease(nodeVersion);
   if (missing !== undefined) {

@@ -15,6 +15,8 @@
  * | `alone`          | No other file runs in parallel, because this one waits for low-priority    |
  * |                  | work, which other tests would starve inside a cgroup.                      |
  * | `own-process`    | The file changes or measures its process (see `sharedDirectories`).        |
+ * | `shared-servers` | The file shares a process, and so its servers, with the others of its      |
+ * |                  | directory that have this clause (see test/support/shared-servers.ts).      |
  * | `both-nodes`     | CI runs it on the oldest supported Node.js and on the one that we ship. If |
  * |                  | the file is long, `.ci/run` omits the release that all other files run on. |
  * | `both-engines`   | CI runs it again on the engine `sqlite-full` (see `engineSuites`).         |
@@ -30,6 +32,7 @@ const root = join(import.meta.dirname, '..');
 const traits = [
   'alone',
   'own-process',
+  'shared-servers',
   'both-nodes',
   'both-engines',
   'real-clock',
@@ -120,6 +123,7 @@ export function planOf(file: string, text = readFileSync(resolve(root, file), 'u
 
 /** Returns the directory whose files share a process with this one, if there is one. */
 export function sharedDirectory({ file, kind, traits }: Plan): string | undefined {
+  if (traits.has('shared-servers')) return /^test\/(suites\/)?[^/]+\//.exec(file)?.[0];
   const needsProcess = kind !== 'short' || [...traits].some((one) => one !== 'both-engines');
   return needsProcess ? undefined : sharedDirectories.find((one) => file.startsWith(one));
 }

@@ -1,5 +1,5 @@
 /** Controls how many of the test runner's tasks run concurrently, and measures their CPU time. */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 
 /**
@@ -59,11 +59,24 @@ let reportedTicks = 0;
  */
 export function childCpuSeconds() {
   if (process.platform !== 'linux') return 0;
-  // Split /proc/self/stat after the process name, which may contain spaces. Indexes 13 and 14 of
-  // the remaining fields are cutime and cstime: the user and system CPU time of the children that
-  // have exited.
-  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ');
-  const ticks = Number(fields[13]) + Number(fields[14]) - reportedTicks;
+  const ticks = ticksOf('self').exited - reportedTicks;
   reportedTicks += ticks;
   return ticks / ticksPerSecond;
+}
+
+/** Returns the CPU time so far of this process and, on Linux, of its running and exited children. */
+export function totalCpuSeconds() {
+  const children = `/proc/self/task/${process.pid}/children`;
+  if (!existsSync(children)) return (process.cpuUsage().user + process.cpuUsage().system) / 1e6;
+  // A child stays in /proc until this thread reaps it.
+  const all = ['self', ...(readFileSync(children, 'utf8').match(/\d+/g) ?? [])].map(ticksOf);
+  return all.reduce((sum, { own, exited }) => sum + own + exited, 0) / ticksPerSecond;
+}
+
+/** Returns the user and system CPU time of a process, and that of its children that have exited. */
+function ticksOf(id) {
+  // Split after the process name, which may contain spaces.
+  const fields = readFileSync(`/proc/${id}/stat`, 'utf8').split(') ').at(-1).split(' ');
+  const [utime, stime, cutime, cstime] = fields.slice(11, 15).map(Number);
+  return { own: utime + stime, exited: cutime + cstime };
 }

@@ -6,6 +6,7 @@
  */
 import { pathToFileURL } from 'node:url';
 import { compiledPath, tapBundle } from './compile-tests.mjs';
+import { totalCpuSeconds } from './parallel.mjs';
 
 const fileTimeoutMs = 300_000;
 
@@ -15,7 +16,7 @@ const { t, setDefaultTest } = await import(pathToFileURL(tapBundle).href);
 
 t.setTimeout(0);
 for (const file of files) {
-  const cpuBefore = process.cpuUsage();
+  const cpuBefore = totalCpuSeconds();
   let test;
   await t.test(file, { timeout: fileTimeoutMs }, async (subtest) => {
     test = subtest;
@@ -23,6 +24,5 @@ for (const file of files) {
     await import(pathToFileURL(compiledPath(file)).href);
   });
   if (test.count === 0) t.fail(`${file} has reported no test`);
-  const { user, system } = process.cpuUsage(cpuBefore);
-  t.comment(`time of ${file}: ${((user + system) / 1e6).toFixed(1)} s of CPU`);
+  t.comment(`time of ${file}: ${(totalCpuSeconds() - cpuBefore).toFixed(1)} s of CPU`);
 }

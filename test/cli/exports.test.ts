@@ -1,16 +1,17 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { builtDqlited } from '../support/built-program.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { sharedDaemon } from '../support/shared-servers.ts';
 import { sqlCommand } from './sql-command.ts';
 
 t.setTimeout(300_000);
 
-const { address } = await daemonFor(t);
+const { address } = await sharedDaemon();
 const directory = await temporaryDirectory(t);
 const sql = (args, input) => sqlCommand(address, args, input);
 const responseTo = async (database, query) => {

@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,17 +11,18 @@ import { importTable } from '../../src/cli/table-import/import-table.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { mutated } from '../support/mutations.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { savedForms } from '../support/saved-files.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
+import { sharedDaemon } from '../support/shared-servers.ts';
 
 t.setTimeout(300_000);
 
 const directory = await temporaryDirectory(t);
-const daemon = await daemonFor(t);
+const daemon = await sharedDaemon();
 const servers = ['-s', daemon.address];
 let files = 0;
 

@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,6 +15,7 @@ import { dqlited as inThisProcess } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
+import { sharedDaemon } from '../support/shared-servers.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -46,7 +47,7 @@ function make(name: string, ...first: string[]): string {
   return path;
 }
 
-const daemon = await daemonFor(t);
+const daemon = await sharedDaemon();
 const load = (database: string, path: string, ...flags: string[]) =>
   dqlited(['import', '-s', daemon.address, database, path, '--yes', ...flags]);
 const sql = (database: string, text: string) =>

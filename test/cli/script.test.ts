@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,12 +11,13 @@ import { run } from '../../src/cli/main.ts';
 import { ScriptedServer } from '../client/scripted-server.ts';
 import { bufferedText } from '../support/buffered-text.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
+import { program, temporaryDirectory } from '../support/daemon.ts';
+import { sharedDaemon } from '../support/shared-servers.ts';
 import { sqlCommand } from './sql-command.ts';
 
 t.setTimeout(300_000);
 
-const daemon = await daemonFor(t);
+const daemon = await sharedDaemon();
 const directory = await temporaryDirectory(t);
 
 async function feed(

@@ -1,16 +1,17 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { sharedDaemon } from '../support/shared-servers.ts';
 import { sqlCommand } from './sql-command.ts';
 
 t.setTimeout(300_000);
 
-const daemon = await daemonFor(t);
+const daemon = await sharedDaemon();
 const directory = await temporaryDirectory(t);
 const sql = (args, input) => sqlCommand(daemon.address, args, input);
 const printed = (out) => ({ code: 0, out, err: '' });

@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import { once } from 'node:events';
 import { createWriteStream, readFileSync, writeFileSync } from 'node:fs';
@@ -9,9 +9,10 @@ import { finished, pipeline } from 'node:stream/promises';
 import t from 'tap';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { numberSetting } from '../support/settings.ts';
+import { sharedDaemon } from '../support/shared-servers.ts';
 import { sqlCommand } from './sql-command.ts';
 
 const megabytes = numberSetting('DUMP_MEGABYTES', { short: 9, full: 9, nightly: 250 });
@@ -19,7 +20,7 @@ const megabytes = numberSetting('DUMP_MEGABYTES', { short: 9, full: 9, nightly: 
 t.setTimeout(600_000);
 
 const directory = await temporaryDirectory(t);
-const { address } = await daemonFor(t);
+const { address } = await sharedDaemon();
 const sql = (...args) => sqlCommand(address, args);
 const contentOf = (path) =>
   sqlite(path, '.sha3sum', 'PRAGMA user_version', 'PRAGMA application_id');

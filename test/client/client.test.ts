@@ -1,3 +1,5 @@
+// Plan: shared-servers
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import dns from 'node:dns';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
@@ -15,7 +17,7 @@ import { databaseUrl } from './target.ts';
 const endless = 'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM s) SELECT x FROM s';
 
 t.test('one server', async (t) => {
-  const url = await databaseUrl(t);
+  const url = await databaseUrl();
   const database: Database = await connect(url);
   t.teardown(() => database.close());
 

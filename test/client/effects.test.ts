@@ -1,7 +1,9 @@
+// Plan: shared-servers
+
 import t from 'tap';
 import { effectsOf } from '../../packages/client/src/effects.ts';
 import { connect } from '../../packages/client/src/index.ts';
-import { daemonFor } from '../support/daemon.ts';
+import { sharedDaemon } from '../support/shared-servers.ts';
 
 /**
  * Function names that the client looks for, and keywords that SQLite also accepts as identifiers.
@@ -69,7 +71,7 @@ t.test('temporary objects are found by keyword and by schema', async (t) => {
 });
 
 t.test('a table named changes takes inserts after writes have run side by side', async (t) => {
-  const database = await connect(`dqlite://${(await daemonFor(t)).address}/app`);
+  const database = await connect(`dqlite://${(await sharedDaemon()).address}/app`);
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE changes (id INTEGER PRIMARY KEY, x)');
   const insert = (x) => database.exec('INSERT INTO changes (x) VALUES (?)', [x]);

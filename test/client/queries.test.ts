@@ -1,3 +1,5 @@
+// Plan: shared-servers
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { PassThrough } from 'node:stream';
 import t from 'tap';
@@ -13,7 +15,7 @@ import {
 import { clientErrorOf } from './client-error.ts';
 import { databaseUrl, givenUrl } from './target.ts';
 
-const url = await databaseUrl(t);
+const url = await databaseUrl();
 const address = new URL(url).host;
 const database = await connect(url, { timeoutMs: 20_000 });
 t.teardown(() => database.close());

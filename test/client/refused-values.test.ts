@@ -1,11 +1,13 @@
+// Plan: shared-servers
+
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { dumpFiles } from '../../src/admin/dump.ts';
-import { daemonFor } from '../support/daemon.ts';
+import { sharedDaemon } from '../support/shared-servers.ts';
 import { clientErrorOf } from './client-error.ts';
 
 t.test('wrong parameters and texts are refused with a clear message', async (t) => {
-  const daemon = await daemonFor(t);
+  const daemon = await sharedDaemon();
   const servers = [daemon.address];
   const database = await connect({ servers, database: 'app' });
   t.teardown(() => database.close());

@@ -1,3 +1,5 @@
+// Plan: shared-servers
+
 import assert from 'node:assert/strict';
 import t from 'tap';
 import { ClientError, connect, libsqlClient } from '../../packages/client/src/index.ts';
@@ -5,7 +7,7 @@ import { databaseUrl } from './target.ts';
 
 t.setTimeout(300_000);
 
-const url = await databaseUrl(t);
+const url = await databaseUrl();
 let count = 0;
 
 /** Connects to a new database with a table `t`. */

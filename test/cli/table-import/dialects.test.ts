@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';

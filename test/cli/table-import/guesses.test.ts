@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';

@@ -6,12 +6,13 @@ import { isExpected } from '../../../src/base/errors.ts';
 import { importTable } from '../../../src/cli/table-import/import-table.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { bufferedText } from '../../support/buffered-text.ts';
-import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+import { temporaryDirectory } from '../../support/daemon.ts';
+import { sharedDaemon } from '../../support/shared-servers.ts';
 
-/** Starts a server, and opens a connection that imports into table `t` of its database `app`. */
+/** Opens a connection that imports into table `t` of the shared server's database `app`. */
 export async function importerFor(t) {
   const directory = await temporaryDirectory(t);
-  const { address } = await daemonFor(t);
+  const { address } = await sharedDaemon();
   const connection = await DatabaseConnection.open(await Connection.open(address), 'app');
   t.teardown(() => connection.close());
   const path = join(directory, 'file');

@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import { writeFileSync } from 'node:fs';
 import t from 'tap';

@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 /** Compares batches with the same statements sent one at a time, and counts their requests. */
 import t from 'tap';
@@ -9,13 +9,13 @@ import { type BatchStatement, batchTables, randomStatement } from '../../support
 import { daemonFor } from '../../support/daemon.ts';
 import { ask, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
-import { TestCluster } from '../../support/test-cluster.ts';
+import { sharedCluster } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { HranaSocket } from '../../support/web-client.ts';
 
 const rounds = numberSetting('BATCHES', { short: 3, full: 5, nightly: 200 });
 
-const cluster = await TestCluster.of(t, 3);
+const cluster = await sharedCluster();
 const leader = (await cluster.leader()).address;
 const follower = cluster.addresses.find((address) => address !== leader) ?? '';
 

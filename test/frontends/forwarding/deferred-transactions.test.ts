@@ -1,13 +1,13 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import t, { type Test } from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { LibsqlStream } from '../../support/libsql.ts';
-import { TestCluster } from '../../support/test-cluster.ts';
+import { sharedCluster } from '../../support/shared-servers.ts';
 
 t.setTimeout(120_000);
 
-const cluster = await TestCluster.of(t, 3);
+const cluster = await sharedCluster();
 const { address: leader } = await cluster.leader();
 const follower = cluster.addresses.find((address) => address !== leader);
 const other = await connect(`dqlite://${leader}/app`);

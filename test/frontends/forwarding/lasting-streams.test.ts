@@ -1,15 +1,15 @@
-// Plan: long
+// Plan: long, shared-servers
 
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
-import { TestCluster } from '../../support/test-cluster.ts';
+import { sharedCluster } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 
 t.setTimeout(600_000);
 
-const cluster = await TestCluster.of(t, 3);
+const cluster = await sharedCluster();
 const [one, two] = cluster.addresses.map((address) => `http://${address}/app`);
 const stateSql = 'SELECT last_insert_rowid(), changes(), (SELECT * FROM pragma_recursive_triggers)';
 const valuesOf = ({ rows }) => rows[0].map(({ value }) => value).join();

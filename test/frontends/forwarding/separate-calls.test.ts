@@ -1,4 +1,4 @@
-// Plan: long
+// Plan: long, shared-servers
 
 /** Sends the requests of `@libsql/client`, which opens a stream for each call or transaction. */
 import { once } from 'node:events';
@@ -8,11 +8,11 @@ import {
   requestLifetimeMs,
 } from '../../../src/frontends/forwarding/foreign-key-requests.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { daemonFor } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
+import { sharedDaemon } from '../../support/shared-servers.ts';
 import { HranaSocket } from '../../support/web-client.ts';
 
-const { address } = await daemonFor(t);
+const { address } = await sharedDaemon();
 const plain = async (database, sql) =>
   JSON.parse((await ask(`http://${address}/${database}`, sql)).body);
 const count = async (database) => (await plain(database, 'SELECT count(*) AS n FROM c'))[0].n;

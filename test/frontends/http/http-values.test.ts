@@ -1,4 +1,4 @@
-// Plan: both-nodes
+// Plan: both-nodes, shared-servers
 
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
@@ -6,11 +6,12 @@ import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
-import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+import { temporaryDirectory } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream } from '../../support/libsql.ts';
 import { savedForms } from '../../support/saved-files.ts';
+import { sharedDaemon } from '../../support/shared-servers.ts';
 
-const daemon = await daemonFor(t);
+const daemon = await sharedDaemon();
 const directory = await temporaryDirectory(t);
 const url = `http://${daemon.address}/app`;
 const json = { 'content-type': 'application/json' };

@@ -1,13 +1,14 @@
-// Plan: both-nodes
+// Plan: both-nodes, shared-servers
 
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
+import { sharedDaemon } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { HranaSocket } from '../../support/web-client.ts';
 
-const daemon = await daemonFor(t);
+const daemon = await sharedDaemon();
 const base = `http://${daemon.address}`;
 const stream = (database = 'app') => new LibsqlStream(`${base}/${database}`);
 

@@ -1,13 +1,14 @@
-// Plan: both-nodes
+// Plan: both-nodes, shared-servers
 
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { LibsqlStream, execute as request } from '../../support/libsql.ts';
+import { sharedDaemon } from '../../support/shared-servers.ts';
 
 const execute = promisify(execFile);
-const daemon = await daemonFor(t);
+const daemon = await sharedDaemon();
 
 /** Sends SQL with curl, as a script would. */
 async function curl(path: string, sql: string, ...flags: string[]): Promise<string> {
