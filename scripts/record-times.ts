@@ -1,5 +1,5 @@
 /**
- * `npm run record-times` rewrites test/times.tsv from the last `.ci/run` of all files. A file that
+ * `npm run record-times` rewrites .ci/times.tsv from the last `.ci/run` of all files. A file that
  * has not passed in that run keeps its entry, and a file that no longer exists loses it.
  */
 import { join } from 'node:path';
@@ -25,5 +25,5 @@ const times = plansUnder('test').flatMap(
 );
 writeTimes(times);
 process.stdout.write(
-  `test/times.tsv lists ${times.length} files, ${measured.size} of them measured\n`,
+  `.ci/times.tsv lists ${times.length} files, ${measured.size} of them measured\n`,
 );

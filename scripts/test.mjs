@@ -383,7 +383,7 @@ function printSummary() {
   // The table has the times of `.ci/run`, whose counts the other runs do not share.
   const slower = size === 'full' ? muchSlower(byFile(Object.values(jobTimes)), listedTimes) : [];
   if (slower.length > 0) {
-    progress.print('Much slower than in test/times.tsv:', ...slower.map((line) => `  ${line}`));
+    progress.print('Much slower than in .ci/times.tsv:', ...slower.map((line) => `  ${line}`));
   }
   progress.print(...explanation);
   if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks);

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Job } from './jobs.ts';
 
-const tablePath = join(import.meta.dirname, '../../test/times.tsv');
+const tablePath = join(import.meta.dirname, '../../.ci/times.tsv');
 const heading = 'file\tCPU seconds\telapsed seconds';
 
 /** How long a job has taken, with all processes that it started. */
@@ -19,7 +19,7 @@ export interface Time {
 /** The time of each file, by its path. */
 export type Times = ReadonlyMap<string, Time>;
 
-/** Reads test/times.tsv. */
+/** Reads .ci/times.tsv. */
 export function readTimes(): Times {
   const [, ...rows] = readFileSync(tablePath, 'utf8').trim().split('\n');
   return byFile(
@@ -30,7 +30,7 @@ export function readTimes(): Times {
   );
 }
 
-/** Replaces test/times.tsv. */
+/** Replaces .ci/times.tsv. */
 export function writeTimes(times: readonly Time[]): void {
   const rows = times.map((one) =>
     [one.file, one.cpuSeconds.toFixed(1), one.seconds.toFixed(1)].join('\t'),

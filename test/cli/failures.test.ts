@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { PassThrough, Readable } from 'node:stream';
+import { PassThrough } from 'node:stream';
 import type { Command } from 'commander';
 import t, { type Test } from 'tap';
 import { bugNotice } from '../../src/cli/failure.ts';
@@ -15,6 +15,7 @@ import { responses } from '../../src/protocol/responses.ts';
 import { Writer } from '../../src/protocol/words.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { bufferedText } from '../support/buffered-text.ts';
+import { dqlited } from '../support/command-line.ts';
 import { program as executable, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { withTimerWaits } from '../support/timer-waits.ts';
@@ -30,15 +31,6 @@ interface Ended {
   readonly code: number | null;
   readonly out: string;
   readonly err: string;
-}
-
-async function dqlited(
-  args: readonly string[],
-  environment: Readonly<Record<string, string>> = {},
-): Promise<Ended> {
-  const [out, err] = [new PassThrough(), new PassThrough()];
-  const code = await run(args, { in: Readable.from(['']), out, err, environment });
-  return { code, out: bufferedText(out), err: bufferedText(err) };
 }
 
 /** The ways in which a server can misbehave. */

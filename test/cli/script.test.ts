@@ -4,12 +4,10 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { PassThrough, Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import { run } from '../../src/cli/main.ts';
 import { ScriptedServer } from '../client/scripted-server.ts';
-import { bufferedText } from '../support/buffered-text.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
@@ -25,10 +23,8 @@ async function feed(
   script: string,
   address = daemon.address,
 ): Promise<{ code: number; err: string }> {
-  const [out, err] = [new PassThrough(), new PassThrough()];
-  const args = ['sql', '-s', address, database];
-  const code = await run(args, { in: Readable.from([script]), out, err, environment: {} });
-  return { code, err: bufferedText(err) };
+  const { code, err } = await sqlCommand(address, [database], script);
+  return { code, err };
 }
 
 const ask = async (database: string, sql: string): Promise<string> =>

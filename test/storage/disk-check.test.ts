@@ -1,20 +1,14 @@
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import { checkDisk } from '../../src/admin/offline/disk-check.ts';
-import { run } from '../../src/cli/main.ts';
-import { bufferedText } from '../support/buffered-text.ts';
+import { dqlited as runCommand } from '../support/command-line.ts';
 
 const directory = await mkdtemp(join(tmpdir(), 'dqlited-check-'));
 t.teardown(() => rm(directory, { recursive: true, force: true }));
 
-async function dqlited(...args: string[]): Promise<{ code: number; out: string; err: string }> {
-  const [out, err] = [new PassThrough(), new PassThrough()];
-  const code = await run(args, { in: Readable.from([]), out, err, environment: {} });
-  return { code, out: bufferedText(out), err: bufferedText(err) };
-}
+const dqlited = (...args: string[]) => runCommand(args);
 
 t.test('each back end is measured or has an obstacle, and no file is left behind', async (t) => {
   // Drive the clock with uneven steps, so that the latencies vary but never round to zero.

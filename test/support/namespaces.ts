@@ -3,11 +3,10 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { askControl } from '../../src/observe/control.ts';
 import type { Status } from '../../src/observe/status.ts';
-import { temporaryDirectory } from './daemon.ts';
+import { program, temporaryDirectory } from './daemon.ts';
 import { type ServerProcess, startServer } from './server-process.ts';
 import { noDiskHandover } from './test-cluster.ts';
 
-const program = join(import.meta.dirname, '../../bin/dqlited');
 const port = 9001;
 
 /**

@@ -13,18 +13,23 @@ import { until } from '../../support/until.ts';
 // Allow extra time, because this test takes twice as long on a busy machine.
 t.setTimeout(240_000);
 
-t.test(
-  'while one of three voters is down, the others can be neither removed nor demoted',
-  async (t) => {
-    const cluster = await TestCluster.of(t, 3);
-    const servers = ['--servers', cluster.addresses.join()];
-    const database = new Database({ servers: cluster.addresses, database: 'app' });
-    t.teardown(() => database.close());
-    await database.exec('CREATE TABLE t (n INTEGER)');
-    const leader = await cluster.leader();
-    const [dead, living] = cluster.nodes.filter((node) => node !== leader) as [Node, Node];
-    await dead.process.kill();
+t.test('three voters, one of which dies', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const servers = ['--servers', cluster.addresses.join()];
+  const database = new Database({ servers: cluster.addresses, database: 'app' });
+  t.teardown(() => database.close());
+  await database.exec('CREATE TABLE t (n INTEGER)');
+  const leader = await cluster.leader();
+  const [dead, living] = cluster.nodes.filter((node) => node !== leader) as [Node, Node];
+  const onLeader = ['--servers', leader.address];
 
+  await t.test('a transfer to the current leader succeeds at once', async (t) => {
+    const ended = await dqlited(['cluster', 'transfer', leader.address, ...onLeader]);
+    t.match(ended, { code: 0, err: `${leader.address} is now the leader\n` });
+  });
+  await dead.process.kill();
+
+  await t.test('the others can be neither removed nor demoted', async (t) => {
     for (const change of [
       ['remove', living.address],
       ['assign', living.address, 'spare'],
@@ -37,12 +42,33 @@ t.test(
       t.match(err, `no majority would be left: ${counted}; ${advice}`);
     }
     await database.exec('INSERT INTO t VALUES (1)', [], { timeoutMs: 10_000 });
+  });
 
-    const removed = await dqlited(['cluster', 'remove', dead.address, ...servers]);
-    t.equal(removed.code, 0, 'the voter that is down can be removed');
-    await database.exec('INSERT INTO t VALUES (2)', [], { timeoutMs: 10_000 });
-  },
-);
+  await t.test('a voter that does not follow is reported as a problem', async (t) => {
+    let listed: { id: number; follows: boolean }[] = [];
+    await until(
+      async () => {
+        listed = JSON.parse((await dqlited(['cluster', 'list', '--json', ...onLeader])).out);
+        return listed.some(({ follows }) => !follows);
+      },
+      () => `the leader notices the silent server: ${JSON.stringify(listed)}`,
+    );
+    t.match(
+      listed.filter(({ follows }) => !follows),
+      [{ id: dead.id, problem: /^it is not responding/, role: 'voter' }],
+    );
+    const sentence = `server ${dead.id} at ${dead.address} has acknowledged nothing for`;
+    t.match((await dqlited(['cluster', 'list', ...onLeader])).out, sentence);
+    await until(
+      () => leader.process.log().includes('a member does not follow the log'),
+      () => 'the leader logs a warning',
+    );
+  });
+
+  const removed = await dqlited(['cluster', 'remove', dead.address, ...servers]);
+  t.equal(removed.code, 0, 'the voter that is down can be removed');
+  await database.exec('INSERT INTO t VALUES (2)', [], { timeoutMs: 10_000 });
+});
 
 t.test('a removal waits for a change that is in progress', async (t) => {
   const cluster = await TestCluster.empty(t, ['--no-role-management']);
@@ -83,13 +109,6 @@ t.test('a leader that was demoted or removed knows the next leader at once', ciO
     const { out } = await dqlited(['cluster', 'leader', ...only]);
     t.equal(out, `${named?.address}\n`, 'a client finds the new leader through the former one');
   }
-});
-
-t.test('a transfer to the current leader succeeds at once', async (t) => {
-  const cluster = await TestCluster.of(t, 3);
-  const { address } = await cluster.leader();
-  const ended = await dqlited(['cluster', 'transfer', address, '--servers', address]);
-  t.match(ended, { code: 0, err: `${address} is now the leader\n` });
 });
 
 t.test('transfers end at their targets after a bare majority has restarted', ciOnly, async (t) => {
@@ -133,32 +152,6 @@ t.test('a voter whose data directory was emptied gets the log again', async (t) 
   t.strictSame((await cluster.status(emptied)).databases, ['app']);
   await until(
     () => leader.process.log().includes('a member has lost entries that it had acknowledged'),
-    () => 'the leader logs a warning',
-  );
-});
-
-t.test('a voter that does not follow is reported as a problem', async (t) => {
-  const cluster = await TestCluster.of(t, 3);
-  const leader = await cluster.leader();
-  const silent = cluster.nodes.find((node) => node !== leader) as Node;
-  await silent.process.kill();
-  const servers = ['--servers', leader.address];
-  let listed: { id: number; follows: boolean }[] = [];
-  await until(
-    async () => {
-      listed = JSON.parse((await dqlited(['cluster', 'list', '--json', ...servers])).out);
-      return listed.some(({ follows }) => !follows);
-    },
-    () => `the leader notices the silent server: ${JSON.stringify(listed)}`,
-  );
-  t.match(
-    listed.filter(({ follows }) => !follows),
-    [{ id: silent.id, problem: /^it is not responding/, role: 'voter' }],
-  );
-  const sentence = `server ${silent.id} at ${silent.address} has acknowledged nothing for`;
-  t.match((await dqlited(['cluster', 'list', ...servers])).out, sentence);
-  await until(
-    () => leader.process.log().includes('a member does not follow the log'),
     () => 'the leader logs a warning',
   );
 });
