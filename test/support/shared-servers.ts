@@ -3,7 +3,7 @@
  * process. The files of a directory that are tagged `shared-servers` run in one process, and so pay
  * for one start. Every call drops all databases, so it ends the use of the previous call's result.
  *
- * A test that configures a server, or reads its log or its counters, needs one of its own.
+ * A test that configures a server, or reads its log or its totals, needs one of its own.
  */
 import { t as root } from 'tap';
 import { Databases } from '../../src/admin/databases.ts';
