@@ -198,7 +198,7 @@ for (const moving of ['none', 'all'] as const) {
     const { length } = harness.consensus.proposed;
     t.match(await client.query('INSERT INTO t VALUES (2), (1) RETURNING v'), 'UNIQUE');
     for (const table of ['t', 'own']) {
-      const insert = `INSERT INTO ${table} VALUES (2), (3), (4), (5) RETURNING zeroblob(5000)`;
+      const insert = `INSERT INTO ${table} SELECT value FROM generate_series(2, 2000) RETURNING v`;
       t.match(await client.query(insert), 'RETURNING is too large');
       t.match(await client.exec(insert), /^failure/);
     }
